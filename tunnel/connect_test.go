@@ -21,7 +21,7 @@ import (
 
 func TestRestartGivesNewLane(t *testing.T) {
 	eachTransport(t, func(t *testing.T, c []Carrier) {
-		p := newPair(t, c, nil)
+		p := newRestartablePair(t, c)
 		a, b := p.lanes(t, ClassMessages)
 		say(t, a, b, "x")
 
@@ -48,7 +48,7 @@ func crash(tun *Tunnel) {
 }
 
 func TestCrashIsNoticedAtTheNextPacket(t *testing.T) {
-	p := newPair(t, []Carrier{QUIC}, nil)
+	p := newRestartablePair(t, []Carrier{QUIC})
 	a, b := p.lanes(t, ClassMessages)
 	say(t, a, b, "x")
 	crash(p.b)
@@ -72,7 +72,7 @@ func TestCrashIsNoticedAtTheNextPacket(t *testing.T) {
 
 // Small packets get no stateless reset, but the ping that follows them does.
 func TestCrashIsNoticedWithSmallPackets(t *testing.T) {
-	p := newPair(t, []Carrier{QUIC}, nil)
+	p := newRestartablePair(t, []Carrier{QUIC})
 	a, b := p.lanes(t, ClassMessages)
 	say(t, a, b, "x")
 	crash(p.b)
@@ -217,7 +217,7 @@ func blackHole(t *testing.T, addr string) net.PacketConn {
 }
 
 func TestFallbackToTLSAndBack(t *testing.T) {
-	p := newPair(t, []Carrier{TLS}, func(_, b *Config) { b.Listen = porttest.Free(t) })
+	p := newRestartablePair(t, []Carrier{TLS})
 	hole := blackHole(t, p.cfgB.Listen)
 	cfg := p.cfgA
 	cfg.Carriers = []Carrier{QUIC, TLS}
@@ -351,7 +351,7 @@ func TestManyPeers(t *testing.T) {
 
 // The stateless reset key follows a reloaded key, so the next restart is noticed as such.
 func TestCrashAfterKeyReload(t *testing.T) {
-	p := newPair(t, []Carrier{QUIC}, nil)
+	p := newRestartablePair(t, []Carrier{QUIC})
 	p.cfgB.Key = newKey(t)
 	reload(t, p.b, p.cfgB.Key, "a", "", p.ka)
 	reload(t, p.a, p.ka, "b", p.cfgB.Listen, p.cfgB.Key)

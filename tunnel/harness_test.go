@@ -98,6 +98,13 @@ func newPair(t testing.TB, carriers []Carrier, change func(a, b *Config)) *pair 
 	return p
 }
 
+// newRestartablePair creates a pair whose listener can restart on its port. The kernel could give an ephemeral port
+// to another program in the meantime.
+func newRestartablePair(t testing.TB, carriers []Carrier) *pair {
+	t.Helper()
+	return newPair(t, carriers, func(_, b *Config) { b.Listen = porttest.Free(t) })
+}
+
 // lanes opens a lane of the class at both ends.
 func (p *pair) lanes(t testing.TB, class Class) (a, b *Lane) {
 	t.Helper()

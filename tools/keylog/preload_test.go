@@ -20,6 +20,7 @@ import (
 	"sheaf/engine/aggregate/seal"
 	"sheaf/engine/keylog"
 	"sheaf/netstack/certtest"
+	"sheaf/netstack/porttest"
 )
 
 // build builds the library as people do, and returns its path.
@@ -134,13 +135,9 @@ func (b *bench) known(random *[seal.RandomLen]byte) seal.Secrets {
 // freePort returns an address that nothing listens on.
 func freePort(t *testing.T) (address, port string) {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	_, port, _ = net.SplitHostPort(l.Addr().String())
-	return l.Addr().String(), port
+	address = porttest.Free(t)
+	_, port, _ = net.SplitHostPort(address)
+	return address, port
 }
 
 // A flight is a connection of a client that looks when something of the server comes.
