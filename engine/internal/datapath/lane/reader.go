@@ -142,7 +142,11 @@ func (e *epoch) decode(b []byte, streamed bool) (packets [][]byte, n int, err er
 	if e.datagrams != nil {
 		e.datagrams.Expect(e.core.Expected())
 	}
-	return e.dropExpired(now, frame, packets), n, nil
+	packets = e.dropExpired(now, frame, packets)
+	if len(packets) == 0 && e.split.agreed {
+		e.lane.Split.Receive(now, nil, nil) // Split mode waits for the end of each frame, and Deliver is not called.
+	}
+	return packets, n, nil
 }
 
 // dropExpired removes and counts the packets of a frame that an outage has made too old. The caller holds mu.

@@ -289,6 +289,7 @@ func TestDrainDeliversWhatWaitsAtBothEnds(t *testing.T) {
 	for _, name := range []string{"site", "hub"} {
 		bubble(t, func(t *testing.T, l *link) {
 			client, server := l.connect(connect)
+			l.decodeSlowly(ms) // The drain sees the answer to its flush before the bytes in the same frame.
 			client.send(publish0)
 			server.send(publish0)
 			go map[string]*gateway{"site": l.site, "hub": l.hub}[name].Drain()

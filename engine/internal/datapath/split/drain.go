@@ -193,14 +193,16 @@ func (d *drain) flush(reserve time.Duration, done func() bool) bool {
 	d.beginRound()
 	d.stepAll()
 	for {
-		if d.inRound && !p.link.Session.Flushing() {
+		// The frame that acknowledges a flush also carries the bytes that the peer has held.
+		hasAnswer := !p.link.Session.Flushing() && !p.isMidFrame
+		if hasAnswer && d.inRound {
 			d.endRound()
 		}
 		d.followBacklog(p.now(), reserve)
-		if p.link.Session.Settled() && done() {
+		if hasAnswer && p.link.Session.Settled() && done() {
 			return true
 		}
-		if !p.link.Session.Settled() && !p.link.Session.Flushing() { // Later frames may not have asked for an acknowledgement.
+		if hasAnswer && !p.link.Session.Settled() { // Later frames may not have asked for an acknowledgement.
 			d.beginRound()
 			p.update(p.now())
 		}

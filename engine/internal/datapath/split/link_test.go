@@ -55,6 +55,8 @@ type link struct {
 	frames int
 	// gap is the least time between the site's frames, which then have one segment each.
 	gap time.Duration
+	// decoding is the time between a frame's acknowledgement and its segments, in which other goroutines run.
+	decoding time.Duration
 }
 
 // bubble runs a test in virtual time. The site's windows are 10 s, and the hub has the defaults.
@@ -147,6 +149,8 @@ func (l *link) run(ctx context.Context, p *Peer, wake <-chan struct{}, in <-chan
 				answerAt = min(answerAt, now+250*ms)
 			}
 			p.Heard(now, f.acked, 2*delay)
+			time.Sleep(l.decodingTime())
+			now = l.now()
 			p.Receive(now, f.segments, func([]byte, bool) bool { return true })
 		}
 		l.mu.Lock()
@@ -192,6 +196,19 @@ func (l *link) slowDown(gap time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.gap = gap
+}
+
+// decodeSlowly delays the segments of each frame, but not its acknowledgement.
+func (l *link) decodeSlowly(d time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.decoding = d
+}
+
+func (l *link) decodingTime() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.decoding
 }
 
 // framesDuring returns how many frames cross while f runs.

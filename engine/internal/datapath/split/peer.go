@@ -70,6 +70,8 @@ type Peer struct {
 	counts     status.SplitCounters
 	// afterDrains is called when the last drain ends. It may be nil.
 	afterDrains func()
+	// isMidFrame is set from Heard to Receive, while a frame's acknowledgement is known and its segments are not.
+	isMidFrame bool
 
 	clients    admission
 	lost       lostConns
@@ -207,10 +209,11 @@ func (p *Peer) Flushed(now time.Duration, frame uint64, size int, answers bool) 
 	return p.link.Session.Flushed(now, frame, size, answers)
 }
 
-// Heard is [stream.Session.Heard].
+// Heard is [stream.Session.Heard]. It begins a frame, which [Peer.Receive] must end even if the frame has no packets.
 func (p *Peer) Heard(now time.Duration, frames uint64, rtt time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.isMidFrame = true
 	revives := p.link.Heard(now, frames, rtt)
 	if revives {
 		p.revive()
@@ -227,6 +230,7 @@ func (p *Peer) End() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.wakeWriter, p.endEpoch = nil, nil
+	p.isMidFrame = false
 	p.changed.send()
 	if p.expiry != nil || !p.link.Agreed {
 		return
@@ -313,6 +317,7 @@ func (p *Peer) endSession() {
 func (p *Peer) Receive(now time.Duration, packets [][]byte, permit func(segment []byte, isReply bool) bool) (others [][]byte, bytes int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.isMidFrame = false
 	if p.endEpoch == nil {
 		return packets, 0
 	}
