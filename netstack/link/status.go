@@ -38,8 +38,8 @@ func (t *statusTracker) down(fault string) {
 // Status implements Link.
 func (t *statusTracker) Status() Status {
 	t.mu.Lock()
+	defer t.mu.Unlock() // The counters are read under the lock, so that none is newer than the state.
 	s := t.status
-	t.mu.Unlock()
 	s.Received, s.Sent = t.received.Load(), t.sent.Load()
 	s.Dropped, s.Invalid = t.dropped.Load(), t.invalid.Load()
 	return s
