@@ -13,6 +13,9 @@ import (
 	"sheaf/netstack/internal/budget"
 )
 
+// hostBuffer is the most that a host that does not read can acknowledge.
+const hostBuffer = 128 << 10
+
 // connect returns a socket on loopback, and the host at its other end.
 func connect(t *testing.T) (*Socket, *net.TCPConn) {
 	t.Helper()
@@ -29,6 +32,10 @@ func connect(t *testing.T) (*Socket, *net.TCPConn) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// The kernel doubles these sizes, and stops adapting them.
+	if err := errors.Join(host.SetReadBuffer(hostBuffer/2), near.(*net.TCPConn).SetWriteBuffer(3*hostBuffer/2)); err != nil {
+		t.Fatal(err)
+	}
 	socket := NewSocket(near)
 	t.Cleanup(func() {
 		socket.Reset()
@@ -42,10 +49,9 @@ func newMemory() *budget.Budget { return budget.New(1<<20, 1<<20) }
 // fillWindow sends more bytes than a host that does not read can acknowledge, and returns them.
 func fillWindow(t *testing.T, socket *Socket) (sent []byte) {
 	t.Helper()
-	for block := bytes.Repeat([]byte("x"), 1<<10); socket.backlog().Bytes < 64<<10; sent = append(sent, block...) {
-		if err := socket.Send(block); err != nil {
-			t.Fatal(err)
-		}
+	sent = bytes.Repeat([]byte("x"), 3*hostBuffer/2)
+	if err := socket.Send(sent); err != nil {
+		t.Fatal(err)
 	}
 	return sent
 }
