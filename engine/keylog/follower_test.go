@@ -217,6 +217,7 @@ func TestFollowRotation(t *testing.T) {
 		_, err = old.WriteString(tls12(6))
 		l.do(err)
 		l.knows(1, 2, 3, 4, 5)
+		synctest.Wait() // A poll is due at this instant too.
 		if len(l.f.rotated) != 0 {
 			t.Error("the old file is still open")
 		}
