@@ -68,7 +68,6 @@ func bulk(t *testing.T, offload bool, mss int) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	c.SetDeadline(time.Now().Add(20 * time.Second))
 	data := bytes.Repeat([]byte("0123456789abcdef"), 1<<16)
 	if mss != 0 {
 		data = data[:1<<18]
@@ -77,7 +76,7 @@ func bulk(t *testing.T, offload bool, mss int) {
 		c.Write(data)
 		c.(*net.TCPConn).CloseWrite()
 	}()
-	back, err := io.ReadAll(c)
+	back, err := io.ReadAll(stallReader{c})
 	if err != nil || !bytes.Equal(back, data) {
 		t.Errorf("%d bytes of %d came back, %v", len(back), len(data), err)
 	}
@@ -87,6 +86,14 @@ func bulk(t *testing.T, offload bool, mss int) {
 	if most := seen.most.Load(); offload && most < 2 {
 		t.Errorf("%d packets in a read at most", most)
 	}
+}
+
+// A stallReader fails if no byte arrives for 20 s, however slowly a busy machine moves the others.
+type stallReader struct{ conn net.Conn }
+
+func (r stallReader) Read(b []byte) (int, error) {
+	r.conn.SetReadDeadline(time.Now().Add(20 * time.Second))
+	return r.conn.Read(b)
 }
 
 // checkedPort checks that Read returns complete, valid packets.
