@@ -12,6 +12,7 @@ import (
 
 // libmosquitto connects again after a reset, but exits if a TLS connection ends with a FIN and no close_notify. Each
 // gateway stops and crashes under mosquitto_sub, which gets a retained message whenever it has connected.
+// It also exits after a reset during its handshake, so the hub's first stop lasts until a forward has noticed it.
 func TestTLSClientOutlivesGateways(t *testing.T) {
 	lab.ParallelUnlimited(t)
 	for name, useSockets := range map[string]bool{"tun": false, "forward to terminate": true} {
@@ -43,6 +44,9 @@ func TestTLSClientOutlivesGateways(t *testing.T) {
 				{tunnel.Hub, (*lab.Gateway).Kill}, {tunnel.Site, (*lab.Gateway).Kill},
 			} {
 				fault.end(fault.gateway)
+				if i == 0 && useSockets {
+					tunnel.Site.AwaitOutput("server is unreachable")
+				}
 				fault.gateway.Start()
 				lab.Eventually(t, lab.HangGuard, func() string {
 					if !device.Running() {

@@ -89,7 +89,8 @@ type ForwardConfig struct {
 	// 0. The server must expect the header.
 	ProxyProtocol bool
 
-	// DialTimeout is how long To may take to answer. The default is 30 s.
+	// DialTimeout is how long To may take to answer. By default, To counts as unreachable after 30 s, and a client
+	// that was already accepted waits up to 3 minutes for it to return.
 	DialTimeout time.Duration
 
 	// Connections limits the open connections. Further clients wait in the listener's backlog. The default is

@@ -24,14 +24,21 @@ const (
 	acceptPause     = 50 * time.Millisecond // A failed accept is retried after this time.
 	firstProbe      = 250 * time.Millisecond
 	lastProbe       = 5 * time.Second
+	// clientTimeout is how long an accepted client may wait for its server. TCP should repeat a SYN for that long
+	// (RFC 1122 section 4.2.3.5), so most clients give up first, and try again.
+	clientTimeout = 3 * time.Minute
 )
 
 // A Forwarder listens on the host and relays each connection through the tunnel to one server.
 //
 // The kernel accepts a connection before the Forwarder can ask the server. To let clients see that the server is
 // down, the Forwarder therefore listens only while the server is reachable. When a connection to the server fails,
-// its client is reset and the listener is paused, so that the host refuses further clients. A health check thus
-// notices the failure at its second attempt at the latest.
+// the listener is paused, so that the host refuses further clients. A health check thus notices the failure at its
+// second attempt at the latest.
+//
+// The client of that connection can no longer be refused, and libmosquitto never reconnects after a reset during its
+// TLS handshake. The client is therefore reset at once only if the server has refused it. Otherwise it waits until
+// the server is reachable again, for as long as [ForwardConfig.DialTimeout] allows.
 //
 // While it is paused, the Forwarder probes the server at intervals that grow from 250 ms to 5 s. It starts in this
 // state.
@@ -44,6 +51,8 @@ type Forwarder struct {
 	slots    chan struct{} // slots holds one element per open connection.
 	retry    chan struct{} // retry asks for an immediate probe. Its capacity is 1.
 	running  sync.WaitGroup
+	// clientTimeout limits the time from accepting a client until its server has answered.
+	clientTimeout time.Duration
 
 	rechecking sync.Mutex
 }
@@ -62,12 +71,14 @@ func (s *Stack) Forward(ctx context.Context, cfg ForwardConfig) (*Forwarder, err
 	if !s.isSource(cfg.Source, to) {
 		return nil, fmt.Errorf("forward %s: to %s: from %s: %w: the stack needs an address of the same family to connect from", cfg.From, to, cfg.Source, ErrAddress)
 	}
+	timeout := positiveOr(cfg.DialTimeout, clientTimeout)
 	cfg.DialTimeout, cfg.Connections = positiveOr(cfg.DialTimeout, dialTimeout), positiveOr(cfg.Connections, defaultForwards)
 	l, err := cfg.listener(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("forward %s: %w", cfg.From, err)
 	}
 	f := &Forwarder{cfg: cfg, stack: s, listener: l, slots: make(chan struct{}, cfg.Connections), retry: make(chan struct{}, 1)}
+	f.clientTimeout = timeout
 	f.group.Counters, f.group.Memory = &s.forwards, s.memory
 	ctx, f.cancel = context.WithCancel(ctx)
 	if err := s.register(f); err != nil {
@@ -174,11 +185,31 @@ func (f *Forwarder) dial(ctx context.Context, source netip.Addr) (Stream, error)
 	return f.stack.Dial(ctx, netip.AddrPortFrom(source, 0), f.cfg.To)
 }
 
+// dialForClient connects to the server for an accepted client, and returns the listener's generation at that attempt.
+// After an outage it dials only once more, because each failure pauses the listener for all clients.
+func (f *Forwarder) dialForClient(ctx context.Context, source netip.Addr, generation int) (Stream, int, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, f.clientTimeout, system.ETIMEDOUT)
+	defer cancel()
+	far, err := f.dial(ctx, source)
+	if err == nil || errors.Is(err, budget.ErrFull) || errors.Is(err, system.ECONNREFUSED) {
+		return far, generation, err
+	}
+	f.listener.Pause(generation, err)
+	next, err := f.listener.AwaitResume(ctx)
+	if err != nil {
+		return nil, generation, err
+	}
+	far, err = f.dial(ctx, source)
+	return far, next, err
+}
+
 // accept serves clients until the listener is paused, and returns the reason.
 func (f *Forwarder) accept(ctx context.Context, generation int) error {
 	for {
 		select {
 		case f.slots <- struct{}{}:
+		case <-f.listener.Paused(): // The clients that hold the slots may be waiting for the next probe.
+			return f.listener.Err()
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -216,7 +247,7 @@ func (f *Forwarder) connect(ctx context.Context, c net.Conn, generation int) {
 		socket.Reset()
 		return
 	}
-	far, err := f.dial(ctx, source)
+	far, generation, err := f.dialForClient(ctx, source, generation)
 	if errors.Is(err, budget.ErrFull) { // This is not the server's fault either.
 		f.stack.forwards.Refused.Add(1)
 		socket.Reset()

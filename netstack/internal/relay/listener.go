@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,11 +25,13 @@ type Listener struct {
 	listener   net.Listener
 	generation int
 	paused     error // paused is the reason for the pause, or nil while listening.
+	// ended is closed when the generation ends, and resumed when the next one starts.
+	ended, resumed chan struct{}
 }
 
 // NewListener takes over first and pauses it. listen opens a replacement where one is needed.
 func NewListener(first net.Listener, listen func(context.Context) (net.Listener, error)) *Listener {
-	l := &Listener{listen: listen, listener: first}
+	l := &Listener{listen: listen, listener: first, ended: make(chan struct{})}
 	l.Pause(0, ErrPaused)
 	return l
 }
@@ -44,7 +47,41 @@ func (l *Listener) Resume(ctx context.Context) (generation int, err error) {
 	l.listener = next
 	l.paused = nil
 	l.generation++
+	l.ended = make(chan struct{})
+	close(l.resumed)
 	return l.generation, nil
+}
+
+// AwaitResume waits while the listener is paused, and then returns its generation.
+func (l *Listener) AwaitResume(ctx context.Context) (generation int, err error) {
+	l.mu.Lock()
+	resumed := l.resumed
+	l.mu.Unlock()
+	select {
+	case <-resumed:
+	case <-ctx.Done():
+		return 0, context.Cause(ctx)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.generation, nil
+}
+
+// Paused returns a channel that is closed when the current generation has ended.
+func (l *Listener) Paused() <-chan struct{} {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.ended
+}
+
+// Err returns nil while the listener accepts connections. Otherwise the error wraps ErrPaused and the reason.
+func (l *Listener) Err() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.paused == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: %w", ErrPaused, l.paused)
 }
 
 // Accept waits for a connection. After Pause, the error wraps ErrPaused and the reason.
@@ -53,12 +90,10 @@ func (l *Listener) Accept() (net.Conn, error) {
 	current := l.listener
 	l.mu.Unlock()
 	c, err := current.Accept()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if err != nil && l.paused != nil {
-		err = fmt.Errorf("%w: %w", ErrPaused, l.paused)
+	if err != nil {
+		return nil, cmp.Or(l.Err(), err)
 	}
-	return c, err
+	return c, nil
 }
 
 // Pause stops listening and resets the connections in the backlog. It does nothing if the
@@ -69,8 +104,15 @@ func (l *Listener) Pause(generation int, reason error) {
 	if l.generation != generation || l.paused != nil {
 		return
 	}
-	l.paused = reason
+	l.endGeneration(reason)
 	l.stopListening()
+}
+
+// endGeneration records a pause. The caller holds mu.
+func (l *Listener) endGeneration(reason error) {
+	l.paused = reason
+	l.resumed = make(chan struct{})
+	close(l.ended)
 }
 
 // Close releases the port or the socket file.
@@ -78,7 +120,7 @@ func (l *Listener) Close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.paused == nil {
-		l.paused = net.ErrClosed
+		l.endGeneration(net.ErrClosed)
 	}
 	l.listener.Close()
 }
