@@ -42,6 +42,8 @@ const (
 	initialTimeout = time.Second
 	// maxAckDelay is how long a peer may delay an acknowledgement (RFC 9000 section 18.2).
 	maxAckDelay = 25 * time.Millisecond
+	// MaxReceiptInterval is how long a peer may delay a receipt (SPEC.md section 18.2).
+	MaxReceiptInterval = 100 * time.Millisecond
 )
 
 // Timeout returns how long the acknowledgement of a small packet may take: the probe
@@ -67,5 +69,5 @@ func (p Path) TransmitTime(bytes int) time.Duration {
 // fill it, the queue that exceeds the sender's own slows them down.
 func (p Path) ReceiptInterval() time.Duration {
 	rtt := max(p.RTT, p.LatestRTT)
-	return min(max(rtt/4, rtt-p.MinRTT-targetDelay, time.Millisecond), 100*time.Millisecond)
+	return min(max(rtt/4, rtt-p.MinRTT-targetDelay, time.Millisecond), MaxReceiptInterval)
 }

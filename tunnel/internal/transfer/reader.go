@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"sheaf/tunnel/internal/congestion"
 	"sheaf/tunnel/internal/datagram"
 )
 
@@ -105,10 +106,16 @@ func (r *reader) hasGap() bool {
 
 // schedule starts the timer if a receipt is owed. The caller holds mu.
 func (r *reader) schedule() {
-	if !r.in.owed || r.scheduled || r.stopped {
+	if !r.in.owed || r.stopped || r.scheduled && !r.in.probed {
 		return
 	}
 	path, _ := r.cfg.Path.Estimates()
+	if r.in.probed { // The writer's timeout has expired, so this end's recent round trips may be longer than the writer's.
+		path = congestion.Path{RTT: path.MinRTT, MinRTT: path.MinRTT}
+	}
+	if r.scheduled && !r.timer.Stop() {
+		return // The receipt is about to be sent.
+	}
 	wait := max(time.Until(r.answered.Add(path.ReceiptInterval())), 0)
 	r.scheduled = true
 	if r.timer == nil {

@@ -301,6 +301,9 @@ func (s *sender) expiry(p congestion.Path) time.Time {
 	if !p.Policed { // A policer delays nothing that it passes.
 		since = since.Add(p.TransmitTime(2 * maxChunk))
 	}
+	if s.probes > 0 { // The peer's interval follows its own estimate of the round trip, which can be much longer.
+		return since.Add(p.Timeout() + congestion.MaxReceiptInterval)
+	}
 	return since.Add(p.Timeout() + p.ReceiptInterval())
 }
 

@@ -133,6 +133,50 @@ func TestStreamTakesOverFromBlockedDatagrams(t *testing.T) {
 	}
 }
 
+// nearby is a link whose timeout is much shorter than the longest interval between receipts.
+var nearby = netem.Link{Delay: ms / 2, Rate: 100e6, Queue: 1 << 20}
+
+// A reader spaces its receipts by its own estimate of the round trip, which one stall can raise far above the writer's.
+func TestLateReceiptsAreNoBlockage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, b := newPair(t, nearby, nearby, 1)
+		b.locked(func() {
+			b.fault = func([]byte) []time.Duration { return []time.Duration{100 * ms} }
+		})
+		transfer(t, a, b, 1e6)
+		a.writer.mu.Lock()
+		defer a.writer.mu.Unlock()
+		if paused := a.out.paused; !paused.IsZero() {
+			t.Errorf("the stream has taken over until %v", paused)
+		}
+	})
+}
+
+// A writer before release 0.9.0 gives up on its chunks after three of its own timeouts.
+func TestProbeIsAnsweredAtOnceAfterAStall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, b := newPair(t, nearby, nearby, 1)
+		b.locked(func() { b.link.Delay = 5 * time.Second })
+		b.carry(0, func() {})
+		time.Sleep(6 * time.Second)
+		var receipts []time.Time
+		b.locked(func() {
+			b.link = nearby
+			b.fault = func([]byte) []time.Duration {
+				receipts = append(receipts, time.Now())
+				return []time.Duration{0}
+			}
+		})
+		path, _ := a.Estimates()
+		transfer(t, a, b, 1e6)
+		b.locked(func() {
+			if len(receipts) < 2 || receipts[1].Sub(receipts[0]) > 2*path.Timeout() {
+				t.Errorf("the first receipts left at %v, and the writer's timeout is %v", receipts[:min(len(receipts), 2)], path.Timeout())
+			}
+		})
+	})
+}
+
 // A delay that exceeds the timeout costs a probe, and not the whole window.
 func TestDelaySpikeRepeatsLittle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
