@@ -52,10 +52,7 @@ func TestDDS(t *testing.T) {
 		gateways := l.Configure(lab.TunnelOptions{Offload: true})
 		gateways[0].ReplaceInConfig("allowed =", sitesPeer+"\nallowed =")
 		gateways[1].ReplaceInConfig("allowed =", hubsPeer+"\nallowed =")
-		for _, g := range gateways {
-			g.Start()
-		}
-		l.WaitUp(gateways...)
+		l.StartAll(gateways...)
 		return l.Clients(), l.Broker()
 	}
 	t.Run("between the LANs", func(t *testing.T) {

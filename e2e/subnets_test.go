@@ -45,10 +45,7 @@ func TestIdenticalSubnets(t *testing.T) {
 		name := fmt.Sprintf("name = %q\n", s.Router.Name)
 		hub.ReplaceInConfig(name, name+fmt.Sprintf("map = { '192.168.1.0/24' = '%v/24', 'fd00:aa::/64' = '%v' }\n", s.Net4.Addr(), s.Net6))
 	}
-	for _, g := range gateways {
-		g.Start()
-	}
-	l.WaitUp(gateways...)
+	l.StartAll(gateways...)
 	for _, g := range sites {
 		s := g.Site
 		roundTrip(s.LAN, broker.Host4)

@@ -18,10 +18,7 @@ func TestGuestBroker(t *testing.T) {
 		l.Clients(): guestTables(l, 1, 1, ""), l.Broker(): guestTables(l, 2, 2, "between = true"),
 	}})
 	withoutRoot(l, gateways...)
-	for _, g := range gateways {
-		g.Start()
-	}
-	l.WaitUp(gateways...)
+	l.StartAll(gateways...)
 	far, near, brokerID := guestID{1, 1}, guestID{2, 1}, guestID{2, 2}
 	h := &hypervisor{Lab: l, outer: t, guests: []*guest{
 		powerOn(l.Clients().Router, machine{name: "far", nics: guestNICs(l, far)}),

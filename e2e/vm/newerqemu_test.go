@@ -67,10 +67,7 @@ func TestNewerQEMU(t *testing.T) {
 	text := strings.Replace(guestTables(l, 1, 1, ""), "dial = true", "dial = false", 1)
 	gateways := l.Configure(lab.TunnelOptions{Ports: map[*lab.Site]string{l.Clients(): text}})
 	withoutRoot(l, gateways[0])
-	for _, g := range gateways {
-		g.Start()
-	}
-	l.WaitUp(gateways...)
+	l.StartAll(gateways...)
 	m := machine{name: "newer", nics: guestNICs(l, at), emulator: q}
 	for i := range m.nics {
 		m.nics[i].msix = true

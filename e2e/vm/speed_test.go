@@ -53,10 +53,7 @@ func TestGuestPacketRate(t *testing.T) {
 	l := lab.New(t, 2)
 	gateways := l.Configure(lab.TunnelOptions{Ports: map[*lab.Site]string{l.Clients(): guestTables(l, 1, 1, "")}})
 	withoutRoot(l, gateways[0])
-	for _, g := range gateways {
-		g.Start()
-	}
-	l.WaitUp(gateways...)
+	l.StartAll(gateways...)
 	at := guestID{1, 1}
 	user := portKind{"user", 8}
 	g := boot(l.Clients().Router, machine{name: "paced", nics: append(guestNICs(l, at), nic{kind: user.name, mac: at.mac(user)})})

@@ -61,10 +61,7 @@ func newVsockLab(t *testing.T) *vsockLab {
 		t.Fatal(err)
 	}
 	l.Broker().StartMosquitto("")
-	for _, g := range gateways {
-		g.Start()
-	}
-	l.WaitUp(gateways...)
+	l.StartAll(gateways...)
 	return l
 }
 

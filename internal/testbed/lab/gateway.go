@@ -51,11 +51,26 @@ type TunnelOptions struct {
 func (l *Lab) Tunnel(o TunnelOptions) []*Gateway {
 	l.T.Helper()
 	gateways := l.Configure(o)
+	l.StartAll(gateways...)
+	return gateways
+}
+
+// StartAll starts the gateways, and waits until all lanes are up. The broker's gateway starts first, because a site
+// whose first attempt over QUIC goes unanswered may connect over TLS.
+func (l *Lab) StartAll(gateways ...*Gateway) {
+	l.T.Helper()
 	for _, g := range gateways {
-		g.Start()
+		if g.Site == l.Broker() {
+			g.Start()
+			g.AwaitControlSocket()
+		}
+	}
+	for _, g := range gateways {
+		if g.Site != l.Broker() {
+			g.Start()
+		}
 	}
 	l.WaitUp(gateways...)
-	return gateways
 }
 
 // Configure makes keys and configuration files, in the order of the sites.
