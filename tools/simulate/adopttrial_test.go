@@ -116,6 +116,9 @@ func (t *adoptionTrial) faultOf(f incident) fault {
 	default:
 		k.begin = func(*fault, *site) func() { return t.beginAtHosts(&f) }
 	}
+	if !k.available() { // The fault keeps its time, so that both runtimes judge a case by the same deadlines.
+		k = kind{mild: k.mild, begin: func(*fault, *site) func() { return nil }}
+	}
 	k.name = string(f.Kind)
 	return fault{&k, f.At, f.Length, gateway, 1}
 }
