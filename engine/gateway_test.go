@@ -327,3 +327,25 @@ func eventually(t testing.TB, what string, holds func() bool) {
 		}
 	}
 }
+
+// The connection's close also gives the reason, but it is a single packet, which a gateway that has exited cannot repeat.
+func TestLanesAnnounceAShutdown(t *testing.T) {
+	texts, _ := userspaceTexts(t, echoServer(t), "quic")
+	mayGoOn := make(chan struct{})
+	defer close(mayGoOn)
+	broker := startWith(t, texts[1], slog.New(slog.DiscardHandler), func(g *Gateway) {
+		closeMain := g.path.local.closeMain
+		g.path.local.closeMain = func() error {
+			<-mayGoOn // The tunnel closes after the ports.
+			return closeMain()
+		}
+	})
+	clients := start(t, texts[0])
+	waitUp(t, clients, broker)
+	go broker.stop()
+	peer := clients.g.path.peers.ByName("broker")
+	eventually(t, "a lane to end", func() bool { return peer.Fault() != nil })
+	if err := peer.Fault(); !errors.Is(err, tunnel.ReasonShutdown) {
+		t.Error(err)
+	}
+}

@@ -73,7 +73,9 @@ func (h *Health) PeerRestarted() {
 func (h *Health) End(now time.Duration, cause error) (repeats int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.ended = cause
+	if h.running || !followsShutdown(cause, h.ended) {
+		h.ended = cause
+	}
 	if !h.running {
 		h.failures++
 		return h.failures
@@ -89,6 +91,13 @@ func (h *Health) End(now time.Duration, cause error) (repeats int) {
 	h.running = false
 	h.downSince.Store(int64(now))
 	return h.short
+}
+
+// followsShutdown reports whether a handshake has failed only because it used the connection of a peer that had
+// announced its shutdown. That happens if the connection's close is lost.
+func followsShutdown(cause, previous error) bool {
+	isConnectionGone := errors.Is(cause, tunnel.ReasonLost) || errors.Is(cause, tunnel.ReasonRestarted)
+	return isConnectionGone && errors.Is(previous, tunnel.ReasonShutdown)
 }
 
 // IsDown reports whether the lane has no epoch, or a silent peer.

@@ -80,3 +80,25 @@ func TestEpochEnds(t *testing.T) {
 		}
 	}
 }
+
+// If the packet that closes a stopped peer's connection is lost, the lane begins another handshake on that connection.
+func TestShutdownExplainsTheEndOfItsConnection(t *testing.T) {
+	for later, want := range map[tunnel.Reason]tunnel.Reason{
+		tunnel.ReasonLost:      tunnel.ReasonShutdown,
+		tunnel.ReasonRestarted: tunnel.ReasonShutdown,
+		tunnel.ReasonVersion:   tunnel.ReasonVersion,
+	} {
+		var h Health
+		h.Begin(time.Second, steady)
+		h.End(2*time.Second, &tunnel.ResetError{Reason: tunnel.ReasonShutdown, Remote: true})
+		h.End(3*time.Second, &tunnel.ResetError{Reason: later})
+		if got := h.Fault(3 * time.Second); !errors.Is(got, want) {
+			t.Errorf("after %q, the fault is %q, want %q", later, got, want)
+		}
+		h.Begin(4*time.Second, steady)
+		h.End(5*time.Second, &tunnel.ResetError{Reason: later})
+		if got := h.Fault(5 * time.Second); !errors.Is(got, later) {
+			t.Errorf("the next epoch has ended with %q, want %q", got, later)
+		}
+	}
+}

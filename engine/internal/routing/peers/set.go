@@ -171,11 +171,13 @@ func (s *Set) Sum() status.Peer {
 	return sum.Status()
 }
 
-// Start runs the lanes of all present and future peers until ctx ends.
+// Start runs the lanes of all present and future peers until ctx ends. They then tell the peers that the gateway stops.
 func (s *Set) Start(ctx context.Context) {
+	running, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	context.AfterFunc(ctx, func() { cancel(tunnel.ReasonShutdown) })
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.running, s.stop, s.active = ctx, map[*Peer]context.CancelFunc{}, map[*Peer]struct{}{}
+	s.running, s.stop, s.active = running, map[*Peer]context.CancelFunc{}, map[*Peer]struct{}{}
 	for _, p := range s.Sorted() {
 		s.startPeer(p)
 	}
