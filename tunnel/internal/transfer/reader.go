@@ -106,7 +106,8 @@ func (r *reader) hasGap() bool {
 
 // schedule starts the timer if a receipt is owed. The caller holds mu.
 func (r *reader) schedule() {
-	if !r.in.owed || r.stopped || r.scheduled && !r.in.probed {
+	isTimerRight := r.scheduled && !r.in.probed
+	if !r.in.owed || r.stopped || isTimerRight {
 		return
 	}
 	path, _ := r.cfg.Path.Estimates()
