@@ -101,7 +101,7 @@ func TestStrictReversePathFilterNeedsEvidence(t *testing.T) {
 		drops   string
 		reached *status.Client
 		want    string
-	}{{"0", nil, "ok"}, {"1", nil, "warn"}, {"1", &status.Client{Address: siteDevice}, "skip"}, {"1", &status.Client{Connected: true}, "ok"}} {
+	}{{"0", nil, "ok"}, {"1", nil, "warn"}, {"1", &status.Client{Address: siteDevice}, "warn"}, {"1", &status.Client{Connected: true}, "ok"}} {
 		x := &trial{T: t, fakeHost: newFakeHost(t)}
 		x.start()
 		x.status.Peers[0].Reached = c.reached

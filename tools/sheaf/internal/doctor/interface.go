@@ -243,8 +243,6 @@ func (d *doctor) checkReversePath() {
 		d.ok("rp_filter", "strict, but it has dropped no packet")
 	case mode == rpFilterStrict && slices.ContainsFunc(d.clients(), isConnected):
 		d.ok("rp_filter", "strict, but a device is connected now")
-	case mode == rpFilterStrict && d.describePast() != "":
-		d.skip("rp_filter", "not checked: it is strict and may have dropped packets, and no device is connected to show that its own pass")
 	case mode == rpFilterStrict:
 		where := all
 		if b == rpFilterStrict {
