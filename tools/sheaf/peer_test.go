@@ -38,7 +38,7 @@ func TestPeerCommandsOnRunningHub(t *testing.T) {
 		expectOutput(t, code, want, append([]string{"peer", "-c", p.Broker}, args...)...)
 	}
 	started(t, p.Broker)
-	peer(cli.ExitOK, "has no peers", "list")
+	peer(cli.ExitOK, `has no peers. Add one with "sheaf invite NAME -c `+p.Broker, "list")
 	expectOutput(t, cli.ExitOK, "0 of 0 up", "status", "-c", p.Broker)
 	peer(cli.ExitOK, "Added peer clients.\n", "add", "clients", "--fingerprint", p.Prints[0], "--allowed", "10.99.0.1")
 	peer(cli.ExitOK, "Added peer clients.\n", "add", "clients", "--fingerprint", p.Prints[0], "--allowed", "10.99.0.1/32")

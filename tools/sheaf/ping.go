@@ -46,8 +46,8 @@ reply, with a timeout that adapts to the link.
 
 The exit code is 0 if every lane replied at least once, 1 if a lane never replied,
 and 2 if the peer is unknown or no gateway is running.`,
-		Example: `  sudo sheaf ping datacentre
-  sudo sheaf ping datacentre --count 100 --interval 200ms`,
+		Example: `  sudo sheaf ping hub
+  sudo sheaf ping hub --count 100 --interval 200ms`,
 		RunE: gateway.RunE(func(cmd *cobra.Command, client *engine.Client, args []string) error {
 			switch {
 			case len(args) != 1:
@@ -59,7 +59,7 @@ and 2 if the peer is unknown or no gateway is running.`,
 			}
 			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 			defer stop()
-			return o.ping(ctx, client, args[0], cmd.OutOrStdout())
+			return o.ping(ctx, client, args[0], cmd.OutOrStdout(), cli.Shell(cmd))
 		}),
 	}
 	f := cmd.Flags()
@@ -90,7 +90,7 @@ func (c countOrConfig) Set(s string) error {
 }
 
 // ping asks as often as wanted, or until ctx ends, and sums up.
-func (o *pingOptions) ping(ctx context.Context, client *engine.Client, peer string, w io.Writer) error {
+func (o *pingOptions) ping(ctx context.Context, client *engine.Client, peer string, w io.Writer, shell display.Shell) error {
 	tick := time.Tick(o.interval)
 	trips := roundTrips{of: map[string][]time.Duration{}}
 	for {
@@ -101,7 +101,7 @@ func (o *pingOptions) ping(ctx context.Context, client *engine.Client, peer stri
 		if err != nil {
 			return err
 		}
-		if line := trips.add(&p); o.json {
+		if line := trips.add(&p, shell); o.json {
 			err = json.NewEncoder(w).Encode(p)
 		} else {
 			_, err = fmt.Fprintf(w, "%s: %s\n", display.Escape(peer), line)
@@ -135,11 +135,11 @@ type roundTrips struct {
 }
 
 // add takes those of a ping, and returns them as a line.
-func (r *roundTrips) add(p *engine.Ping) string {
+func (r *roundTrips) add(p *engine.Ping, shell display.Shell) string {
 	r.asked, r.last = r.asked+1, *p
 	var parts []string
 	if p.Carrier == "" {
-		parts = append(parts, `not connected (run "sheaf doctor" for the reason)`)
+		parts = append(parts, fmt.Sprintf(`not connected (run "%s" for the reason)`, shell.Command("sheaf doctor")))
 	} else if p.Link > 0 {
 		r.link = append(r.link, p.Link)
 		parts = append(parts, fmt.Sprintf("link (%s) %s", p.Carrier, display.Milliseconds(p.Link)))

@@ -25,7 +25,7 @@ func TestPing(t *testing.T) {
 	try(cli.ExitUnusable, "1 or more", "ping", "broker", "-c0")
 	try(cli.ExitUnusable, "more than 0", "ping", "broker", "-i0")
 	stop, _, _ := started(t, p.Clients)
-	try(cli.ExitFailing, `(?s)not connected.*bulk lane +0 of 1`, "ping", "broker", "-c1")
+	try(cli.ExitFailing, `(?s)not connected \(run "sheaf doctor -c \S+" .*bulk lane +0 of 1`, "ping", "broker", "-c1", "--config", p.Clients)
 	try(cli.ExitUnusable, `no peer "a&b/c"`, "ping", "a&b/c")
 	stop()
 	startPair(t, p)

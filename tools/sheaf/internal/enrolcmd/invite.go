@@ -168,7 +168,8 @@ func (c *inviteCommand) issue(cmd *cobra.Command, cfg *engine.Config, store engi
 func (c *inviteCommand) explainHubs(w io.Writer, cfg *engine.Config) {
 	if setkeys.EnrollingHub(cfg) == "" {
 		fmt.Fprintf(w, "\nWarning: the token leads to %s, which is not in the list of hubs in [sites].\n"+
-			"If this hub does not answer there, revoke the token, run \"sheaf set hub.endpoint=HOST\", and invite the site again.\n", cfg.Enrol.Endpoint)
+			"If this hub does not answer there, revoke the token, run \"%s\", and invite the site again.\n",
+			cfg.Enrol.Endpoint, c.host.Shell(c.config).Command("sheaf set hub.endpoint=HOST"))
 	}
 	switch {
 	case !setkeys.HasSeveralHubs(cfg, nil):

@@ -18,7 +18,7 @@ import (
 )
 
 // writeBills writes the bill of each listed peer, and the sum of all bills.
-func writeBills(w io.Writer, list *engine.PeerList, q *engine.PeerQuery) {
+func writeBills(w io.Writer, list *engine.PeerList, q *engine.PeerQuery, shell display.Shell) {
 	t := display.NewTable("peer", "state", "last seen", "\twith sheaf", "\tsaved", "\tcost", "\tper 30 days", "\tforecast", "\tbudget", "")
 	total, early := &list.Bills.Current, false
 	if q.Previous {
@@ -42,7 +42,7 @@ func writeBills(w io.Writer, list *engine.PeerList, q *engine.PeerQuery) {
 		}
 		t.Add(p.Name, stateOf(list, p), lastSeen(list, p), display.Size(float64(b.Link)), view.Saved(b.Usage), cost, formatRate(b.Rate, b.Early), forecast, budget, budgetNote(b))
 	}
-	writeTable(w, t, list)
+	writeTable(w, t, list, shell)
 	view.WriteFleetBill(w, total, q.Previous)
 	if early {
 		fmt.Fprintln(w, "  * marks an early estimate from less than a day of traffic")

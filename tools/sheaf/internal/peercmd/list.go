@@ -81,9 +81,9 @@ recent rate, which you can compare with the verdict of "sheaf replay".`,
 				writeCSV(text, &list, &q)
 				out = display.Raw(out) // The fields are escaped, and a byte-order mark must not be.
 			case bills:
-				writeBills(text, &list, &q)
+				writeBills(text, &list, &q, cli.Shell(cmd))
 			default:
-				writeList(text, &list)
+				writeList(text, &list, cli.Shell(cmd))
 			}
 			_, err = text.WriteTo(out)
 			return err
@@ -104,7 +104,7 @@ recent rate, which you can compare with the verdict of "sheaf replay".`,
 }
 
 // writeList writes a row for each listed peer, with its traffic since the gateway started.
-func writeList(w io.Writer, list *engine.PeerList) {
+func writeList(w io.Writer, list *engine.PeerList, shell display.Shell) {
 	t := display.NewTable("peer", "state", "last seen", "version", "subnets", "\twithout sheaf", "\twith sheaf", "\tratio")
 	for i := range list.Peers {
 		p := &list.Peers[i]
@@ -120,7 +120,7 @@ func writeList(w io.Writer, list *engine.PeerList) {
 	if len(list.Attention) > 0 {
 		t.AddColumn("problems", func(row int) string { return problemsOf(&list.Peers[row]) })
 	}
-	writeTable(w, t, list)
+	writeTable(w, t, list, shell)
 	writeSettings(w, list)
 	writeDirect(w, list)
 	if list.Bills != nil && list.Bills.Current.OverBudget > 0 {
@@ -161,7 +161,7 @@ func lastSeen(list *engine.PeerList, p *engine.PeerSummary) string {
 }
 
 // writeTable writes the rows of a list, and a line that counts all peers by state.
-func writeTable(w io.Writer, t *display.Table, list *engine.PeerList) {
+func writeTable(w io.Writer, t *display.Table, list *engine.PeerList, shell display.Shell) {
 	if len(t.Rows) > 0 {
 		t.Write(w)
 		fmt.Fprintln(w)
@@ -174,7 +174,7 @@ func writeTable(w io.Writer, t *display.Table, list *engine.PeerList) {
 		}
 	}
 	if total == 0 {
-		fmt.Fprintln(w, `The gateway has no peers. Add one with "sheaf invite" or "sheaf peer add".`)
+		fmt.Fprintln(w, shell.Adapt(`The gateway has no peers. Add one with "sheaf invite NAME" or "sheaf peer add NAME".`))
 		return
 	}
 	fmt.Fprintf(w, "  %s: %s", display.Count(uint64(total), "peer"), strings.Join(states, ", "))

@@ -265,7 +265,8 @@ func (r *rotation) checkReady(ctx context.Context) error {
 		r.printf("  and %d more\n", len(waiting)-maxListed)
 	}
 	if replica.DirOf(r.cfg).MayBeShared() {
-		r.printf("This replica sees only its own sites. Use --force once \"sheaf peer list\" shows each site as up and current on one of the replicas.\n")
+		r.printf("This replica sees only its own sites. Use --force once \"%s\" shows each site as up and current on one of the replicas.\n",
+			r.host.Shell(r.path).Command("sheaf peer list"))
 	}
 	r.printf("Repeat the command later. With --force, these peers connect again only once you have given them the new fingerprint.\n")
 	return cli.ExitCode(cli.ExitFailing)
