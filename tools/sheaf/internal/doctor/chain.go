@@ -187,7 +187,7 @@ func (d *doctor) gatewayGap() gap {
 // chain returns the links of a running gateway in the order in which a client's packet meets them. The last one stands
 // for what this host can never check.
 func (d *doctor) chain() []chainLink {
-	const idle = "doctor does not follow UDP; let a client try, and "
+	const idle = "doctor sees only open TCP connections; keep a client connected, and if it is still not seen, "
 	lan := chainLink{name: "this host's LAN", subjects: []string{subjectLAN}}
 	routes := chainLink{name: "the route into the tunnel", subjects: []string{"interface", "address", "routes", "ip rules", "rp_filter", string(status.QuestionBypass)}}
 	forwarding := chainLink{name: "forwarding", subjects: []string{"forwarding"}}

@@ -20,11 +20,11 @@ func TestConclusionNamesAClientOrTheFirstGap(t *testing.T) {
 	stopForwarding := func(x *trial) { x.set(x.T, "/proc/sys/net/ipv4/ip_forward", "0") }
 	for want, prepare := range map[string]func(*trial){
 		noDevice + "; 192.168.1.10 logged in at 10.2.0.10:1883 5 s ago": reach(siteDevice, status.LoginAccepted),
-		"but no login was seen":                                    reach(siteDevice, status.LoginUnseen),
-		"10.99.0.1, which is a gateway itself,":                    reach(netip.MustParseAddr("10.99.0.1"), status.LoginAccepted),
-		"first unchecked link is the clients' way to this gateway": func(*trial) {},
-		"first doubtful link is forwarding":                        stopForwarding,
-		"first missing link is the tunnel":                         func(x *trial) { x.status.Peers[0].Up = false },
+		"but no login was seen":                 reach(siteDevice, status.LoginUnseen),
+		"10.99.0.1, which is a gateway itself,": reach(netip.MustParseAddr("10.99.0.1"), status.LoginAccepted),
+		"first unchecked link is the clients' way to this gateway: doctor sees only open TCP connections; keep a client connected": func(*trial) {},
+		"first doubtful link is forwarding": stopForwarding,
+		"first missing link is the tunnel":  func(x *trial) { x.status.Peers[0].Up = false },
 		"5 s ago; the first doubtful link is forwarding": func(x *trial) {
 			reach(siteDevice, status.LoginAccepted)(x)
 			stopForwarding(x)
