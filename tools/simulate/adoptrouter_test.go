@@ -83,9 +83,7 @@ func (r *siteRouter) noteRules(p *process, areInstalled bool) {
 	w.note("RULES installed: %v", areInstalled)
 	switch {
 	case areInstalled:
-		w.locked(func() { p.hasFallenBack = false })
 		r.onInstall()
-	case read(w, &p.hasFallenBack): // The previous settings had not adopted the server.
 	case !read(w, &p.stopping) && !r.hasLackedMemory():
 		w.find(rulesRemoved, "the gateway still runs")
 	}

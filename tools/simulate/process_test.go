@@ -32,8 +32,6 @@ type process struct {
 	steered  map[netip.AddrPort][]netip.Prefix // steered holds the sources for each adopted server.
 	stopping bool                              // stopping is set once the gateway has been told to stop.
 	killed   bool                              // After killed is set, the gateway's actions have no effect.
-	// hasFallenBack is set from a return to settings without adoption until the gateway next installs its rules.
-	hasFallenBack bool
 }
 
 // deviceQueue is the number of packets that a TUN interface queues.
@@ -189,12 +187,6 @@ func (p *process) Handle(_ context.Context, r slog.Record) error {
 		line += " " + a.String()
 	}
 	p.site.w.note("%s", line)
-	switch r.Message {
-	case "using the hub's settings":
-		p.site.w.locked(func() { p.site.hasSettings = true })
-	case "returned to the previous settings":
-		p.site.w.locked(func() { p.hasFallenBack = !p.site.hasSettings })
-	}
 	if logged := p.site.w.plan.logged; logged != nil {
 		logged(p.site, r)
 	}

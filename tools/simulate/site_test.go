@@ -33,8 +33,6 @@ type site struct {
 	process   *process   // process is nil while no gateway runs.
 	killed    []*process // killed has the earlier processes that were killed.
 	revoked   bool       // revoked makes the next gateway start without its peer's key.
-	// hasSettings is set once the site has confirmed settings of its hub, all of which adopt the same servers.
-	hasSettings bool
 }
 
 const gatewayPort, maxGateways = 4747, 5

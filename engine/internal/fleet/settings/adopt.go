@@ -59,3 +59,21 @@ func (m *merged) mergeAdopted(s *config.Sites) {
 		m.kept |= sitekeys.KeptAdopt
 	}
 }
+
+// steered returns the configuration in effect, without the adopted servers and subnets that only settings on trial have.
+// Steering those would reset working connections while the tunnel is down, and again if the trial fails. A server that is
+// given back does not wait for the trial, because the hub no longer serves it.
+func (s *Site) steered() *config.Config {
+	if s.applied.ID() == s.machine.good.ID() {
+		return s.effect.Config
+	}
+	confirmed, _ := s.machine.good.decode()
+	cfg := new(*s.effect.Config)
+	cfg.Adopted = slices.DeleteFunc(slices.Clone(cfg.Adopted), func(a config.AdoptedServer) bool {
+		return !slices.ContainsFunc(confirmed.Adopted, func(c config.AdoptedServer) bool { return c.Server == a.Server })
+	})
+	cfg.AdoptedFrom = slices.DeleteFunc(slices.Clone(cfg.AdoptedFrom), func(subnet netip.Prefix) bool {
+		return !slices.ContainsFunc(confirmed.AdoptedFrom, subnet.Overlaps)
+	})
+	return cfg
+}

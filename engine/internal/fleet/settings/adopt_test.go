@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"sheaf/engine/config"
 )
@@ -68,5 +69,54 @@ func TestSiteCanDeclineAdoption(t *testing.T) {
 		if m := merge(siteConfig(own, ""), adopting(), Host{HasStack: true}); m.kept != 0 {
 			t.Errorf("%q keeps %q although the hub adopts nothing", own, m.kept.Names())
 		}
+	}
+}
+
+// A steeringGateway records the servers and subnets that it was last told to steer.
+type steeringGateway struct {
+	hublessGateway
+	steered string
+}
+
+func (g *steeringGateway) Adopt(cfg *config.Config, _ []config.Peer, _ Host) string {
+	var servers []netip.AddrPort
+	for _, a := range cfg.Adopted {
+		servers = append(servers, a.Server)
+	}
+	g.steered = fmt.Sprint(servers, cfg.AdoptedFrom)
+	return ""
+}
+
+func TestOnlyConfirmedSettingsAdoptMoreDevices(t *testing.T) {
+	const a, b, lan, wider, other = "192.0.2.1:1883", "192.0.2.2:1883", "10.1.0.0/24", "10.1.0.0/23", "10.2.0.0/24"
+	type adoption struct{ servers, subnets []string }
+	g := new(steeringGateway)
+	s := must(openSite(t.TempDir()))
+	s.Start(g)
+	for _, step := range []struct {
+		name             string
+		offered, onTrial adoption
+	}{
+		{"the first server waits", adoption{[]string{a}, []string{lan}}, adoption{}},
+		{"a second server waits", adoption{[]string{a, b}, []string{lan}}, adoption{[]string{a}, []string{lan}}},
+		{"a server is given back at once", adoption{[]string{b}, []string{lan}}, adoption{[]string{b}, []string{lan}}},
+		{"a second subnet waits", adoption{[]string{b}, []string{lan, other}}, adoption{[]string{b}, []string{lan}}},
+		{"a widened subnet keeps its devices", adoption{[]string{b}, []string{wider}}, adoption{[]string{b}, []string{wider}}},
+	} {
+		expect := func(when string, want adoption) {
+			s.step(time.Now())
+			if g.steered != fmt.Sprint(want.servers, want.subnets) {
+				t.Errorf("%s: %s the trial, the site steers %s, want %v", step.name, when, g.steered, want)
+			}
+		}
+		table := adopting(step.offered.servers...)
+		table.AdoptedFrom = nil
+		for _, subnet := range step.offered.subnets {
+			table.AdoptedFrom = append(table.AdoptedFrom, netip.MustParsePrefix(subnet))
+		}
+		s.machine.offer(time.Now(), "hub", Encode(nil, table))
+		expect("during", step.onTrial)
+		s.machine.step(time.Now(), observation{up: true})
+		expect("after", step.offered)
 	}
 }

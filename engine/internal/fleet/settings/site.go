@@ -453,7 +453,7 @@ func (s *Site) ownStatus() *status.Settings {
 
 // publish passes the site's state to its hubs, its status and its log.
 func (s *Site) publish() {
-	s.unadopted = s.gateway.Adopt(s.effect.Config, s.effect.hubs, s.effect.host)
+	s.unadopted = s.gateway.Adopt(s.steered(), s.effect.hubs, s.effect.host)
 	own, paths := s.report(), s.gateway.Paths(s.effect.Config)
 	s.eachHub(func(hub *config.Peer, link *Link, _ *tunnel.Peer) {
 		link.setPaths(paths)
