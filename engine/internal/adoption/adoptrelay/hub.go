@@ -247,12 +247,13 @@ func (h *Hub) updateAll() (changed bool) {
 	return changed
 }
 
-// Run keeps the names' addresses and the certificates up to date until ctx ends. It sets no timer while no server is
+// Run keeps the names' addresses and the certificates up to date until ctx ends. No timer wakes it while no server is
 // adopted.
 func (h *Hub) Run(ctx context.Context, listener Listener) {
 	if netstack.HasStack {
 		h.proofs.Sweep()
 	}
+	polls := time.Tick(tlsterm.PollInterval) // A look-up or a new entry must not postpone the next poll.
 	var lookups <-chan time.Time
 	for isDue := func(string) bool { return true }; ctx.Err() == nil; {
 		h.refresh(ctx, isDue, listener)
@@ -260,7 +261,7 @@ func (h *Hub) Run(ctx context.Context, listener Listener) {
 			lookups = time.After(hostnames.Interval)
 		}
 		isDue = h.names.IsNew
-		if h.await(ctx, lookups) {
+		if h.await(ctx, polls, lookups) {
 			lookups, isDue = nil, func(string) bool { return true }
 		}
 	}
@@ -268,11 +269,11 @@ func (h *Hub) Run(ctx context.Context, listener Listener) {
 
 // await polls the certificates until ctx ends, the entries change or the look-ups are due. It reports true in the last
 // case.
-func (h *Hub) await(ctx context.Context, lookups <-chan time.Time) (due bool) {
+func (h *Hub) await(ctx context.Context, polls, lookups <-chan time.Time) (due bool) {
 	for {
 		var poll <-chan time.Time
 		if !h.isEmpty() {
-			poll = time.After(tlsterm.PollInterval)
+			poll = polls
 		}
 		select {
 		case <-poll:
