@@ -61,8 +61,8 @@ func (m *merged) mergeAdopted(s *config.Sites) {
 }
 
 // steered returns the configuration in effect, without the adopted servers and subnets that only settings on trial have.
-// Steering those would reset working connections while the tunnel is down, and again if the trial fails. A server that is
-// given back does not wait for the trial, because the hub no longer serves it.
+// Steering those would reset working connections while the tunnel is down, and again if the trial fails. A server that the
+// applied settings lack is given back before they are confirmed, because the hub no longer serves it.
 func (s *Site) steered() *config.Config {
 	if s.applied.ID() == s.machine.good.ID() {
 		return s.effect.Config
