@@ -39,6 +39,7 @@ type drain struct {
 	beforeRound stream.Arrivals
 	calm        int // calm counts the last rounds that found the peer without a backlog, up to calmRounds.
 	// longestRound includes the delay of the link's queue, which the link's round trip may not reflect yet.
+	// An unanswered round counts up to the last arrival of the peer's bytes.
 	longestRound time.Duration
 	isAnswered   bool // isAnswered is set once a round has ended.
 }
@@ -238,6 +239,7 @@ func (d *drain) followBacklog(now, reserve time.Duration) {
 		d.postpone(arrivals.CutAt + reserve)
 	}
 	if awaitsPeer && d.inRound && arrivals.Bytes != d.arrived { // The peer's answer waits behind these bytes.
+		d.longestRound = max(d.longestRound, now-d.roundAt)
 		d.postpone(now + reserve)
 	}
 	d.arrived = arrivals.Bytes
