@@ -39,9 +39,8 @@ func TestDelay(t *testing.T) {
 }
 
 // A fan-out to 500 subscribers fits in 1 Mbit/s. Without the tunnel, each message would occupy the link for
-// 740 ms.
+// 740 ms. The test runs alone, because a broker that lacks CPU time spreads each fan-out over many frames.
 func TestLowBandwidthLink(t *testing.T) {
-	lab.Parallel(t)
 	l := lab.New(t, 2)
 	l.Broker().StartMosquitto()
 	l.Shape(1_000_000, 200*time.Millisecond)
