@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"sheaf/engine"
+	"sheaf/internal/base/advice"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/view"
@@ -90,7 +91,7 @@ func (c countOrConfig) Set(s string) error {
 }
 
 // ping asks as often as wanted, or until ctx ends, and sums up.
-func (o *pingOptions) ping(ctx context.Context, client *engine.Client, peer string, w io.Writer, shell display.Shell) error {
+func (o *pingOptions) ping(ctx context.Context, client *engine.Client, peer string, w io.Writer, shell advice.Shell) error {
 	tick := time.Tick(o.interval)
 	trips := roundTrips{of: map[string][]time.Duration{}}
 	for {
@@ -135,7 +136,7 @@ type roundTrips struct {
 }
 
 // add takes those of a ping, and returns them as a line.
-func (r *roundTrips) add(p *engine.Ping, shell display.Shell) string {
+func (r *roundTrips) add(p *engine.Ping, shell advice.Shell) string {
 	r.asked, r.last = r.asked+1, *p
 	var parts []string
 	if p.Carrier == "" {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"sheaf/internal/base/advice"
 	"sheaf/internal/base/system"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
@@ -60,7 +61,7 @@ func (d *doctor) checkBuffers() {
 	if len(small) > 0 {
 		command := "sysctl -w " + strings.Join(fix, " ")
 		advice := d.asRoot(command)
-		if d.shell.Sudo == display.SudoNeedless {
+		if d.shell.Sudo == advice.SudoNeedless {
 			advice = "ask this host's administrator to run: " + command
 		}
 		d.warn("UDP buffers", advice, "%s, less than the %s that QUIC asks for; bursts may be lost on a fast link", strings.Join(small, " and "), display.Size(udpBuffer))

@@ -12,13 +12,14 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/status"
+	"sheaf/internal/base/advice"
 	"sheaf/internal/base/usertext"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/view"
 )
 
 // writeBills writes the bill of each listed peer, and the sum of all bills.
-func writeBills(w io.Writer, list *engine.PeerList, q *engine.PeerQuery, shell display.Shell) {
+func writeBills(w io.Writer, list *engine.PeerList, q *engine.PeerQuery, shell advice.Shell) {
 	t := display.NewTable("peer", "state", "last seen", "\twith sheaf", "\tsaved", "\tcost", "\tper 30 days", "\tforecast", "\tbudget", "")
 	total, early := &list.Bills.Current, false
 	if q.Previous {

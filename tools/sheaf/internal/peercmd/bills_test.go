@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"sheaf/engine"
+	"sheaf/internal/base/advice"
 	"sheaf/tools/sheaf/internal/clitest"
-	"sheaf/tools/sheaf/internal/display"
 )
 
 const billedList = `{"at":"2030-06-20T12:00:00Z","states":{"up":1,"removed":1},"matched":2,"peers":[
@@ -37,7 +37,7 @@ func TestBillOutputs(t *testing.T) {
 		true: {"ago 7 B 0 B - - - - old", "month 2030-05-15, all peers: 7 B; saved 0 B peer,", "Z,2030-05-15,7,0,0,7,false,,false,,,,"},
 	} {
 		var out strings.Builder
-		writeBills(&out, &list, &engine.PeerQuery{Previous: previous}, display.Shell{})
+		writeBills(&out, &list, &engine.PeerQuery{Previous: previous}, advice.Shell{})
 		writeCSV(&out, &list, &engine.PeerQuery{Previous: previous})
 		for _, part := range want {
 			if !strings.Contains(strings.Join(strings.Fields(out.String()), " "), part) {
@@ -53,11 +53,11 @@ func TestOnlyAnExceededBudgetIsCalledOver(t *testing.T) {
 	for used, want := range map[uint64]string{5_000_000: "5.0 MB forecast over budget old", 5_000_001: "5.0 MB over budget old"} {
 		list.Peers[0].Bill.Link = used
 		var out strings.Builder
-		writeBills(&out, &list, &engine.PeerQuery{}, display.Shell{})
+		writeBills(&out, &list, &engine.PeerQuery{}, advice.Shell{})
 		clitest.WantWords(t, out.String(), want)
 	}
 	list.Bills.Previous.OverBudget = 1
 	var ended strings.Builder
-	writeBills(&ended, &list, &engine.PeerQuery{Previous: true}, display.Shell{})
+	writeBills(&ended, &list, &engine.PeerQuery{Previous: true}, advice.Shell{})
 	clitest.WantWords(t, ended.String(), "; 1 peer over budget")
 }

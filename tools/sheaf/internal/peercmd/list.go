@@ -14,6 +14,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/status"
+	"sheaf/internal/base/advice"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/view"
@@ -104,7 +105,7 @@ recent rate, which you can compare with the verdict of "sheaf replay".`,
 }
 
 // writeList writes a row for each listed peer, with its traffic since the gateway started.
-func writeList(w io.Writer, list *engine.PeerList, shell display.Shell) {
+func writeList(w io.Writer, list *engine.PeerList, shell advice.Shell) {
 	t := display.NewTable("peer", "state", "last seen", "version", "subnets", "\twithout sheaf", "\twith sheaf", "\tratio")
 	for i := range list.Peers {
 		p := &list.Peers[i]
@@ -161,7 +162,7 @@ func lastSeen(list *engine.PeerList, p *engine.PeerSummary) string {
 }
 
 // writeTable writes the rows of a list, and a line that counts all peers by state.
-func writeTable(w io.Writer, t *display.Table, list *engine.PeerList, shell display.Shell) {
+func writeTable(w io.Writer, t *display.Table, list *engine.PeerList, shell advice.Shell) {
 	if len(t.Rows) > 0 {
 		t.Write(w)
 		fmt.Fprintln(w)

@@ -8,7 +8,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/status"
-	"sheaf/tools/sheaf/internal/display"
+	"sheaf/internal/base/advice"
 )
 
 func TestListShowsWhichPeersNeedAttention(t *testing.T) {
@@ -18,7 +18,7 @@ func TestListShowsWhichPeersNeedAttention(t *testing.T) {
 		{Name: "wasteful", State: "up", Warning: "x", Problems: []status.Question{status.QuestionSavings, status.QuestionBypass}},
 	}, time.Time{})
 	var out strings.Builder
-	writeList(&out, &list, display.Shell{})
+	writeList(&out, &list, advice.Shell{})
 	want := regexp.MustCompile(`problems\n *fine +up .* -\n *refused +failing .* reachability\n *wasteful +up .* savings, bypass\n\n.*3 up; 1 up but failing; 1 with a warning\n`)
 	if !want.MatchString(out.String()) {
 		t.Errorf("got:\n%s", &out)

@@ -7,7 +7,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/status"
-	"sheaf/tools/sheaf/internal/display"
+	"sheaf/internal/base/advice"
 )
 
 func TestListShowsSettings(t *testing.T) {
@@ -18,7 +18,7 @@ func TestListShowsSettings(t *testing.T) {
 	}
 	show := func(search string, peers ...engine.PeerSummary) string {
 		var text strings.Builder
-		writeList(&text, new((&engine.PeerQuery{Search: search}).Apply(peers, time.Now())), display.Shell{})
+		writeList(&text, new((&engine.PeerQuery{Search: search}).Apply(peers, time.Now())), advice.Shell{})
 		return text.String()
 	}
 	all := show("", peers...)

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"sheaf/engine"
+	"sheaf/internal/base/advice"
 	"sheaf/tools/sheaf/internal/display"
 )
 
@@ -20,7 +21,7 @@ type Options struct {
 	Sort    string   // Sort is one of SortKeys.
 	Peers   []string // Peers names the peers to show. If it is empty, all are shown.
 	// Shell completes the suggested commands.
-	Shell display.Shell
+	Shell advice.Shell
 }
 
 // fewPeers is the largest number of peers whose details are shown separately by default.
