@@ -46,7 +46,7 @@ func TestAmbiguousInputHasNoVerdict(t *testing.T) {
 		if !regexp.MustCompile("No verdict: .*"+c.flag).MatchString(report) || strings.Contains(report, "30 days") {
 			t.Errorf("%s %s: %s", c.flag, c.value, report)
 		}
-		if got := sheaf(t, strings.NewReader(c.input), "replay", "--check", "-"); got.Code != cli.ExitFailing || !strings.Contains(got.Stdout, c.flag) {
+		if got := sheaf(t, strings.NewReader(c.input), "replay", "--check", "--budget", "1 GB", "-"); got.Code != cli.ExitFailing || !strings.Contains(got.Stdout, c.flag) {
 			t.Errorf("without %s %s: %+v", c.flag, c.value, got)
 		}
 		if got := sheaf(t, strings.NewReader(c.input), "replay", "--check", "--budget", "1 GB", c.flag, c.value, "-"); got.Code != cli.ExitOK {
