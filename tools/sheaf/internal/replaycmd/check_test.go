@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+	"time"
 
 	"sheaf/tools/replay"
 	"sheaf/tools/sheaf/internal/cli"
@@ -54,6 +55,38 @@ func TestCheckMakesNoForecast(t *testing.T) {
 	clitest.Must(t, json.Unmarshal([]byte(replayText(t, sensorLog(1, 5, 30), "--check", "--json")), &res))
 	if res.Verdict != nil || len(res.Split) > 0 || !res.Check.Passed {
 		t.Errorf("got %+v, %+v and %+v", res.Verdict, res.Split, res.Check)
+	}
+}
+
+// Without a budget there is no forecast, so the times decide nothing. Records that were misread were not tested.
+func TestCheckWithoutABudgetIgnoresDoubtsAboutTime(t *testing.T) {
+	twoSessions := steadyTimes(120)
+	twoClocks := steadyTimes(20)
+	for i := range twoSessions {
+		twoSessions[i] = twoSessions[i].Add(time.Duration(i/60) * 4 * time.Hour)
+	}
+	for i := range twoClocks {
+		twoClocks[i] = twoClocks[i].Add(time.Duration(i%2) * time.Hour)
+	}
+	stray := sensorLog(1, 20, 1) + `{"t":1790003600,"topic":"a","payload":""}`
+	for _, c := range []struct {
+		name, input string
+		code        int
+		want        string
+	}{
+		{"two sessions", readings(t, "192.0.2.2:5683", twoSessions), cli.ExitOK, "assumed: The gap of 4 h"},
+		{"two clocks", readings(t, "192.0.2.2:5683", twoClocks), cli.ExitOK, "assumed: The clock goes back many times"},
+		{"stray message", stray, cli.ExitOK, "assumed: The gap of 59 min"},
+		{"unknown field", strings.ReplaceAll(sensorLog(1, 5, 1), "topic", "destination"), cli.ExitFailing, "--fields topic="},
+		{"unknown field and stray message", strings.ReplaceAll(stray, "topic", "destination"), cli.ExitFailing, "--fields topic="},
+	} {
+		got := sheaf(t, strings.NewReader(c.input), "replay", "--check", "-")
+		if got.Code != c.code || !strings.Contains(got.Stdout+got.Stderr, c.want) {
+			t.Errorf("%s: %+v", c.name, got)
+		}
+		if got := sheaf(t, strings.NewReader(c.input), "replay", "--check", "--budget", "1000 GB", "-"); got.Code != cli.ExitFailing {
+			t.Errorf("%s, with a budget: %+v", c.name, got)
+		}
 	}
 }
 

@@ -142,9 +142,9 @@ The exit code is 0 if every readable packet was rebuilt exactly, even in a damag
 capture, 1 if one was not, and 2 if the command line or a file is invalid.
 
 --check is for CI. It prints one line for each file, and makes no forecast unless you
-give --budget. The notes go to standard error. The exit code is then also 1 if a file
-is ambiguous or has nothing to replay, or if a site's month with sheaf exceeds the
-budget or cannot be forecast.`,
+give --budget. The notes go to standard error. The exit code is then also 1 if a log's
+records are ambiguous, if a file has nothing to replay, or if a site's month with
+sheaf exceeds the budget or cannot be forecast.`,
 		Example: `  sheaf replay monday.pcap.gz
   sheaf replay --sites topic:2 --price "4 EUR/GB" fleet.log
   sheaf replay --window 20ms --ack-wait 100ms --compare monday.pcap
@@ -191,7 +191,7 @@ budget or cannot be forecast.`,
 	f := cmd.Flags()
 	f.SortFlags = false
 	f.BoolVar(&o.json, "json", false, "print one line of JSON per file")
-	f.BoolVar(&o.check, "check", false, "print one line per file, and fail if a packet differs, the input is empty or ambiguous, or --budget is exceeded")
+	f.BoolVar(&o.check, "check", false, "print one line per file, and fail if a packet differs, the input is empty, its records are ambiguous, or --budget is exceeded")
 	f.BoolVarP(&o.verbose, "verbose", "v", false, "show the breakdowns on a terminal too")
 	f.StringVar(&o.html, "html", "", "also write an HTML report with charts to `FILE`")
 	f.StringVar(&o.live, "live", "", "capture from interface `IFACE` (or \"any\") until interrupted")
