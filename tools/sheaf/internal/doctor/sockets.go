@@ -51,20 +51,20 @@ func (d *doctor) checkBuffers() {
 		d.ok("UDP buffers", "CAP_NET_ADMIN overrides the system limits")
 		return
 	}
-	var small, fix []string
+	var small, settings []string
 	for _, name := range []string{"net.core.rmem_max", "net.core.wmem_max"} {
 		if n := d.host.sysctlNumber(name); n >= 0 && n < udpBuffer {
 			small = append(small, fmt.Sprintf("%s is %s", name, display.Size(float64(n))))
-			fix = append(fix, fmt.Sprintf("%s=%d", name, udpBuffer))
+			settings = append(settings, fmt.Sprintf("%s=%d", name, udpBuffer))
 		}
 	}
 	if len(small) > 0 {
-		command := "sysctl -w " + strings.Join(fix, " ")
-		advice := d.asRoot(command)
+		command := "sysctl -w " + strings.Join(settings, " ")
+		fix := d.asRoot(command)
 		if d.shell.Sudo == advice.SudoNeedless {
-			advice = "ask this host's administrator to run: " + command
+			fix = "ask this host's administrator to run: " + command
 		}
-		d.warn("UDP buffers", advice, "%s, less than the %s that QUIC asks for; bursts may be lost on a fast link", strings.Join(small, " and "), display.Size(udpBuffer))
+		d.warn("UDP buffers", fix, "%s, less than the %s that QUIC asks for; bursts may be lost on a fast link", strings.Join(small, " and "), display.Size(udpBuffer))
 		return
 	}
 	d.ok("UDP buffers", "large enough")
