@@ -34,8 +34,8 @@ through the tunnel, and doctor says where it fails. On the server's own gateway 
 connects directly, and checks the reach setting of each peer.
 
 Each finding begins with ok, skip, warn or FAIL. On a terminal, the passed checks of the
-host share one line. At the end, doctor says whether a device is connected now,
-and otherwise which link between the clients and their server is missing or unchecked.
+host share one line. Doctor ends with the count. If a finding keeps devices out or costs
+the saving, "start with" then repeats the likeliest cause.
 
 The exit code is 0 if no check failed, 1 if one did, and 2 if the command line is
 invalid. A gateway that is not running gets only a warning. If doctor cannot ask

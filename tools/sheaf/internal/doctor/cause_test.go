@@ -7,6 +7,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/status"
+	"sheaf/tools/sheaf/internal/clitest"
 )
 
 func TestOutputEndsWithOneCause(t *testing.T) {
@@ -46,5 +47,32 @@ func TestOutputEndsWithOneCause(t *testing.T) {
 		if want := "start with: " + c.want + " is wrong\n       fix: repair " + c.want + "\n"; out.String() != want {
 			t.Errorf("%s: got %q", c.findings, &out)
 		}
+	}
+}
+
+func TestStoppedGatewayIsTheCauseButNoFailure(t *testing.T) {
+	x := &trial{T: t, fakeHost: newFakeHost(t)}
+	x.config = strings.Replace(x.config, `endpoint = "127.0.0.1:9"`, "", 1)
+	x.top(`listen = "` + x.port() + `"`)
+	x.set(t, "/proc/sys/net/ipv4/ip_forward", "0")
+	var out strings.Builder
+	if err := x.doctor(t, &out).run(t.Context()); err != nil {
+		t.Errorf("%v:\n%s", err, &out)
+	}
+	clitest.WantWords(t, out.String(), "start with: no gateway is running", "fix: start it: sudo sheaf up")
+}
+
+func TestOnlyPassedChecksOfTheHostAreFolded(t *testing.T) {
+	var out strings.Builder
+	d := &doctor{out: &out, folds: true}
+	d.ok("key", "hidden")
+	d.ok("clock", "hidden")
+	d.ok("peer", "is up")
+	d.skip("MTU", "is unknown")
+	d.warn("firewall", "", "may drop")
+	d.reportOmitted()
+	want := "ok peer is up skip MTU is unknown warn firewall may drop ok host 2 checks passed (use --verbose to list them)"
+	if got := strings.Join(strings.Fields(out.String()), " "); got != want {
+		t.Error(got)
 	}
 }

@@ -7,7 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"sheaf/engine/status"
 	"sheaf/internal/store/configedit"
+	"sheaf/tools/sheaf/internal/clitest"
 )
 
 // reaching gives the only peer these prefixes and keys.
@@ -56,5 +58,20 @@ func TestUserspaceListenerIsCheckedAgainstTheFirewall(t *testing.T) {
 	x.outputs["nft list ruleset"] = nftChain("input", "drop")
 	if got := strings.Join(x.findings("input chains"), " "); !strings.Contains(got, "drops connections to UDP and TCP port 4747") {
 		t.Errorf("got %q", got)
+	}
+}
+
+func TestStrictReversePathFilterNeedsEvidence(t *testing.T) {
+	for _, c := range []struct {
+		drops   string
+		reached *status.Client
+		want    string
+	}{{"0", nil, "ok"}, {"1", nil, "warn"}, {"1", &status.Client{Address: siteDevice}, "warn"}, {"1", &status.Client{Connected: true}, "ok"}} {
+		x := &trial{T: t, fakeHost: newFakeHost(t)}
+		x.start()
+		x.status.Peers[0].Reached = c.reached
+		x.set(t, "/proc/sys/net/ipv4/conf/all/rp_filter", "1")
+		x.set(t, "/proc/net/netstat", "TcpExt: Other IPReversePathFilter\nTcpExt: 7 "+c.drops+"\n")
+		clitest.WantWords(t, strings.Join(x.findings("rp_filter"), "\n"), c.want+" rp_filter")
 	}
 }

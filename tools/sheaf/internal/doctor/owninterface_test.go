@@ -19,7 +19,7 @@ func TestOwnInterfaceIsNoConflict(t *testing.T) {
 			clitest.Must(x.T, os.Chmod(x.serve("unix", socket(x), nil, http.NotFound), mode))
 		}
 	}
-	onlyFinding := []string{"FAIL control", "1 failure and 0 warnings", "it is unknown whether a device is connected now"}
+	onlyFinding := []string{"FAIL control", "1 failure and 0 warnings"}
 	for name, c := range map[string]struct {
 		prepare func(*trial)
 		want    []string

@@ -107,7 +107,7 @@ func TestSkippedRefreshIsCheckedAgainstTheHubsLAN(t *testing.T) {
 	x := &trial{T: t, fakeHost: newFakeHost(t)}
 	x.joinAsRouter(nil, []netip.Prefix{siteLAN})
 	x.outputs["nft list ruleset"] = nftChain("forward", "drop")
-	_, end, _ := strings.Cut(x.report(), "the first missing link is this host's firewall")
+	_, end, _ := strings.Cut(x.report(), "start with: ")
 	clitest.WantWords(t, end, "drops forwarded packets between 192.168.1.0/24 on lan0", "sudo sheaf join --refresh")
 }
 
