@@ -28,7 +28,8 @@ func TestOutputEndsWithOneCause(t *testing.T) {
 		{"reachability,!bridge", nil, "bridge"},
 		{"clock,savings,reachability", nil, "reachability"},
 		{"clock,savings", nil, "savings"},
-		{"clock", nil, "clock"},
+		{"UDP buffers,key,terminate", nil, "terminate"},
+		{"clock,UDP buffers,key,control,fallback,?firewall", nil, ""},
 	} {
 		var out strings.Builder
 		d := &doctor{out: &out, running: c.running}
@@ -44,7 +45,11 @@ func TestOutputEndsWithOneCause(t *testing.T) {
 		}
 		out.Reset()
 		d.printCause()
-		if want := "start with: " + c.want + " is wrong\n       fix: repair " + c.want + "\n"; out.String() != want {
+		want := "start with: " + c.want + " is wrong\n       fix: repair " + c.want + "\n"
+		if c.want == "" {
+			want = ""
+		}
+		if out.String() != want {
 			t.Errorf("%s: got %q", c.findings, &out)
 		}
 	}
