@@ -128,8 +128,7 @@ func TestRootlessFiles(t *testing.T) {
 		"[tun]\naddress = '10.99.0.2/24'",
 	} {
 		write("/var/user/bad.toml", tables)
-		for _, command := range []string{"timeout 60 sheaf up", "sheaf up --check"} {
-			h.WantOutput(asOrdinaryUser(command+" -c bad.toml"), "(permi|CAP_NET_ADMIN).*exit 2")
-		}
+		h.WantOutput(asOrdinaryUser("timeout 60 sheaf up -c bad.toml"), "(permi|CAP_NET_ADMIN).*exit 2")
+		h.WantOutput(asOrdinaryUser("sheaf up --check -c bad.toml"), "warning: .*(permi|CAP_NET_ADMIN).*is valid.*exit 0")
 	}
 }

@@ -34,10 +34,11 @@ type build struct {
 	release
 	source, program string
 	flags           []string // flags are passed to the go command.
+	dropsRoot       bool     // dropsRoot makes the program run as ordinaryUser.
 }
 
 func compile(t *testing.T, r release, source string, flags ...string) *build {
-	b := &build{r, source, filepath.Join(t.TempDir(), "sheaf"), flags}
+	b := &build{release: r, source: source, program: filepath.Join(t.TempDir(), "sheaf"), flags: flags}
 	b.goTool(t, "build", "-ldflags=-s -w", "-o", b.program, "./tools/sheaf")
 	return b
 }
@@ -48,11 +49,45 @@ func (b *build) goTool(t *testing.T, verb string, args ...string) string {
 	return out
 }
 
+// ordinaryUser is the user and group ID of nobody.
+const ordinaryUser = "65534"
+
+// withoutRoot returns a build whose program runs as an ordinary user, even if root runs the tests.
+func (b *build) withoutRoot(t *testing.T) *build {
+	ordinary := *b
+	ordinary.dropsRoot = os.Geteuid() == 0
+	dir := t.TempDir()
+	ordinary.program = filepath.Join(dir, "sheaf")
+	must(t, os.WriteFile(ordinary.program, []byte(readFile(t, b.program)), 0o700))
+	ordinary.own(t, dir)
+	return &ordinary
+}
+
+// own gives a directory from [testing.T.TempDir] and its files to the user who runs the program.
+func (b *build) own(t *testing.T, dir string) {
+	if !b.dropsRoot {
+		return
+	}
+	must(t, os.Chmod(filepath.Dir(dir), 0o711))
+	_, err := run(t.Context(), "", "chown", "-R", ordinaryUser+":"+ordinaryUser, dir)
+	must(t, err)
+}
+
+// commandLine returns the command that runs the build's program.
+func (b *build) commandLine(args ...string) []string {
+	var launcher []string
+	if b.dropsRoot {
+		launcher = []string{"setpriv", "--reuid", ordinaryUser, "--regid", ordinaryUser, "--clear-groups"}
+	}
+	return slices.Concat(launcher, []string{b.program}, args)
+}
+
 // sheaf runs the build's program and returns its standard output.
 func (b *build) sheaf(args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), hangGuard)
 	defer cancel()
-	return run(ctx, "", b.program, args...)
+	command := b.commandLine(args...)
+	return run(ctx, "", command[0], command[1:]...)
 }
 
 // keygen creates a key file and returns its fingerprint.

@@ -2,6 +2,7 @@ package compat
 
 import (
 	"net"
+	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -35,16 +36,28 @@ func writeCredentials(t *testing.T, dir string) {
 	writeFile(t, dir, "http_token_file", strings.Repeat("t", 32))
 }
 
-// checkConfig requires next to accept every file that old accepts.
-func checkConfig(t *testing.T, old, next *build) (breaks []string) {
+// checkConfig requires next to accept every file that old accepts. A missing permission must not fail the check,
+// so root repeats it as an ordinary user.
+func checkConfig(t *testing.T, old, next *build) []string {
+	breaks := compareConfigs(t, old, next)
+	if os.Geteuid() == 0 {
+		breaks = append(breaks, compareConfigs(t, old.withoutRoot(t), next.withoutRoot(t))...)
+	}
+	return breaks
+}
+
+func compareConfigs(t *testing.T, old, next *build) (breaks []string) {
 	dir := t.TempDir()
-	old.keygen(t, filepath.Join(dir, "key"))
 	writeCredentials(t, dir)
+	config := writeFile(t, dir, "sheaf.toml", "")
+	old.own(t, dir)
+	old.keygen(t, filepath.Join(dir, "key"))
 	// compare returns the error of the old release.
 	compare := func(name, text string) error {
 		text = systemDir.ReplaceAllString(fileKey.ReplaceAllString(text, `$1 = "$1"`), "")
 		text = boundPort.ReplaceAllStringFunc(text, func(line string) string { return withFreePort(t, line) })
-		args := []string{"up", "--check", "--config", writeFile(t, dir, "sheaf.toml", text)}
+		must(t, os.WriteFile(config, []byte(text), 0o600))
+		args := []string{"up", "--check", "--config", config}
 		if _, err := old.sheaf(args...); err != nil {
 			return err
 		}

@@ -1,5 +1,5 @@
 // Package compat checks that the working tree is compatible with earlier releases.
-// It consists of tests, which "make compat" runs. They need the git history, and root to check files with [tun].
+// It consists of tests, which "make compat" runs. They need the git history but not root.
 // "make compat-core", which CI runs, builds only the oldest release and the last two.
 //
 // Each release is built from its commit and compared with the working tree:
@@ -7,7 +7,7 @@
 //	api       the exported Go API, by apidiff
 //	fields    the JSON fields and TOML keys of exported types
 //	commands  commands, flags and flag defaults
-//	config    the release's example files, and the older forms in testdata
+//	config    the release's example files, and the older forms in testdata, with and without root
 //	outputs   JSON output, HTTP routes, and metric names, types and labels
 //	files     key and month files, across an upgrade and a rollback
 //	fleet     state, peer and port files, invitations and tokens across an upgrade, and mixed joins
