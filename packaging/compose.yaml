@@ -13,7 +13,7 @@
 services:
   # This service has no privileges. Clients connect to its port 1883 instead of the broker.
   forward:
-    image: sheaf:0.10.0
+    image: sheaf:0.11.0
     profiles: [forward]
     command: [join, --up, --forward, ":1883"]
     environment:
@@ -28,7 +28,7 @@ services:
 
   # This service routes the hub's subnets through a TUN interface on the host.
   tun:
-    image: sheaf:0.10.0
+    image: sheaf:0.11.0
     profiles: [tun]
     user: "0:0"
     command: [join, --up]

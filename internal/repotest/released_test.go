@@ -23,6 +23,7 @@ var namedPages = map[string][]string{
 	"monitoring.md":        nil,
 	"operations.md":        nil,
 	"replay.md":            nil,
+	"rootless.md":          nil,
 	"routing.md":           {"DDS and ROS 2", "Userspace mode"},
 	"set-ups.md":           nil,
 	"split.md":             {"The slim build"},
