@@ -13,6 +13,7 @@ import (
 	"sheaf/engine/internal/fleet/peerdir"
 	"sheaf/engine/internal/host/tabledir"
 	"sheaf/engine/internal/routing/roster"
+	"sheaf/internal/base/advice"
 	"sheaf/internal/store/configedit"
 	"sheaf/internal/store/replica"
 	"sheaf/internal/store/siteidentity"
@@ -74,7 +75,7 @@ func SavePeer(ctx context.Context, cfg *Config, c *Client, p *Peer) (applied boo
 // gateway has disconnected the peer. The client may be nil.
 func ForgetPeer(ctx context.Context, cfg *Config, c *Client, name string) (applied bool, err error) {
 	if slices.ContainsFunc(cfg.Peers, func(p Peer) bool { return p.Name == name }) {
-		return false, fmt.Errorf(`%s is a [[peer]] table of the configuration: delete it there, and run "sheaf reload"`, name)
+		return false, advice.Errorf(`%s is a [[peer]] table of the configuration: delete it there, and run "%s"`, name, advice.Here("sheaf reload"))
 	}
 	if err := checkPeersDir(cfg); err != nil {
 		return false, err
@@ -132,7 +133,7 @@ func removePeerFile(ctx context.Context, cfg *Config, c *Client, name string) (a
 	}
 	present, running, err := syncPeer(ctx, c, name)
 	if err == nil && present {
-		err = errors.New(`it still has the peer from a [[peer]] table or another directory: run "sheaf reload"`)
+		err = advice.Errorf(`it still has the peer from a [[peer]] table or another directory: run "%s"`, advice.Here("sheaf reload"))
 	}
 	if err != nil {
 		return false, fmt.Errorf("the file of %s is deleted, but the gateway has not confirmed its removal: %w", name, err)

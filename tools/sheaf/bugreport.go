@@ -21,6 +21,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/version"
+	"sheaf/internal/base/advice"
 	"sheaf/internal/base/usertext"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
@@ -114,7 +115,7 @@ func (r *bugreport) configuration() (string, error) {
 	}
 	var tables map[string]any
 	if _, err := cli.LoadConfig(r.path); err != nil || toml.Unmarshal(b, &tables) != nil {
-		return "", fmt.Errorf("%s is invalid, so it and all output that may quote it are omitted; run \"sheaf up --check\" for details", r.path)
+		return "", advice.Errorf(`%s is invalid, so it and all output that may quote it are omitted; run "%s" for details`, r.path, advice.Here("sheaf up --check"))
 	}
 	b, err = toml.Marshal(r.withhold("", tables))
 	return string(b), err

@@ -140,7 +140,7 @@ func (r *roundTrips) add(p *engine.Ping, shell advice.Shell) string {
 	r.asked, r.last = r.asked+1, *p
 	var parts []string
 	if p.Carrier == "" {
-		parts = append(parts, fmt.Sprintf(`not connected (run "%s" for the reason)`, shell.Command("sheaf doctor")))
+		parts = append(parts, fmt.Sprintf(`not connected (run "%s" for the reason)`, shell.Here("sheaf doctor")))
 	} else if p.Link > 0 {
 		r.link = append(r.link, p.Link)
 		parts = append(parts, fmt.Sprintf("link (%s) %s", p.Carrier, display.Milliseconds(p.Link)))

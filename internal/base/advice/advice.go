@@ -76,6 +76,9 @@ func commandsIn(args []any) (commands []Command) {
 	return commands
 }
 
+// Header is the HTTP header in which the control socket sends the commands of an error, as JSON.
+const Header = "Sheaf-Commands"
+
 // An advisingError is an error whose message suggests commands.
 type advisingError struct {
 	error

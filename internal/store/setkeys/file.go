@@ -10,6 +10,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/status"
+	"sheaf/internal/base/advice"
 	"sheaf/internal/base/boundedfile"
 	"sheaf/internal/base/usertext"
 	"sheaf/internal/store/configedit"
@@ -90,7 +91,7 @@ func Open(path string, cfg *config.Config, scope Scope) (*File, error) {
 }
 
 func unknownSite(name string) error {
-	return fmt.Errorf(`there is no site %q; "sheaf peer list" names them`, name)
+	return advice.Errorf(`there is no site %q; "%s" names them`, name, advice.Here("sheaf peer list"))
 }
 
 func (f *File) peerIndex() int {

@@ -10,13 +10,14 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/status"
+	"sheaf/internal/base/advice"
 	"sheaf/internal/core/binding"
 	"sheaf/internal/store/sitekeys"
 )
 
 // Limits returns the reasons for which keys lack their full effect at a site that has accepted them.
 // Each is a clause that can follow "but". A key may also be the name of a table.
-func Limits(hub *config.Config, peer *config.Peer, keys []string) (reasons []string) {
+func Limits(hub *config.Config, peer *config.Peer, keys []string, shell advice.Shell) (reasons []string) {
 	all := Describe(hub, peer)
 	isNamed := func(key string) bool { return slices.Contains(keys, key) || slices.Contains(keys, Table(key)) }
 	setsSplitKey := slices.ContainsFunc(all, func(s status.Setting) bool {
@@ -47,10 +48,10 @@ func Limits(hub *config.Config, peer *config.Peer, keys []string) (reasons []str
 		reasons = append(reasons, "only reach in a site's own file opens that site's gateway at "+strings.Join(atSites, " and "))
 	}
 	if refused := unreachableRoutes(hub, peer); len(refused) > 0 && isNamed(KeyRoutes) {
-		reasons = append(reasons, "the site's reach at the hub excludes "+strings.Join(refused, " and ")+` (see "sheaf set reach+=PREFIX")`)
+		reasons = append(reasons, "the site's reach at the hub excludes "+strings.Join(refused, " and ")+` (see "`+shell.Here("sheaf set reach+=PREFIX")+`")`)
 	}
 	if refused := unreachablePorts(hub, peer); len(refused) > 0 && isNamed(sitekeys.Protocols) {
-		reasons = append(reasons, "the site's reach at the hub excludes "+strings.Join(refused, " and ")+` (see "sheaf set reach+=ADDR:PORT")`)
+		reasons = append(reasons, "the site's reach at the hub excludes "+strings.Join(refused, " and ")+` (see "`+shell.Here("sheaf set reach+=ADDR:PORT")+`")`)
 	}
 	return reasons
 }

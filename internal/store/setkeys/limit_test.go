@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"sheaf/engine/config"
+	"sheaf/internal/base/advice"
 	"sheaf/internal/store/sitekeys"
 )
 
@@ -36,7 +37,7 @@ func TestLimits(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := strings.Join(Limits(hub, &hub.Peers[0], []string{test.key}), "; "); got != test.want {
+		if got := strings.Join(Limits(hub, &hub.Peers[0], []string{test.key}, advice.Shell{}), "; "); got != test.want {
 			t.Errorf("%+v: got %q", test, got)
 		}
 	}
@@ -47,7 +48,7 @@ func TestReachLimitsANamedPort(t *testing.T) {
 	for reach, want := range map[string]string{
 		"10.2.0.10:1883": "the site's reach at the hub excludes port 11883 (see \"sheaf set reach+=ADDR:PORT\")", "10.2.0.10:11883": "", "10.2.0.0/24": "", "gateway": "",
 	} {
-		if got := strings.Join(Limits(hub, &config.Peer{Reach: []string{reach}}, []string{sitekeys.Protocols}), ""); got != want {
+		if got := strings.Join(Limits(hub, &config.Peer{Reach: []string{reach}}, []string{sitekeys.Protocols}, advice.Shell{}), ""); got != want {
 			t.Errorf("%s: got %q", reach, got)
 		}
 	}

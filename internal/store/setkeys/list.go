@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"sheaf/internal/base/advice"
 	"sheaf/internal/core/binding"
 	"sheaf/internal/store/sitekeys"
 	"sheaf/parsers"
@@ -114,7 +115,7 @@ func (c Change) subtractFrom(current []string) ([]string, error) {
 		case slices.ContainsFunc(current, sameAs(item)):
 			rest = slices.DeleteFunc(rest, sameAs(item))
 		case c.Key == KeyReach:
-			return nil, fmt.Errorf("%q was not added by init, by invite, or with reach+= and the same --site, if any; \"sheaf set\" lists the destinations", item)
+			return nil, advice.Errorf(`%q was not added by init, by invite, or with reach+= and the same --site, if any; "%s" lists the destinations`, item, advice.Here("sheaf set"))
 		default:
 			return nil, fmt.Errorf("%q is not in the list of %s, which is %s", item, c.Key, cmp.Or(sitekeys.ListText(current), "empty"))
 		}

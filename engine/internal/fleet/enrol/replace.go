@@ -10,6 +10,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/host/tabledir"
+	"sheaf/internal/base/advice"
 	"sheaf/internal/store/setkeys"
 	"sheaf/tunnel"
 )
@@ -34,11 +35,11 @@ func InviteReplacement(cfg *config.Config, peers []config.Peer, name string, exp
 	i, path := slices.IndexFunc(peers, named), tabledir.Path(cfg.PeersDir, name)
 	switch info, _ := tabledir.Stat(path); {
 	case slices.ContainsFunc(cfg.Peers, named):
-		return Token{}, fmt.Errorf(`%s is a [[peer]] table, which the gateway cannot edit: move its keys to %s and run "sheaf reload", or change its fingerprint by hand`, name, path)
+		return Token{}, advice.Errorf(`%s is a [[peer]] table, which the gateway cannot edit: move its keys to %s and run "%s", or change its fingerprint by hand`, name, path, advice.Here("sheaf reload"))
 	case i < 0 && info != nil:
-		return Token{}, fmt.Errorf(`%s is not in effect: correct what "sheaf up --check" reports`, path)
+		return Token{}, advice.Errorf(`%s is not in effect: correct what "%s" reports`, path, advice.Here("sheaf up --check"))
 	case i < 0:
-		return Token{}, fmt.Errorf(`there is no peer %s: see "sheaf peer list", or invite a new or removed site without --replace`, name)
+		return Token{}, advice.Errorf(`there is no peer %s: see "%s", or invite a new or removed site without --replace`, name, advice.Here("sheaf peer list"))
 	}
 	inv := Invitation{Name: name, Uses: 1, Expires: expires, Routes: config.List(cfg.Enrol.Routes), Replaces: peers[i].Fingerprint}
 	_, err := inv.grantOf(cfg, &peers[i])

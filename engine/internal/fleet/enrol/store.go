@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"sheaf/internal/base/advice"
 	"sheaf/internal/base/boundedfile"
 	"sheaf/internal/base/durable"
 	"sheaf/internal/base/statedir"
@@ -295,7 +296,7 @@ func (s Store) Revoke(nameOrID string) (ids []string, err error) {
 		}
 	}
 	if len(ids) == 0 {
-		return nil, cmp.Or(listErr, fmt.Errorf(`no invitation has the name or ID %q; see "sheaf invite --list"`, nameOrID))
+		return nil, cmp.Or(listErr, advice.Errorf(`no invitation has the name or ID %q; see "%s"`, nameOrID, advice.Here("sheaf invite --list")))
 	}
 	return ids, nil
 }

@@ -2,12 +2,12 @@ package enrol
 
 import (
 	"cmp"
-	"fmt"
 	"iter"
 	"net/netip"
 	"time"
 
 	"sheaf/engine/config"
+	"sheaf/internal/base/advice"
 	"sheaf/internal/store/setkeys"
 	"sheaf/tunnel"
 )
@@ -23,7 +23,7 @@ type SiteSubnet struct {
 // invitation with the same terms, and saves nothing.
 func AssignSubnet(cfg *config.Config, peers []config.Peer, attached []netip.Prefix, s SiteSubnet) (netip.Prefix, error) {
 	if cfg.Enrol == nil {
-		return netip.Prefix{}, fmt.Errorf(`%w; without it, use "sheaf route add" with --save FILE`, ErrNotConfigured)
+		return netip.Prefix{}, advice.Errorf(`%w; without it, use "%s" with --save FILE`, ErrNotConfigured, advice.Here("sheaf route add"))
 	}
 	terms := Invitation{Name: s.Site, Uses: 1, Subnets: []netip.Prefix{s.Subnet}, Routes: setkeys.AccessOf(cfg, nil).Routes()}
 	if s.Map.IsValid() {

@@ -12,6 +12,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/fleet/sitecert"
+	"sheaf/internal/base/advice"
 	"sheaf/internal/base/brokeraddr"
 	"sheaf/internal/store/setkeys"
 	"sheaf/tunnel"
@@ -189,7 +190,7 @@ func (g *Grant) checkTLS() error {
 	case g.NamedBroker == nil:
 		return errors.New("--tls needs a TLS broker with a host name, and the hub offers none to this site (see sheaf init --broker mqtts://NAME)")
 	case !g.Split:
-		return errors.New("--tls needs split mode; run on the hub: sudo sheaf set split.enabled=true")
+		return advice.Errorf("--tls needs split mode; run on the hub: %s", advice.On("the hub", "sudo sheaf set split.enabled=true"))
 	case !g.hasMainServer():
 		return fmt.Errorf("--tls has no address for %s, because the hub offers another service on its TLS port", g.NamedBroker.Name)
 	}

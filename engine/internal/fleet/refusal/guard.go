@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"sheaf/engine/status"
+	"sheaf/internal/base/advice"
 	"sheaf/internal/base/prefixtable"
 )
 
@@ -207,18 +208,18 @@ func (g *Guard) release(p netip.Prefix) error {
 	case !ok:
 		return notRefused(p)
 	case s.routed:
-		return fmt.Errorf(`%v is routed into the tunnel: first remove it with "sheaf route remove"`, p)
+		return advice.Errorf(`%v is routed into the tunnel: first remove it with "%s"`, p, advice.Here("sheaf route remove"))
 	case s.pool:
 		return fmt.Errorf("%v is the enrolment pool: first remove it from [enrol] and reload", p)
 	case g.invitations.ranges[p] != "":
-		return fmt.Errorf("%v is a --map range: first run: sheaf invite --revoke %s", p, g.invitations.ranges[p])
+		return advice.Errorf("%v is a --map range: first run: %s", p, advice.Here("sheaf invite --revoke", g.invitations.ranges[p]))
 	default:
 		return g.forget(s)
 	}
 }
 
 func notRefused(p netip.Prefix) error {
-	return fmt.Errorf(`%v is not a refused subnet; see "sheaf route refused"`, p)
+	return advice.Errorf(`%v is not a refused subnet; see "%s"`, p, advice.Here("sheaf route refused"))
 }
 
 // List returns the refused subnets, sorted by prefix.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"sheaf/internal/base/advice"
 	"sheaf/internal/base/usertext"
 	"sheaf/tools/sheaf/internal/display"
 )
@@ -58,8 +59,8 @@ func Execute(root *cobra.Command, args []string, stdin io.Reader, stdout, stderr
 	case errors.As(err, &code):
 		return int(code)
 	}
-	advice := Shell(cmd).Adapt(explainArgs(err, args).Error())
-	PrintError(stderr, errors.New(advice))
+	message := Shell(cmd).Text(advice.Of(explainArgs(err, args)))
+	PrintError(stderr, errors.New(message))
 	return ExitUnusable
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"sheaf/internal/base/advice"
 	"sheaf/internal/store/replica"
 	"sheaf/internal/store/siteidentity"
 	"sheaf/tools/sheaf/internal/cli"
@@ -144,9 +145,9 @@ revoke the certificate at the broker if its device is no longer trusted.`,
 func without(all []siteidentity.Identity, site string, ids []string) ([]siteidentity.Identity, error) {
 	switch {
 	case len(all) == 0:
-		return nil, fmt.Errorf(`%s has no identity; see "sheaf identity add"`, site)
+		return nil, advice.Errorf(`%s has no identity; see "%s"`, site, advice.Here("sheaf identity add"))
 	case len(ids) == 0 && len(all) > 1:
-		return nil, fmt.Errorf(`%s has %d identities: name one with an ID from "sheaf identity list %[1]s"`, site, len(all))
+		return nil, advice.Errorf(`%s has %d identities: name one with an ID from "%s"`, site, len(all), advice.Here("sheaf identity list", site))
 	case len(ids) == 0:
 		return nil, nil
 	}
@@ -156,7 +157,7 @@ func without(all []siteidentity.Identity, site string, ids []string) ([]siteiden
 		named := func(id siteidentity.Identity) bool { return strings.HasPrefix(id.Fingerprint().String(), prefix) }
 		switch i := slices.IndexFunc(all, named); {
 		case i < 0 || prefix == "":
-			return nil, fmt.Errorf(`%s has no identity %q; see "sheaf identity list %[1]s"`, site, text)
+			return nil, advice.Errorf(`%s has no identity %q; see "%s"`, site, text, advice.Here("sheaf identity list", site))
 		case slices.ContainsFunc(all[i+1:], named):
 			return nil, fmt.Errorf("several identities of %s start with %q: give more digits", site, text)
 		}

@@ -12,6 +12,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
+	"sheaf/internal/base/advice"
 	"sheaf/internal/store/replica"
 	"sheaf/internal/store/setkeys"
 	"sheaf/tools/sheaf/internal/cli"
@@ -125,7 +126,7 @@ func (e *subnetEdit) ensure(attached []netip.Prefix, mapRange netip.Prefix) (set
 		case s.AtSite == e.prefix && cmp.Or(mapRange, e.prefix).Contains(s.AtHub.Addr()):
 			return s, nil
 		case s.AtSite.Overlaps(e.prefix):
-			return s, fmt.Errorf(`%s already has %s: first remove it with "sheaf peer remove-subnet"`, e.site, describeSubnet(s))
+			return s, advice.Errorf(`%s already has %s: first remove it with "%s"`, e.site, describeSubnet(s), advice.Here("sheaf peer remove-subnet"))
 		}
 	}
 	atHub, err := engine.AssignSubnet(e.cfg, attached, e.site, e.prefix, mapRange)
@@ -163,7 +164,7 @@ func (e *subnetEdit) commit(s setkeys.Subnet, added bool) error {
 		case err != nil:
 			return err
 		case routed != added:
-			return errors.New(`the running gateway has not applied the change: run "sheaf doctor", or name its configuration with -c FILE`)
+			return advice.Errorf(`the running gateway has not applied the change: run "%s", or name its configuration with -c FILE`, advice.Here("sheaf doctor"))
 		}
 		return nil
 	})

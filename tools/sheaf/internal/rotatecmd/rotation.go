@@ -195,7 +195,7 @@ func (r *rotation) writeNextSteps(sent announcement, running bool) {
 		r.printf("Copy this hub's [sites] table to the other hubs, and put the new fingerprint into their [[enrol.hub]] tables.\n")
 	}
 	if n := uint64(len(r.tokens(tokenOldKey))); n > 0 {
-		r.printf("Tokens for an earlier key do not work. \"%s\" shows %s as old-key.\n", r.host.Shell(r.path).Command("sheaf invite --list"), display.Count(n, "unused token"))
+		r.printf("Tokens for an earlier key do not work. \"%s\" shows %s as old-key.\n", r.host.Shell(r.path).Here("sheaf invite --list"), display.Count(n, "unused token"))
 	}
 	if !running {
 		r.printf("No gateway answers at the control socket, so start or restart it.\n")
@@ -266,7 +266,7 @@ func (r *rotation) checkReady(ctx context.Context) error {
 	}
 	if replica.DirOf(r.cfg).MayBeShared() {
 		r.printf("This replica sees only its own sites. Use --force once \"%s\" shows each site as up and current on one of the replicas.\n",
-			r.host.Shell(r.path).Command("sheaf peer list"))
+			r.host.Shell(r.path).Here("sheaf peer list"))
 	}
 	r.printf("Repeat the command later. With --force, these peers connect again only once you have given them the new fingerprint.\n")
 	return cli.ExitCode(cli.ExitFailing)
