@@ -39,7 +39,7 @@ near the broker, and a site near the clients. You keep your client and broker so
 
 Begin with Getting started, in docs/getting-started.md. If your devices already dial
 your own broker, docs/existing-fleet.md moves them into the tunnel without a change.
-"sheaf init --help" describes the other set-ups.
+"sheaf help init" describes the other set-ups.
 
 A gateway's configuration is /etc/sheaf/sheaf.toml, unless -c or the variable
 SHEAF_CONFIG names another file.`,

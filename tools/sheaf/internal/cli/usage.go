@@ -13,10 +13,15 @@ import (
 // helpWidth is the number of columns that all help fits.
 const helpWidth = 80
 
-// fitHelp lays out the help of every command, so that its texts may have lines of any length.
+// fitHelp lays out the help of every command, so that its texts may have lines of any length. The flag --help shows
+// only the first paragraph of a subcommand's description, and the command "help" shows all.
 func fitHelp(root *cobra.Command) {
 	printHelp := root.HelpFunc()
 	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
+		if summary, _, hasMore := strings.Cut(cmd.Long, "\n\n"); hasMore && cmd.HasParent() && cmd.Flags().Changed("help") {
+			name := strings.TrimPrefix(cmd.CommandPath(), root.Name()+" ")
+			cmd.Long = fmt.Sprintf("%s\n\nFor the details, run \"%s help %s\".", summary, root.Name(), name)
+		}
 		var help strings.Builder
 		out := cmd.OutOrStdout()
 		cmd.SetOut(&help)
