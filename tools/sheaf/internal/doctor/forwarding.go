@@ -10,6 +10,7 @@ import (
 	"sheaf/engine/config"
 	"sheaf/internal/store/setkeys"
 	"sheaf/tools/sheaf/internal/hostsetup"
+	"sheaf/tools/sheaf/internal/machine"
 )
 
 // A transit describes the traffic that this host must forward between the tunnel and other hosts.
@@ -105,24 +106,24 @@ func (d *doctor) tunnelAddresses() []engine.Prefix {
 }
 
 // ownAddresses returns the host's addresses outside the tunnel, if they could be read.
-func (d *doctor) ownAddresses() []netEntry {
+func (d *doctor) ownAddresses() []machine.Entry {
 	if d.net == nil {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(d.net.addresses), func(a netEntry) bool {
-		return !a.prefix.Addr().IsGlobalUnicast() || a.iface == d.runningInterface()
+	return slices.DeleteFunc(slices.Clone(d.net.Addresses), func(a machine.Entry) bool {
+		return !a.Prefix.Addr().IsGlobalUnicast() || a.Interface == d.runningInterface()
 	})
 }
 
 func (d *doctor) isMultihomed() bool {
 	own := d.ownAddresses()
-	return slices.ContainsFunc(own, func(a netEntry) bool { return a.iface != own[0].iface })
+	return slices.ContainsFunc(own, func(a machine.Entry) bool { return a.Interface != own[0].Interface })
 }
 
 // isGatewayAddress reports whether p is an address of this host, or lies in the tunnel's own subnet.
 func (d *doctor) isGatewayAddress(p netip.Prefix) bool {
 	inTunnel := slices.ContainsFunc(d.tunnelAddresses(), func(t engine.Prefix) bool { return t.Contains(p.Addr()) && t.Bits() <= p.Bits() })
-	own := slices.ContainsFunc(d.ownAddresses(), func(a netEntry) bool { return a.prefix.Addr() == p.Addr() })
+	own := slices.ContainsFunc(d.ownAddresses(), func(a machine.Entry) bool { return a.Prefix.Addr() == p.Addr() })
 	return inTunnel || own && p.IsSingleIP()
 }
 

@@ -10,6 +10,7 @@ import (
 	"sheaf/engine/status"
 	"sheaf/internal/store/configedit"
 	"sheaf/tools/sheaf/internal/clitest"
+	"sheaf/tools/sheaf/internal/machine"
 )
 
 // reaching gives the only peer these prefixes and keys.
@@ -40,7 +41,7 @@ func TestForwardingDependsOnThisSide(t *testing.T) {
 		x.set(t, "/proc/sys/net/ipv4/ip_forward", "0")
 		x.outputs["nft list ruleset"] = nftChain("forward", "drop")
 		if test.router {
-			x.net.addresses = append(x.net.addresses, netEntry{prefix: netip.MustParsePrefix("192.0.2.1/24"), iface: "eth1"})
+			x.net.Addresses = append(x.net.Addresses, machine.Entry{Prefix: netip.MustParsePrefix("192.0.2.1/24"), Interface: "eth1"})
 		}
 		forwarding := strings.Join(x.findings("forwarding"), " ")
 		firewall, _, _ := strings.Cut(strings.Join(x.findings("forward chains"), " "), " ")

@@ -6,6 +6,8 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+
+	"sheaf/tools/sheaf/internal/machine"
 )
 
 // This file has the lowest checks, those of the interfaces and routes that lead to the LANs and to the peers.
@@ -17,23 +19,23 @@ const (
 	fixUnansweredLookup = fixUplink + ", and then that the DNS servers in /etc/resolv.conf answer for that name"
 )
 
-// fault says why an interface carries no packets, or returns "". The interface may be nil.
-func (i *netInterface) fault() string {
+// faultOf says why an interface carries no packets, or returns "". The interface may be nil.
+func faultOf(i *machine.Interface) string {
 	switch {
 	case i == nil:
 		return ""
-	case !i.up:
-		return i.name + " is down"
-	case i.lacksCarrier:
-		return i.name + " has no carrier"
+	case !i.IsUp:
+		return i.Name + " is down"
+	case i.LacksCarrier:
+		return i.Name + " has no carrier"
 	}
 	return ""
 }
 
 // commonFault returns the fault of one of the entries' interfaces, or "" if any of them may work.
-func (n *network) commonFault(entries []netEntry) (fault string) {
+func commonFault(n *machine.Network, entries []machine.Entry) (fault string) {
 	for _, e := range entries {
-		fault = n.interfaceByName(e.iface).fault()
+		fault = faultOf(n.Interface(e.Interface))
 		if fault == "" {
 			break
 		}
@@ -42,9 +44,9 @@ func (n *network) commonFault(entries []netEntry) (fault string) {
 }
 
 // exits returns the routes of all tables that forward packets, apart from those into the tunnel.
-func (d *doctor) exits(n *network) []netEntry {
-	return slices.DeleteFunc(slices.Concat(n.routes, n.otherRoutes), func(r netEntry) bool {
-		return r.spare || r.ours || r.iface != "" && r.iface == d.runningInterface()
+func (d *doctor) exits(n *machine.Network) []machine.Entry {
+	return slices.DeleteFunc(slices.Concat(n.Routes, n.OtherRoutes), func(r machine.Entry) bool {
+		return r.IsSpare || r.IsFallback || r.Interface != "" && r.Interface == d.runningInterface()
 	})
 }
 
@@ -52,7 +54,7 @@ func (d *doctor) exits(n *network) []netEntry {
 func (d *doctor) checkLANs() {
 	for _, lan := range d.usedLANs() {
 		toLAN := d.waysTo(lan)
-		switch fault := d.net.commonFault(toLAN); {
+		switch fault := commonFault(d.net, toLAN); {
 		case fault != "":
 			d.warn(subjectLAN, "check that interface, its cable, and the power of the switch or device at the other end", "%s, so %v is cut off", fault, lan)
 		case len(toLAN) > 0:
@@ -65,9 +67,9 @@ func (d *doctor) checkLANs() {
 
 // waysTo returns the host's addresses and routes in a LAN. An interface that is down loses its routes, but keeps its
 // IPv4 addresses.
-func (d *doctor) waysTo(lan netip.Prefix) []netEntry {
+func (d *doctor) waysTo(lan netip.Prefix) []machine.Entry {
 	entries := slices.Concat(d.ownAddresses(), d.exits(d.net))
-	return slices.DeleteFunc(entries, func(e netEntry) bool { return e.prefix.Bits() == 0 || !e.prefix.Overlaps(lan) })
+	return slices.DeleteFunc(entries, func(e machine.Entry) bool { return e.Prefix.Bits() == 0 || !e.Prefix.Overlaps(lan) })
 }
 
 // usedLANs returns the networks on this side that the configuration names, or in which the gateway knows of hosts.
@@ -96,9 +98,9 @@ func (d *doctor) lansOfHosts() (lans []netip.Prefix) {
 		}
 	}
 	for _, own := range d.ownAddresses() {
-		isNeighbour := func(a netip.Addr) bool { return own.prefix.Contains(a) && a != own.prefix.Addr() && d.peerOf(a) == "" }
+		isNeighbour := func(a netip.Addr) bool { return own.Prefix.Contains(a) && a != own.Prefix.Addr() && d.peerOf(a) == "" }
 		if slices.ContainsFunc(hosts, isNeighbour) {
-			lans = append(lans, own.prefix.Masked())
+			lans = append(lans, own.Prefix.Masked())
 		}
 	}
 	return lans
@@ -114,15 +116,15 @@ func (d *doctor) uplinkFault(to ...netip.Addr) string {
 	if err != nil {
 		return ""
 	}
-	routes := slices.DeleteFunc(slices.Concat(n.addresses, d.exits(n)), func(r netEntry) bool {
+	routes := slices.DeleteFunc(slices.Concat(n.Addresses, d.exits(n)), func(r machine.Entry) bool {
 		if len(to) == 0 {
-			return r.prefix.Bits() > 0
+			return r.Prefix.Bits() > 0
 		}
-		return !slices.ContainsFunc(to, func(a netip.Addr) bool { return r.prefix.Contains(a.Unmap().WithZone("")) })
+		return !slices.ContainsFunc(to, func(a netip.Addr) bool { return r.Prefix.Contains(a.Unmap().WithZone("")) })
 	})
 	switch {
 	case len(routes) > 0:
-		return n.commonFault(routes)
+		return commonFault(n, routes)
 	case len(to) == 0:
 		return "there is no default route"
 	}

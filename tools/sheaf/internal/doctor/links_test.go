@@ -8,6 +8,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/status"
+	"sheaf/tools/sheaf/internal/machine"
 )
 
 func TestOnlyLANsInUseNeedACarrier(t *testing.T) {
@@ -18,25 +19,25 @@ func TestOnlyLANsInUseNeedACarrier(t *testing.T) {
 		return &status.Gateway{Peers: []status.Peer{{Clients: []status.Client{{Address: netip.MustParseAddr(address)}}}}}
 	}
 	hasBroker := &status.Gateway{Peers: []status.Peer{{Servers: []netip.AddrPort{netip.MustParseAddrPort("10.5.0.9:1883")}}}}
-	unplugged := netInterface{name: "lan", up: true, lacksCarrier: true}
+	unplugged := machine.Interface{Name: "lan", IsUp: true, LacksCarrier: true}
 	const cutOff = "warn LAN lan has no carrier, so 10.5.0.0/24 is cut off"
 	for name, c := range map[string]struct {
-		port    netInterface
+		port    machine.Interface
 		running *status.Gateway
 		want    string
 	}{
 		"adopted devices":     {unplugged, steers("10.5.0.0/24"), cutOff},
 		"a recent client":     {unplugged, hasClient("10.5.0.7"), cutOff},
 		"a broker":            {unplugged, hasBroker, cutOff},
-		"switched off":        {netInterface{name: "lan"}, hasBroker, "warn LAN lan is down"},
+		"switched off":        {machine.Interface{Name: "lan"}, hasBroker, "warn LAN lan is down"},
 		"a local program":     {unplugged, hasClient("10.5.0.1"), ""},
 		"an unused port":      {unplugged, steers("10.1.0.0/16"), "ok LAN"},
 		"another port works":  {unplugged, steers("10.0.0.0/13"), "ok LAN"},
 		"behind other router": {unplugged, steers("10.6.0.0/24"), "skip LAN"},
 	} {
 		h := newFakeHost(t)
-		h.net.interfaces = append(h.net.interfaces, c.port)
-		h.net.addresses = append(h.net.addresses, netEntry{prefix: netip.MustParsePrefix("10.5.0.1/24"), iface: "lan"})
+		h.net.Interfaces = append(h.net.Interfaces, c.port)
+		h.net.Addresses = append(h.net.Addresses, machine.Entry{Prefix: netip.MustParsePrefix("10.5.0.1/24"), Interface: "lan"})
 		_, d := h.examine(t, nil)
 		var out strings.Builder
 		d.out, d.running = &out, c.running
@@ -49,13 +50,13 @@ func TestOnlyLANsInUseNeedACarrier(t *testing.T) {
 }
 
 func TestOutageIsExplainedFromTheBottomUp(t *testing.T) {
-	healthy := func(*network) {}
-	noRoutes := func(n *network) { n.routes = nil }
-	noCarrier := func(n *network) { n.interfaceByName("eth0").lacksCarrier = true }
-	otherTable := func(n *network) { n.routes, n.otherRoutes = nil, n.routes }
+	healthy := func(*machine.Network) {}
+	noRoutes := func(n *machine.Network) { n.Routes = nil }
+	noCarrier := func(n *machine.Network) { n.Interface("eth0").LacksCarrier = true }
+	otherTable := func(n *machine.Network) { n.Routes, n.OtherRoutes = nil, n.Routes }
 	silent := &net.DNSError{Server: "192.0.2.53:53", IsTimeout: true}
 	for name, c := range map[string]struct {
-		change func(*network)
+		change func(*machine.Network)
 		lookup error
 		cause  engine.Cause
 		want   string

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"sheaf/engine"
+	"sheaf/tools/sheaf/internal/machine"
 	"sheaf/tunnel"
 )
 
@@ -12,14 +13,14 @@ import (
 
 // findOwnInterface returns the TUN interface that a program holds open, and that has one of the configured addresses.
 // The result is "" if there is none.
-func (d *doctor) findOwnInterface(n *network) string {
+func (d *doctor) findOwnInterface(n *machine.Network) string {
 	wanted := map[netip.Prefix]bool{}
 	for _, a := range d.cfg.TUN.Address {
 		wanted[a.Prefix] = true
 	}
-	for _, e := range n.addresses {
-		if i := n.interfaceByName(e.iface); wanted[e.prefix] && i != nil && i.isTUN && i.fault() == "" {
-			return i.name
+	for _, e := range n.Addresses {
+		if i := n.Interface(e.Interface); wanted[e.Prefix] && i != nil && i.IsTUN && faultOf(i) == "" {
+			return i.Name
 		}
 	}
 	return ""
@@ -40,7 +41,7 @@ func (d *doctor) interfaceWithoutSocket() string {
 		return ""
 	}
 	metric := int(engine.FallbackMetric(key.Fingerprint()))
-	if d.refusesWhileStopped() && !slices.ContainsFunc(n.routes, func(r netEntry) bool { return r.ours && r.metric == metric }) {
+	if d.refusesWhileStopped() && !slices.ContainsFunc(n.Routes, func(r machine.Entry) bool { return r.IsFallback && r.Metric == metric }) {
 		return ""
 	}
 	return d.findOwnInterface(n)

@@ -36,7 +36,7 @@ func TestOwnInterfaceIsNoConflict(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			x := &trial{T: t, fakeHost: newFakeHost(t)}
 			x.start()
-			x.net.interfaceByName("sheaf0").isTUN = true
+			x.net.Interface("sheaf0").IsTUN = true
 			c.prepare(x)
 			out := x.report()
 			clitest.WantWords(t, out, c.want...)
@@ -50,7 +50,7 @@ func TestOwnInterfaceIsNoConflict(t *testing.T) {
 func TestAnotherGatewaysInterfaceIsAConflict(t *testing.T) {
 	x := &trial{T: t, fakeHost: newFakeHost(t)}
 	x.start()
-	x.net.interfaceByName("sheaf0").isTUN = true
+	x.net.Interface("sheaf0").IsTUN = true
 	out, _ := x.examine(t, nil)
 	clitest.WantWords(t, out, "FAIL address 10.99.0.1 is already assigned to sheaf0")
 }

@@ -18,6 +18,7 @@ import (
 	"sheaf/internal/store/configedit"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/machine"
 	"sheaf/tools/sheaf/internal/view"
 	"sheaf/tunnel"
 )
@@ -168,7 +169,7 @@ func (d *doctor) checkOutsideTunnel(p *engine.Peer, addresses []netip.Addr) bool
 				if !d.isSupernet(allowed.Prefix) {
 					d.warn("peer", "use the peer's outer address as the endpoint, or a name that resolves to it on this host, or exclude that address from allowed", "%s: endpoint %s is inside allowed %v, but is dialed outside the tunnel", p.Name, a.Unmap(), allowed.Prefix)
 				}
-				if !d.isRunning() && d.net.has(allowed.Prefix, func(r netEntry) bool { return r.ours }) {
+				if !d.isRunning() && d.net.HasRoute(allowed.Prefix, func(r machine.Entry) bool { return r.IsFallback }) {
 					d.warn("peer", "start the gateway, or run: "+d.command("down"), "%s was not tested: only the gateway can pass the unreachable route for %v", p.Name, allowed.Prefix)
 					return false
 				}

@@ -81,7 +81,7 @@ func (d *doctor) checkRedirectListener(r firewall.Redirect, isConfigured bool) {
 func (d *doctor) listensOn(port uint16) bool {
 	addresses := []netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1})}
 	for _, own := range d.ownAddresses() {
-		addresses = append(addresses, own.prefix.Addr())
+		addresses = append(addresses, own.Prefix.Addr())
 	}
 	return slices.ContainsFunc(addresses, func(a netip.Addr) bool {
 		return slices.Contains(d.host.setup().Transports(netip.AddrPortFrom(a, port)), "tcp")

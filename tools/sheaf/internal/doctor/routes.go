@@ -12,18 +12,9 @@ import (
 	"sheaf/engine"
 	"sheaf/netstack"
 	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/machine"
 	"sheaf/tools/sheaf/internal/privilege"
 )
-
-// has reports whether the host has a route for p that satisfies like.
-func (n *network) has(p netip.Prefix, like func(netEntry) bool) bool {
-	for _, part := range netstack.KernelPrefixes(p) {
-		if !slices.ContainsFunc(n.within(part), func(r netEntry) bool { return r.prefix == part && like(r) }) {
-			return false
-		}
-	}
-	return true
-}
 
 // checkRunningInterface checks the running gateway's interface, addresses and routes. The gateway
 // restores them within a second, unless another program keeps removing them.
@@ -33,16 +24,16 @@ func (d *doctor) checkRunningInterface() {
 	}
 	const fix = "check the gateway's log, configure systemd-networkd or NetworkManager to ignore the interface, or restart the gateway"
 	before := d.failures + d.warnings
-	link := d.net.interfaceByName(d.runningInterface())
+	link := d.net.Interface(d.runningInterface())
 	if link == nil {
 		d.fail("interface", "restart the gateway", "%s no longer exists", d.runningInterface())
 		return
 	}
-	if !link.up {
+	if !link.IsUp {
 		d.fail("interface", fix, "%s is down", d.runningInterface())
 	}
 	for _, a := range d.cfg.TUN.Address {
-		if !slices.ContainsFunc(d.net.addresses, func(l netEntry) bool { return l.prefix == a.Prefix && l.iface == d.runningInterface() }) {
+		if !slices.ContainsFunc(d.net.Addresses, func(l machine.Entry) bool { return l.Prefix == a.Prefix && l.Interface == d.runningInterface() }) {
 			d.fail("address", fix, "%v is missing on interface %s", a.Prefix, d.runningInterface())
 		}
 	}
@@ -57,7 +48,7 @@ func (d *doctor) checkRunningInterface() {
 			if expected {
 				n++
 			}
-			if expected && !d.net.has(prefix, func(r netEntry) bool { return r.iface == d.runningInterface() }) {
+			if expected && !d.net.HasRoute(prefix, func(r machine.Entry) bool { return r.Interface == d.runningInterface() }) {
 				d.fail("routes", fix, "%v (peer %s) has no route to interface %s", prefix, display.Escape(p.Name), d.runningInterface())
 			}
 			if !configured[prefix] { // checkRoutes covers the others.
@@ -111,12 +102,12 @@ func (d *doctor) configured() map[netip.Prefix]bool {
 // checkFallback checks what happens to packets for the peers' subnets while the gateway is
 // stopped.
 func (d *doctor) checkFallback() {
-	refused := func(r netEntry) bool { return r.ours }
+	refused := func(r machine.Entry) bool { return r.IsFallback }
 	have, all := 0, 0
 	for i := range d.cfg.Peers {
 		for _, a := range d.cfg.Peers[i].Allowed {
 			all++
-			if d.net.has(a.Prefix, refused) {
+			if d.net.HasRoute(a.Prefix, refused) {
 				have++
 			}
 		}
@@ -152,13 +143,13 @@ func (d *doctor) routesWithoutPeer() (deliberate, stale []netip.Prefix) {
 		return nil, nil
 	}
 	needed, own := d.peerRoutes(), int(engine.FallbackMetric(d.key.Fingerprint()))
-	for _, r := range d.net.routes {
+	for _, r := range d.net.Routes {
 		switch {
-		case !r.ours || needed[r.prefix]:
-		case d.refusesWhileStopped() && r.metric == own:
-			deliberate = append(deliberate, r.prefix)
+		case !r.IsFallback || needed[r.Prefix]:
+		case d.refusesWhileStopped() && r.Metric == own:
+			deliberate = append(deliberate, r.Prefix)
 		default:
-			stale = append(stale, r.prefix)
+			stale = append(stale, r.Prefix)
 		}
 	}
 	return deliberate, stale
@@ -166,8 +157,8 @@ func (d *doctor) routesWithoutPeer() (deliberate, stale []netip.Prefix) {
 
 // fallbackRoutes yields each peer subnet with the route that it uses while the peer is down, or a
 // zero route. It yields nothing unless fallback is "plain", and skips the tunnel's own subnet.
-func (d *doctor) fallbackRoutes() iter.Seq2[netip.Prefix, netEntry] {
-	return func(yield func(netip.Prefix, netEntry) bool) {
+func (d *doctor) fallbackRoutes() iter.Seq2[netip.Prefix, machine.Entry] {
+	return func(yield func(netip.Prefix, machine.Entry) bool) {
 		for i := range d.cfg.Peers {
 			for _, a := range d.cfg.Peers[i].Allowed {
 				inside := func(t engine.Prefix) bool { return covers(t.Prefix, a.Prefix) }
@@ -180,10 +171,10 @@ func (d *doctor) fallbackRoutes() iter.Seq2[netip.Prefix, netEntry] {
 }
 
 // fallbackRoute returns the best route for p other than the gateway's own, or a zero route.
-func (d *doctor) fallbackRoute(p netip.Prefix) (best netEntry) {
-	for _, r := range d.net.routes {
-		own := r.ours || r.iface != "" && r.iface == d.runningInterface()
-		if !own && covers(r.prefix, p) && cmp.Or(r.prefix.Bits()-best.prefix.Bits(), best.metric-r.metric) > 0 {
+func (d *doctor) fallbackRoute(p netip.Prefix) (best machine.Entry) {
+	for _, r := range d.net.Routes {
+		own := r.IsFallback || r.Interface != "" && r.Interface == d.runningInterface()
+		if !own && covers(r.Prefix, p) && cmp.Or(r.Prefix.Bits()-best.Prefix.Bits(), best.Metric-r.Metric) > 0 {
 			best = r
 		}
 	}
@@ -198,8 +189,8 @@ func covers(outer, inner netip.Prefix) bool {
 // checkFallbackRoutes checks that each peer subnet has a route to fall back to.
 func (d *doctor) checkFallbackRoutes() {
 	for p, r := range d.fallbackRoutes() {
-		if r.onward {
-			d.ok("fallback", "while its peer is down, %v is sent unencrypted over route %v on %s", p, r.prefix, cmp.Or(r.iface, "several interfaces"))
+		if r.IsOnward {
+			d.ok("fallback", "while its peer is down, %v is sent unencrypted over route %v on %s", p, r.Prefix, cmp.Or(r.Interface, "several interfaces"))
 		} else {
 			d.warn("fallback", "remove the fallback setting, or run: "+d.asRoot(fmt.Sprintf("ip route append %v via WAN_ROUTER", p)), `fallback = "plain", but no other route leads to %v`, p)
 		}

@@ -12,6 +12,7 @@ import (
 	"sheaf/engine/status"
 	"sheaf/internal/store/configedit"
 	"sheaf/tools/sheaf/internal/clitest"
+	"sheaf/tools/sheaf/internal/machine"
 )
 
 var (
@@ -23,9 +24,9 @@ var (
 // attach adds an interface that is up, with an address and the route to its network.
 func (x *trial) attach(name, address string) {
 	own := netip.MustParsePrefix(address)
-	x.net.interfaces = append(x.net.interfaces, netInterface{name: name, mtu: 1500, up: true})
-	x.net.addresses = append(x.net.addresses, netEntry{prefix: own, iface: name})
-	x.net.routes = append(x.net.routes, netEntry{prefix: own.Masked(), iface: name})
+	x.net.Interfaces = append(x.net.Interfaces, machine.Interface{Name: name, MTU: 1500, IsUp: true})
+	x.net.Addresses = append(x.net.Addresses, machine.Entry{Prefix: own, Interface: name})
+	x.net.Routes = append(x.net.Routes, machine.Entry{Prefix: own.Masked(), Interface: name})
 }
 
 // joinAsRouter makes up a running site that routes siteLAN. It has joined with some LANs, and the hub now has others.
@@ -65,8 +66,8 @@ func TestSiteComparesItsNetworksWithTheHubsLANs(t *testing.T) {
 			x.status.Uptime = time.Hour
 			x.status.Peers[0].Devices = []status.Device{{Address: otherLAN.Addr().Next(), BytesSent: 1}}
 			x.status.Peers[0].Clients = clients
-			for i := range x.net.addresses {
-				x.net.addresses[i].age = age
+			for i := range x.net.Addresses {
+				x.net.Addresses[i].Age = age
 			}
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"sheaf/internal/base/iprule"
 	"sheaf/internal/waycount"
 	"sheaf/tools/sheaf/internal/firewall"
+	"sheaf/tools/sheaf/internal/machine"
 	"sheaf/tools/sheaf/internal/view"
 )
 
@@ -84,5 +85,5 @@ func (d *doctor) hasOnlyGuests(p netip.Prefix) bool {
 // isContainerNetwork reports whether a prefix is that of the host's own containers. It may well have no client, and the
 // gateway gives it back if the firewall drops the packets of one.
 func (d *doctor) isContainerNetwork(p netip.Prefix) bool {
-	return d.net != nil && slices.ContainsFunc(d.net.within(p), func(r netEntry) bool { return r.prefix == p && containernet.IsBridge(r.iface) })
+	return d.net != nil && slices.ContainsFunc(d.net.Within(p), func(r machine.Entry) bool { return r.Prefix == p && containernet.IsBridge(r.Interface) })
 }

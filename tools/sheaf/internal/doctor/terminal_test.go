@@ -8,6 +8,7 @@ import (
 
 	"sheaf/engine/status"
 	"sheaf/tools/sheaf/internal/clitest"
+	"sheaf/tools/sheaf/internal/machine"
 	"sheaf/tunnel"
 )
 
@@ -18,8 +19,8 @@ func hubOnTerminal(t *testing.T, prepare func(*trial)) string {
 	x.config = strings.NewReplacer("datacentre", "plant-7", `endpoint = "127.0.0.1:9"`, "").Replace(x.config)
 	x.top("listen = '0.0.0.0:4747'")
 	x.start()
-	x.net.routes[len(x.net.routes)-1].prefix = netip.MustParsePrefix("10.128.0.0/24")
-	x.net.routes = append(x.net.routes, netEntry{prefix: netip.MustParsePrefix("10.128.0.0/24"), ours: true, spare: true})
+	x.net.Routes[len(x.net.Routes)-1].Prefix = netip.MustParsePrefix("10.128.0.0/24")
+	x.net.Routes = append(x.net.Routes, machine.Entry{Prefix: netip.MustParsePrefix("10.128.0.0/24"), IsFallback: true, IsSpare: true})
 	x.outputs["nft list ruleset"] = nftChain("forward", "accept")
 	key, err := tunnel.LoadKey(x.dir + "/key")
 	clitest.Must(t, err)

@@ -3,6 +3,8 @@ package firewall
 import (
 	"net/netip"
 	"slices"
+
+	"sheaf/tools/sheaf/internal/machine"
 )
 
 // A Network holds a host's addresses and the routes of its main table.
@@ -11,6 +13,27 @@ type Network struct {
 	Addresses []Segment
 	// Routes has the routes that lead to an interface. It need not repeat the networks of Addresses.
 	Routes []Segment
+}
+
+// NetworkFrom returns a function that reads a host's network, and leaves out what no packet from outside can use.
+func NetworkFrom(read func() (*machine.Network, error)) func() (Network, error) {
+	return func() (n Network, _ error) {
+		all, err := read()
+		if err != nil {
+			return n, err
+		}
+		for _, a := range all.Addresses {
+			if a.Prefix.Addr().IsGlobalUnicast() {
+				n.Addresses = append(n.Addresses, Segment{a.Prefix, a.Interface})
+			}
+		}
+		for _, r := range all.Routes {
+			for _, name := range append([]string{r.Interface}, r.Hops...) {
+				n.Routes = append(n.Routes, Segment{r.Prefix, name})
+			}
+		}
+		return n.Without("").Without("lo"), nil
+	}
 }
 
 // A Segment is a prefix with the interface that leads to it. The interface is empty if it is unknown.

@@ -113,7 +113,7 @@ func (p *plan) prepare(ctx context.Context, file string) (err error) {
 	if p.removesBridge() || g.cfg.Enrol == nil && g.file == p.host.DefaultConfig() {
 		p.remains = p.host.FindBridgeRemains(ctx, p.removesBridge())
 	}
-	p.undo = p.host.PlanUndo(ctx, p.former(ctx))
+	p.undo = p.host.PlanUndo(ctx, p.former())
 	p.listFiles()
 	return p.files.checkAccess()
 }
