@@ -29,6 +29,13 @@ func writeBills(w io.Writer, list *engine.PeerList, q *engine.PeerQuery, shell a
 		p := &list.Peers[i]
 		b := q.BillOf(p)
 		cost, forecast, budget := "-", "-", "-"
+		if b.Budget > 0 {
+			budget = display.Size(float64(b.Budget))
+		}
+		if isUnknownHere(list, b.Link) {
+			t.Add(p.Name, stateOf(list, p), lastSeen(list, p), unknownHere, unknownHere, "-", "-", "-", budget, "")
+			continue
+		}
 		if b.Currency != "" {
 			cost = view.Money(b.Cost, b.Tariff)
 		}
@@ -38,15 +45,22 @@ func writeBills(w io.Writer, list *engine.PeerList, q *engine.PeerQuery, shell a
 		if b.Early && !b.Pending {
 			forecast, early = forecast+"*", true
 		}
-		if b.Budget > 0 {
-			budget = display.Size(float64(b.Budget))
-		}
 		t.Add(p.Name, stateOf(list, p), lastSeen(list, p), display.Size(float64(b.Link)), view.Saved(b.Usage), cost, formatRate(b.Rate, b.Early), forecast, budget, budgetNote(b))
 	}
 	writeTable(w, t, list, shell)
 	view.WriteFleetBill(w, total, q.Previous)
 	if early {
 		fmt.Fprintln(w, "  * marks an early estimate from less than a day of traffic")
+	}
+	writePeersSaving(w, total)
+}
+
+// writePeersSaving explains why the column "saved" does not add up to the saving for all peers, if that is so.
+func writePeersSaving(w io.Writer, f *engine.FleetBill) {
+	total := f.Usage
+	total.Saved = cmp.Or(f.TotalSaved, f.Saved)
+	if saved := view.Saved(f.Usage); saved != view.Saved(total) {
+		fmt.Fprintf(w, "  the peers' bills show a saving of %s; the month's saving also counts the bytes that are on no peer's bill\n", saved)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"sheaf/engine"
+	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
 	"sheaf/tools/sheaf/internal/clitest"
 )
@@ -60,4 +61,37 @@ func TestOnlyAnExceededBudgetIsCalledOver(t *testing.T) {
 	var ended strings.Builder
 	writeBills(&ended, &list, &engine.PeerQuery{Previous: true}, advice.Shell{})
 	clitest.WantWords(t, ended.String(), "; 1 peer over budget")
+}
+
+func TestSitesOfOtherReplicasHaveUnknownFigures(t *testing.T) {
+	const replica = `{"at":"2030-06-20T12:00:00Z","states":{"up":1,"down":1},"matched":2,"bills":{},"peers":[
+{"name":"here","state":"up","heard":"2030-06-20T11:59:00Z","bill":{"bytes_link":7,"bytes_saved":5,"forecast_bytes":9}},
+{"name":"there","state":"down","bill":{"currency":"EUR","price_per_gb":4,"budget_bytes":5000000}}]}`
+	var list engine.PeerList
+	clitest.Must(t, json.Unmarshal([]byte(replica), &list))
+	for others, want := range map[int][]string{
+		0: {"there down never 0 B 0 B", "there down never - - 0 B 0 B"},
+		2: {"there not here unknown unknown unknown - - - 5.0 MB", "there not here unknown - - unknown unknown"},
+	} {
+		list.OtherReplicas = others
+		var out strings.Builder
+		writeBills(&out, &list, &engine.PeerQuery{}, advice.Shell{})
+		writeList(&out, &list, advice.Shell{})
+		clitest.WantWords(t, out.String(), append(want, "here up 1 min 0 s ago 7 B 5 B")...)
+	}
+}
+
+func TestTwoSavingsAreExplained(t *testing.T) {
+	const explanation = "the peers' bills show a saving of 277.4 kB; the month's saving also counts the bytes that are on no peer's bill"
+	// Releases before 0.5.0 report no total.
+	for total, want := range map[int64]bool{272_600: true, 277_399: false, 0: false} {
+		list := engine.PeerList{Bills: new(status.Bills)}
+		list.Bills.Current.Saved = 277_400
+		list.Bills.Current.TotalSaved = total
+		var out strings.Builder
+		writeBills(&out, &list, &engine.PeerQuery{}, advice.Shell{})
+		if strings.Contains(out.String(), explanation) != want {
+			t.Errorf("with a total of %d:\n%s", total, &out)
+		}
+	}
 }

@@ -110,8 +110,12 @@ func writeList(w io.Writer, list *engine.PeerList, shell advice.Shell) {
 	for i := range list.Peers {
 		p := &list.Peers[i]
 		seen, ratio := lastSeen(list, p), display.SummaryRatio(p.Plain, p.Link)
-		t.Add(p.Name, stateOf(list, p), seen, cmp.Or(p.Version, "-"), display.OrDash(display.List(subnets(p))),
-			display.Size(float64(p.Plain)), display.Size(float64(p.Link)), ratio)
+		plain, link := display.Size(float64(p.Plain)), display.Size(float64(p.Link))
+		if isUnknownHere(list, p.Link) {
+			plain = unknownHere
+			link = unknownHere
+		}
+		t.Add(p.Name, stateOf(list, p), seen, cmp.Or(p.Version, "-"), display.OrDash(display.List(subnets(p))), plain, link, ratio)
 	}
 	if slices.ContainsFunc(list.Peers, func(p engine.PeerSummary) bool { return len(p.Addresses) > 0 }) {
 		t.AddColumn("address", func(row int) string { return display.OrDash(display.List(list.Peers[row].Addresses)) })
@@ -154,11 +158,22 @@ func subnets(p *engine.PeerSummary) []netip.Prefix {
 	return slices.DeleteFunc(slices.Clone(p.Allowed), func(s netip.Prefix) bool { return s.IsSingleIP() && slices.Contains(p.Addresses, s.Addr()) })
 }
 
+// unknownHere replaces a figure that only another replica can have.
+const unknownHere = "unknown"
+
+// isUnknownHere reports whether this hub has counted none of a peer's bytes, which another replica may have carried.
+func isUnknownHere(list *engine.PeerList, linkBytes uint64) bool {
+	return list.OtherReplicas > 0 && linkBytes == 0
+}
+
 func lastSeen(list *engine.PeerList, p *engine.PeerSummary) string {
-	if p.Heard.IsZero() {
-		return "never"
+	switch {
+	case !p.Heard.IsZero():
+		return display.Duration(max(list.At.Sub(p.Heard), 0)) + " ago"
+	case list.OtherReplicas > 0:
+		return unknownHere
 	}
-	return display.Duration(max(list.At.Sub(p.Heard), 0)) + " ago"
+	return "never"
 }
 
 // writeTable writes the rows of a list, and a line that counts all peers by state.
