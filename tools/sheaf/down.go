@@ -13,7 +13,7 @@ import (
 )
 
 // newDown returns the subcommand that removes what a gateway leaves behind.
-func newDown() *cobra.Command {
+func newDown(planBridge purge.BridgePlanner) *cobra.Command {
 	var path string
 	var purges, yes bool
 	cmd := &cobra.Command{
@@ -41,7 +41,7 @@ the fleet has another named hub, or if you have moved peers_dir elsewhere.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if purges {
-				return purge.Run(cmd, hostsetup.Local(), path, yes)
+				return purge.Run(cmd, hostsetup.Local(), planBridge, path, yes)
 			}
 			if yes {
 				return cli.UsageError(cmd, errors.New("--yes needs --purge"))

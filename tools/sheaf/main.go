@@ -48,7 +48,7 @@ SHEAF_CONFIG names another file.`,
 	addGroup(root, "Find out whether it helps", replaycmd.New(), inspectcmd.New(), newDemo())
 	addGroup(root, "Set up a hub and its sites", append(enrolcmd.New(runGateway), newUp())...)
 	addGroup(root, "Watch the sites and lower the bill", newStatus(), peercmd.New(), setcmd.New(), bridgecmd.New(), newDoctor())
-	addGroup(root, "Maintain a gateway", newReload(), newDrain(), rotatecmd.New(), identitycmd.New(), newDown())
+	addGroup(root, "Maintain a gateway", newReload(), newDrain(), rotatecmd.New(), identitycmd.New(), newDown(bridgecmd.PlanRemoval))
 	addGroup(root, "Configure by hand", newKeygen(), newRoute(), newPort())
 	help := addGroup(root, "Diagnose and get help", newPing(), newBugreport(), newVersion(), newMan())
 	root.SetHelpCommandGroupID(help)

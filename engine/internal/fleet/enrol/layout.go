@@ -9,9 +9,9 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/host/flash"
-	"sheaf/engine/internal/host/siblings"
 	"sheaf/internal/base/controlpath"
 	"sheaf/internal/base/usertext"
+	"sheaf/internal/store/siblings"
 )
 
 // A layout holds the names that keep a gateway apart from the others on its host. They are written into its

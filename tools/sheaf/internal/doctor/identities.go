@@ -10,7 +10,7 @@ import (
 	"sheaf/engine"
 	"sheaf/internal/store/siteidentity"
 	"sheaf/tools/sheaf/internal/display"
-	"sheaf/tools/sheaf/internal/identitycmd"
+	"sheaf/tools/sheaf/internal/identities"
 )
 
 // checkIdentities checks the certificates that the hub presents to a broker for its sites.
@@ -19,8 +19,8 @@ func (d *doctor) checkIdentities() {
 	if !store.Exists() {
 		return
 	}
-	holders, _ := identitycmd.Holders(d.cfg) // An invitation that cannot be read admits no site.
-	rows, errs := identitycmd.Rows(store, holders)
+	holders, _ := identities.Holders(d.cfg) // An invitation that cannot be read admits no site.
+	rows, errs := identities.Rows(store, holders)
 	for _, err := range errs {
 		if errors.Is(err, fs.ErrPermission) {
 			d.warnUnchecked("identities", "run as root", "this user cannot check the sites' identities: %v", err)
@@ -43,8 +43,8 @@ func (d *doctor) checkIdentities() {
 }
 
 // checkIdentityExpiry reports the identities that expire first.
-func (d *doctor) checkIdentityExpiry(rows []identitycmd.Row) {
-	slices.SortStableFunc(rows, func(a, b identitycmd.Row) int { return a.Expires.Compare(b.Expires) })
+func (d *doctor) checkIdentityExpiry(rows []identities.Row) {
+	slices.SortStableFunc(rows, func(a, b identities.Row) int { return a.Expires.Compare(b.Expires) })
 	now := d.host.now()
 	const remedy = `replace it with "sheaf identity renew"`
 	for i, r := range rows {

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 
 	"sheaf/engine"
 	"sheaf/netstack"
@@ -137,18 +138,19 @@ func (d *doctor) checkFallback() {
 }
 
 // routesWithoutPeer returns the unreachable routes that belong to no peer. They are deliberate if
-// this gateway maintains them, and otherwise stale. Without the key, it cannot tell and returns none.
+// this gateway maintains them, and stale if no gateway does. Without the key, it cannot tell and returns none.
 func (d *doctor) routesWithoutPeer() (deliberate, stale []netip.Prefix) {
 	if d.key == nil {
 		return nil, nil
 	}
 	needed, own := d.peerRoutes(), int(engine.FallbackMetric(d.key.Fingerprint()))
+	neighbours := sync.OnceValue(func() machine.Neighbours { return d.host.Neighbours(d.path, d.cfg.Key) })
 	for _, r := range d.net.Routes {
 		switch {
 		case !r.IsFallback || needed[r.Prefix]:
 		case d.refusesWhileStopped() && r.Metric == own:
 			deliberate = append(deliberate, r.Prefix)
-		default:
+		case !neighbours().MayOwn(r):
 			stale = append(stale, r.Prefix)
 		}
 	}

@@ -12,10 +12,11 @@ import (
 	"sheaf/internal/store/replica"
 	"sheaf/internal/store/siteidentity"
 	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/identities"
 )
 
 func newAdd(h *hub) *cobra.Command {
-	var files Files
+	var files identities.Files
 	cmd := &cobra.Command{
 		Use: "add SITE", Short: "Give a site further identities",
 		Long: `Copy certificates and their keys to the hub's store. Repeat both flags for several
@@ -51,13 +52,13 @@ which a new site gets when it joins with --tls.`,
 		for _, id := range added {
 			fmt.Fprintf(cmd.OutOrStdout(), "Added identity %v.\n", id)
 		}
-		WriteCount(cmd.OutOrStdout(), holders[0], total)
+		identities.WriteCount(cmd.OutOrStdout(), holders[0], total)
 		return nil
 	})
 }
 
 func newRenew(h *hub) *cobra.Command {
-	var files Files
+	var files identities.Files
 	cmd := &cobra.Command{
 		Use: "renew SITE [ID]", Short: "Replace one of a site's identities",
 		Long: `Replace an identity in one step. If the site has several, name the old one with an ID
@@ -69,7 +70,7 @@ add the new identity, update the device, and then remove the old identity.`,
 	}
 	files.AddFlags(cmd.Flags())
 	return h.bind(cmd, func(args []string) error {
-		if len(args) < 1 || len(args) > 2 || len(files.certificates) > 1 {
+		if len(args) < 1 || len(args) > 2 || len(files.Certificates) > 1 {
 			return cli.UsageError(cmd, errors.New("expected a site, at most one ID, and one certificate"))
 		}
 		added, err := files.Read(cmd, h.cfg)
@@ -135,7 +136,7 @@ revoke the certificate at the broker if its device is no longer trusted.`,
 			return err
 		}
 		fmt.Fprintln(cmd.OutOrStdout(), "Removed. Open connections stay until they are closed.")
-		WriteCount(cmd.OutOrStdout(), holders[0], len(kept))
+		identities.WriteCount(cmd.OutOrStdout(), holders[0], len(kept))
 		return nil
 	})
 }

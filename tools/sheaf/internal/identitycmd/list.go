@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,41 +12,8 @@ import (
 	"sheaf/internal/store/siteidentity"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/identities"
 )
-
-// A Row describes an identity without its key.
-type Row struct {
-	Site        string    `json:"site"`
-	Joined      bool      `json:"joined"`
-	ID          string    `json:"id"`
-	Fingerprint string    `json:"sha256"`
-	Subject     string    `json:"subject"`
-	Expires     time.Time `json:"expires"`
-}
-
-// Rows describes the identities that can be read, and returns an error for each of the others.
-func Rows(store siteidentity.Store, holders []siteidentity.Holder) (rows []Row, errs []error) {
-	for _, h := range holders {
-		all, err := store.Load(h)
-		if errors.Is(err, fs.ErrPermission) { // Every other site would have the same error.
-			return rows, append(errs, err)
-		} else if err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", h.Site, err))
-		}
-		for _, id := range all {
-			leaf, err := id.Leaf()
-			if err != nil {
-				errs = append(errs, fmt.Errorf("%s: identity %v: %w", h.Site, id, err))
-				continue
-			}
-			rows = append(rows, Row{
-				Site: h.Site, Joined: h.Expires.IsZero(), ID: id.String(), Fingerprint: id.Fingerprint().String(),
-				Subject: leaf.Subject.String(), Expires: leaf.NotAfter,
-			})
-		}
-	}
-	return rows, errs
-}
 
 func newList(h *hub) *cobra.Command {
 	var asJSON bool
@@ -62,13 +28,13 @@ SHA-256 fingerprint. Keys are never printed.`,
 		var holders []siteidentity.Holder
 		switch len(args) {
 		case 0:
-			holders, err = Holders(h.cfg)
+			holders, err = identities.Holders(h.cfg)
 		case 1:
 			holders, err = h.find(args[0])
 		default:
 			return cli.UsageError(cmd, fmt.Errorf("expected at most one site, not %d", len(args)))
 		}
-		rows, errs := Rows(h.store, holders)
+		rows, errs := identities.Rows(h.store, holders)
 		err = errors.Join(append(errs, err)...)
 		switch w := cmd.OutOrStdout(); {
 		case asJSON:
@@ -86,7 +52,7 @@ SHA-256 fingerprint. Keys are never printed.`,
 	})
 }
 
-func writeTable(w io.Writer, rows []Row) {
+func writeTable(w io.Writer, rows []identities.Row) {
 	t := display.NewTable("site", "id", "state", "expires", "subject")
 	t.SetKeys(0, 1)
 	for _, row := range rows {

@@ -12,6 +12,7 @@ import (
 	"sheaf/internal/base/controlpath"
 	"sheaf/internal/base/durable"
 	"sheaf/internal/base/system"
+	"sheaf/tools/sheaf/internal/machine"
 )
 
 // maxListed limits the files that are named for each directory, because a hub can have thousands.
@@ -26,26 +27,26 @@ type inventory struct {
 	// kept has the reason for each path that stays.
 	kept map[string]string
 
-	others []neighbour
+	others machine.Neighbours
 	shared []string
 	seen   map[string]bool
 }
 
-func newInventory(p *paths, others []neighbour) *inventory {
+func newInventory(p *machine.Files, others machine.Neighbours) *inventory {
 	const regular fs.FileMode = 0
-	v := &inventory{kept: map[string]string{}, others: others, shared: p.shared, seen: map[string]bool{}}
+	v := &inventory{kept: map[string]string{}, others: others, shared: p.Shared, seen: map[string]bool{}}
 	// A socket with a listener is another gateway's, or disappears when this one stops.
-	stale := slices.DeleteFunc(p.sockets, controlpath.IsListening)
-	v.files = slices.Concat(v.choose(stale, fs.ModeSocket), v.choose(p.state, regular), v.choose(p.last, regular))
-	v.dirs = v.choose(p.dirs, fs.ModeDir)
+	stale := slices.DeleteFunc(p.Sockets, controlpath.IsListening)
+	v.files = slices.Concat(v.choose(stale, fs.ModeSocket), v.choose(p.State, regular), v.choose(p.Last, regular))
+	v.dirs = v.choose(p.Dirs, fs.ModeDir)
 	slices.Sort(v.dirs)
 	slices.Reverse(v.dirs)
-	rest := p.foreign
+	rest := p.Foreign
 	for _, dir := range v.dirs {
-		rest = append(rest, matching(dir, `[^.].*`)...)
+		rest = append(rest, machine.Matching(dir, `[^.].*`)...)
 	}
 	for _, path := range rest {
-		if exists(path) && !v.seen[path] && !controlpath.IsListening(path) && userOf(path, others) == "" {
+		if machine.Exists(path) && !v.seen[path] && !controlpath.IsListening(path) && others.UserOf(path) == "" {
 			v.kept[path] = notWritten
 		}
 	}
@@ -64,7 +65,7 @@ func (v *inventory) choose(paths []string, kind fs.FileMode) (chosen []string) {
 			continue
 		}
 		v.seen[path] = true
-		switch user := userOf(path, v.others); {
+		switch user := v.others.UserOf(path); {
 		case user != "" && info.IsDir(): // The files in it are listed instead.
 		case user != "":
 			v.kept[path] = user + " uses it"
@@ -72,7 +73,7 @@ func (v *inventory) choose(paths []string, kind fs.FileMode) (chosen []string) {
 		case slices.Contains(v.shared, filepath.Dir(path)):
 			v.kept[path] = "another hub may share its directory"
 		case info.Mode().Type() == fs.ModeSymlink:
-			v.kept[path] = "it is a symbolic link to " + resolve(path)
+			v.kept[path] = "it is a symbolic link to " + machine.Resolve(path)
 		case info.Mode().Type() != kind:
 			v.kept[path] = notWritten
 		default:

@@ -22,7 +22,6 @@ import (
 	"io/fs"
 	"os"
 	"os/signal"
-	"slices"
 	"strings"
 	"syscall"
 
@@ -30,20 +29,24 @@ import (
 
 	"sheaf/engine"
 	"sheaf/internal/base/durable"
-	"sheaf/tools/sheaf/internal/bridgecmd"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/hostsetup"
+	"sheaf/tools/sheaf/internal/machine"
 )
+
+// A BridgePlanner returns nil unless the host's bridge belongs to a site's configuration. isClaimed says whether another
+// gateway has the record of a bridge.
+type BridgePlanner func(cmd *cobra.Command, host *hostsetup.Host, config string, isClaimed bool) (*hostsetup.BridgeRemoval, error)
 
 // A plan holds what a purge will do.
 type plan struct {
 	cmd     *cobra.Command
 	host    *hostsetup.Host
-	gateway *gateway
-	others  []neighbour
+	gateway *machine.Gateway
+	others  machine.Neighbours
 
-	bridge  *bridgecmd.Removal // bridge is nil if the gateway has none.
+	bridge  *hostsetup.BridgeRemoval // bridge is nil if the gateway has none.
 	remains hostsetup.BridgeRemains
 	disable []string // disable holds the commands for the service.
 	pids    []int
@@ -52,19 +55,19 @@ type plan struct {
 }
 
 // Run lists what it will do to the gateway of a configuration file, and does that if yes is set or the user agrees.
-func Run(cmd *cobra.Command, host *hostsetup.Host, file string, yes bool) error {
+func Run(cmd *cobra.Command, host *hostsetup.Host, planBridge BridgePlanner, file string, yes bool) error {
 	if file == "" {
 		return errors.New("-c needs the name of a file")
 	}
 	if _, err := os.Lstat(file); errors.Is(err, fs.ErrNotExist) {
-		if pid := runnerOfDeleted(host.Root, file); pid != 0 {
+		if pid := host.RunnerOfDeleted(file); pid != 0 {
 			return fmt.Errorf("%s does not exist, but its gateway is still running; restore the file and repeat this command, or stop process %d", file, pid)
 		}
 		fmt.Fprintf(cmd.OutOrStdout(), "%s does not exist, so nothing was removed. To remove another gateway, name its file with -c.\n", display.Escape(file))
 		return nil
 	}
 	p := &plan{cmd: cmd, host: host}
-	if err := p.prepare(cmd.Context(), file); err != nil {
+	if err := p.prepare(cmd.Context(), planBridge, file); err != nil {
 		return fmt.Errorf("%w; nothing was changed", err)
 	}
 	p.describe()
@@ -85,32 +88,32 @@ func Run(cmd *cobra.Command, host *hostsetup.Host, file string, yes bool) error 
 	return nil
 }
 
-func (p *plan) prepare(ctx context.Context, file string) (err error) {
-	p.gateway, err = loadGateway(file)
+func (p *plan) prepare(ctx context.Context, planBridge BridgePlanner, file string) (err error) {
+	p.gateway, err = machine.LoadGateway(file, cli.LoadConfig)
 	if err != nil {
 		return err
 	}
 	g := p.gateway
-	if errors.Is(g.keyErr, fs.ErrPermission) {
-		return fmt.Errorf("%w; run as root, or as the owner of the key", g.keyErr)
+	if errors.Is(g.KeyErr, fs.ErrPermission) {
+		return fmt.Errorf("%w; run as root, or as the owner of the key", g.KeyErr)
 	}
-	if g.cfg.TUN != nil && g.keyErr != nil && !errors.Is(g.keyErr, fs.ErrNotExist) {
-		return fmt.Errorf("the key identifies the gateway's routes: %w", g.keyErr)
+	if g.Config.TUN != nil && g.KeyErr != nil && !errors.Is(g.KeyErr, fs.ErrNotExist) {
+		return fmt.Errorf("the key identifies the gateway's routes: %w", g.KeyErr)
 	}
-	p.others = findNeighbours(p.host.Root, g)
-	p.disable = p.host.DisableCommands(ctx, g.file)
-	p.pids, err = g.findProcesses(ctx, p.host.Root)
+	p.others = p.host.Neighbours(g.File, g.Config.Key)
+	p.disable = p.host.DisableCommands(ctx, g.File)
+	p.pids, err = p.findProcesses(ctx)
 	if err != nil && len(p.disable) == 0 {
 		return err
 	}
-	if g.cfg.Enrol == nil {
-		isClaimed := p.anyOther(func(o *gateway) bool { return exists(o.cfg.BridgePath()) })
-		p.bridge, err = bridgecmd.PlanRemoval(p.cmd, p.host, g.file, isClaimed)
+	if g.Config.Enrol == nil {
+		isClaimed := p.others.Any(func(o *machine.Gateway) bool { return machine.Exists(o.Config.BridgePath()) })
+		p.bridge, err = planBridge(p.cmd, p.host, g.File, isClaimed)
 		if err != nil {
 			return err
 		}
 	}
-	if p.removesBridge() || g.cfg.Enrol == nil && g.file == p.host.DefaultConfig() {
+	if p.removesBridge() || g.Config.Enrol == nil && g.File == p.host.DefaultConfig() {
 		p.remains = p.host.FindBridgeRemains(ctx, p.removesBridge())
 	}
 	p.undo = p.host.PlanUndo(ctx, p.former())
@@ -120,17 +123,12 @@ func (p *plan) prepare(ctx context.Context, file string) (err error) {
 
 func (p *plan) removesBridge() bool { return p.bridge != nil && !p.bridge.IsEdited }
 
-// anyOther reports whether a condition holds for another gateway in this network namespace whose configuration is valid.
-func (p *plan) anyOther(holds func(*gateway) bool) bool {
-	return slices.ContainsFunc(p.others, func(n neighbour) bool { return n.gateway != nil && !n.hasOwnNetwork && holds(n.gateway) })
-}
-
 func (p *plan) listFiles() {
-	paths := p.gateway.paths()
-	if !slices.ContainsFunc(p.others, func(n neighbour) bool { return n.mayKeepStateIn(p.gateway.stateDir()) }) {
-		paths.state = append(paths.state, p.gateway.stateOfEarlierKeys()...)
+	paths := p.gateway.Files()
+	if !p.others.MayKeepStateIn(p.gateway.StateDir()) {
+		paths.State = append(paths.State, p.gateway.StateOfEarlierKeys()...)
 	}
-	paths.state = append(paths.state, p.remains.Passwords)
+	paths.State = append(paths.State, p.remains.Passwords)
 	p.files = newInventory(paths, p.others)
 }
 
@@ -145,7 +143,7 @@ func (p *plan) warnf(format string, args ...any) {
 
 func (p *plan) describe() {
 	g := p.gateway
-	p.sayf("To remove the gateway of %s, sheaf will:", g.file)
+	p.sayf("To remove the gateway of %s, sheaf will:", g.File)
 	if p.removesBridge() {
 		p.sayf("  remove the bridge in %s with its queue and any listener for the devices, and restart mosquitto", p.bridge.File)
 	}
@@ -158,7 +156,7 @@ func (p *plan) describe() {
 	for _, pid := range p.pids {
 		p.sayf("  stop process %d, and delete the state that it saves", pid)
 	}
-	if g.cfg.TUN != nil && g.keyErr == nil {
+	if g.Config.TUN != nil && g.KeyErr == nil {
 		p.sayf("  remove the unreachable routes, so that packets for the peers' subnets can leave unencrypted")
 	}
 	if len(p.undo.Settings) > 0 {
@@ -172,10 +170,10 @@ func (p *plan) describe() {
 
 func (p *plan) warnOfLosses() {
 	g := p.gateway
-	if g.cfg.Listen != "" && len(g.peers) > 0 {
-		p.warnf("this hub has %s, which cannot connect to it again unless you have a backup", display.Count(uint64(len(g.peers)), "site"))
+	if g.Config.Listen != "" && len(g.Peers) > 0 {
+		p.warnf("this hub has %s, which cannot connect to it again unless you have a backup", display.Count(uint64(len(g.Peers)), "site"))
 	}
-	if g.cfg.TUN != nil && g.keyErr != nil {
+	if g.Config.TUN != nil && g.KeyErr != nil {
 		p.warnf("the key is missing, so any unreachable routes stay until the next boot")
 	}
 	switch {
@@ -202,21 +200,21 @@ func (p *plan) carryOut(ctx context.Context, yes bool) error {
 		return err
 	}
 	// If the replicas have other configurations, the inventory keeps the files that they share.
-	if p.gateway.hasReplicas(ctx) && userOf(p.gateway.heartbeatDir(), p.others) == "" {
+	if hasReplicas(ctx, p.gateway) && p.others.UserOf(p.gateway.HeartbeatDir()) == "" {
 		return errors.New("the gateway on this host has stopped, but its files stay while another replica is running")
 	}
-	defer durable.LockDir(ctx, p.gateway.file)()
+	defer durable.LockDir(ctx, p.gateway.File)()
 	// Since the plan was made, the gateway has saved its state, and the others may have added files.
-	p.others = findNeighbours(p.host.Root, p.gateway)
+	p.others = p.host.Neighbours(p.gateway.File, p.gateway.Config.Key)
 	p.listFiles()
 	if err := p.files.remove(); err != nil {
 		return err
 	}
 	p.sayf("Removed the gateway. The program itself is still installed.")
-	if name := p.gateway.facts.Name; name != "" {
+	if name := p.gateway.Facts.Name; name != "" {
 		p.sayf("If the hub stays, run there: sudo sheaf peer remove %s", display.ShellQuote(name))
 	}
-	if p.gateway.answersTLS() {
+	if p.gateway.AnswersTLS() {
 		p.sayf("Delete the lines for the broker's name that you have added to /etc/hosts or dnsmasq, and remove this site's CA from the devices.")
 	}
 	return nil
@@ -230,14 +228,14 @@ func (p *plan) stop(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := g.stop(ctx, p.host.Root); err != nil {
+	if err := p.endProcesses(ctx); err != nil {
 		return err
 	}
-	if g.cfg.TUN == nil || g.keyErr != nil {
+	if g.Config.TUN == nil || g.KeyErr != nil {
 		return nil
 	}
-	stateless := *g.cfg
-	stateless.StateFile = off // The inventory decides on the record of the subnets, which another gateway may share.
+	stateless := *g.Config
+	stateless.StateFile = "off" // The inventory decides on the record of the subnets, which another gateway may share.
 	_, err := engine.Down(&stateless)
 	return cli.Explain(err)
 }

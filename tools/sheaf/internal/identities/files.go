@@ -1,4 +1,5 @@
-package identitycmd
+// Package identities reads and describes the client certificates that a hub presents to a broker for its sites.
+package identities
 
 import (
 	"errors"
@@ -16,27 +17,27 @@ import (
 )
 
 // Files holds the flags --certificate and --key, which "sheaf invite" has too.
-type Files struct{ certificates, keys []string }
+type Files struct{ Certificates, Keys []string }
 
 // AddFlags defines the flags.
 func (f *Files) AddFlags(flags *pflag.FlagSet) {
-	flags.StringArrayVar(&f.certificates, "certificate", nil, "`FILE` with a client certificate that the hub presents to the broker for the site")
-	flags.StringArrayVar(&f.keys, "key", nil, "`FILE` with the private key; one for each --certificate")
+	flags.StringArrayVar(&f.Certificates, "certificate", nil, "`FILE` with a client certificate that the hub presents to the broker for the site")
+	flags.StringArrayVar(&f.Keys, "key", nil, "`FILE` with the private key; one for each --certificate")
 }
 
 // Given reports whether either flag was used.
-func (f *Files) Given() bool { return len(f.certificates)+len(f.keys) > 0 }
+func (f *Files) Given() bool { return len(f.Certificates)+len(f.Keys) > 0 }
 
 // Read reads at least one identity, if the hub has a broker to present it to.
 func (f *Files) Read(cmd *cobra.Command, cfg *engine.Config) (all []siteidentity.Identity, err error) {
 	switch {
 	case !f.Given():
 		return nil, cli.UsageError(cmd, errors.New("expected --certificate FILE and --key FILE"))
-	case len(f.certificates) != len(f.keys):
+	case len(f.Certificates) != len(f.Keys):
 		return nil, cli.UsageError(cmd, errors.New("expected one --key for each --certificate, in the same order"))
 	}
-	for i, certificate := range f.certificates {
-		id, err := siteidentity.Read(certificate, f.keys[i], time.Now())
+	for i, certificate := range f.Certificates {
+		id, err := siteidentity.Read(certificate, f.Keys[i], time.Now())
 		if err != nil {
 			return nil, err
 		}

@@ -1,4 +1,4 @@
-package purge
+package machine
 
 import (
 	"cmp"
@@ -14,16 +14,17 @@ import (
 	"sheaf/internal/base/controlpath"
 )
 
-// A runner is a process whose command line runs a gateway. It need not answer at a control socket.
-type runner struct {
-	pid int
+// A Runner is a process whose command line runs a gateway. It need not answer at a control socket.
+type Runner struct {
+	PID int
 	dir string // dir is the process's directory in /proc.
-	// file is the configuration as the process sees it. It is relative only if the working directory cannot be read.
-	file string
+	// File is the configuration as the process sees it. It is relative only if the working directory cannot be read.
+	File string
 }
 
-func findRunners(root string) (all []runner) {
-	for _, dir := range matching(root+"/proc", `\d+`) {
+// Runners returns the processes that run a gateway, in any namespace.
+func (m Machine) Runners() (all []Runner) {
+	for _, dir := range Matching(m.File("/proc"), `\d+`) {
 		words := func(name string) []string {
 			text, _ := os.ReadFile(filepath.Join(dir, name)) // The process may have ended, or be another user's.
 			return strings.Split(strings.TrimSuffix(string(text), "\x00"), "\x00")
@@ -40,57 +41,57 @@ func findRunners(root string) (all []runner) {
 			file = filepath.Join(cwd, file)
 		}
 		pid, _ := strconv.Atoi(filepath.Base(dir))
-		all = append(all, runner{pid, dir, file})
+		all = append(all, Runner{pid, dir, file})
 	}
 	return all
 }
 
 // sees reports whether a path of the process leads to the same file as a path of this command.
-func (r runner) sees(theirs, ours string) bool {
-	a, _ := os.Stat(filepath.Join(r.dir, "root", resolve(theirs)))
+func (r Runner) sees(theirs, ours string) bool {
+	a, _ := os.Stat(filepath.Join(r.dir, "root", Resolve(theirs)))
 	b, _ := os.Stat(ours)
 	return os.SameFile(a, b)
 }
 
 // runs reports whether the process runs a configuration, which it may see at another path.
-func (r runner) runs(file string) bool {
-	return r.sees(r.file, file) && r.sees(filepath.Dir(r.file), filepath.Dir(file))
+func (r Runner) runs(file string) bool {
+	return r.sees(r.File, file) && r.sees(filepath.Dir(r.File), filepath.Dir(file))
 }
 
 // sharesNamespace reports whether the process is in this command's namespace of a kind, such as "net".
-func (r runner) sharesNamespace(kind string) bool {
+func (r Runner) sharesNamespace(kind string) bool {
 	ours, _ := os.Readlink("/proc/thread-self/ns/" + kind)
 	theirs, err := os.Readlink(r.dir + "/ns/" + kind)
 	return err == nil && theirs == ours
 }
 
-// mayRunAsRoot reports whether the process is root's, and names a file as far as an ordinary user can tell.
-func (r runner) mayRunAsRoot(file string) bool {
+// MayRunAsRoot reports whether the process is root's, and names a file as far as an ordinary user can tell.
+func (r Runner) MayRunAsRoot(file string) bool {
 	status, _ := os.ReadFile(r.dir + "/status") // The process may have ended.
-	namesFile := r.file == file || strings.HasSuffix(file, "/"+r.file)
+	namesFile := r.File == file || strings.HasSuffix(file, "/"+r.File)
 	return namesFile && strings.Contains(string(status), "\nUid:\t0\t")
 }
 
-// runningConfigs returns the configuration file of each running gateway, by process ID. A container has other files at
+// RunningConfigs returns the configuration file of each running gateway, by process ID. A container has other files at
 // its paths, so its gateway is left out unless it has mounted the directory of the file own.
-func runningConfigs(root, own string) map[int]string {
+func (m Machine) RunningConfigs(own string) map[int]string {
 	all := map[int]string{}
-	for _, r := range findRunners(root) {
+	for _, r := range m.Runners() {
 		switch {
 		case r.runs(own):
-			all[r.pid] = own
-		case r.sees(r.file, r.file):
-			all[r.pid] = r.file
+			all[r.PID] = own
+		case r.sees(r.File, r.File):
+			all[r.PID] = r.File
 		}
 	}
 	return all
 }
 
-// runnerOfDeleted returns a process that was started with a file that no longer exists, or 0.
-func runnerOfDeleted(root, file string) int {
-	for _, r := range findRunners(root) {
-		if r.sharesNamespace("mnt") && resolve(r.file) == resolve(file) {
-			return r.pid
+// RunnerOfDeleted returns a process that was started with a file that no longer exists, or 0.
+func (m Machine) RunnerOfDeleted(file string) int {
+	for _, r := range m.Runners() {
+		if r.sharesNamespace("mnt") && Resolve(r.File) == Resolve(file) {
+			return r.PID
 		}
 	}
 	return 0
