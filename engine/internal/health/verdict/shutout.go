@@ -20,7 +20,7 @@ func (e Reachability) isShutOut() bool {
 }
 
 func (e Reachability) isFailureAtBroker(a monitor.Attempt) bool {
-	return a.Client.IsValid() && a.Result.Failed() && e.Access.isAtBroker(a)
+	return a.Client.IsValid() && !a.IsProbe && a.Result.Failed() && e.Access.isAtBroker(a)
 }
 
 // mayBeIn reports whether a client is connected, or has got in and has been heard since its server was last down.

@@ -60,6 +60,7 @@ func TestSiteFailsOnlyIfNoClientGetsIn(t *testing.T) {
 		"another client has a password":      {with(atHub(), wrongPassword, other(logins.Accepted, 0, false)), false},
 		"another protocol's client connects": {atHub(refused, attempt(device.Addr().Next(), monitor.Connected, failedAt)), false},
 		"only a probe has failed":            {atHub(attempt(netip.Addr{}, monitor.Refused, 0)), false},
+		"only the peer's probe was refused":  {atHub(monitor.Attempt{Path: refused.Path, Result: monitor.OutOfReach, IsProbe: true}), false},
 		"only a scan has failed":             {atHub(attemptAt(netip.AddrPortFrom(broker.Addr(), 22), monitor.Refused, 0)), false},
 		"the only device's TLS fails":        {lockedOut(), true},
 		"it has also failed encrypted":       {lockedOut(hidden), true},

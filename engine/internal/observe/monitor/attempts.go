@@ -72,6 +72,8 @@ type Attempt struct {
 	At     time.Duration // At is the time of the last try or answer.
 	// Datagram describes the last packet if a gateway has refused it.
 	Datagram ForeignDatagram
+	// IsProbe is set if only the peer's probes have been refused. Client is then the peer's address.
+	IsProbe bool
 
 	tries uint64        // tries counts the requests since the last success.
 	since time.Duration // since is when Result became Pending.
@@ -151,6 +153,7 @@ func (t *Attempts) record(now time.Duration, path Path, r Result) *Attempt {
 		a.tries++
 	}
 	a.At, a.port, a.Datagram = now, 0, NoForeignDatagram
+	a.IsProbe = false
 	return a
 }
 

@@ -157,6 +157,19 @@ func TestEndOfAnEarlierConnectionIsNoAttempt(t *testing.T) {
 	}
 }
 
+func TestRefusedProbeOfThePeerIsNoClient(t *testing.T) {
+	var table Attempts
+	for i, c := range []struct {
+		port uint16
+		want bool
+	}{{12000, true}, {14999, true}, {15000, false}, {12000, false}} {
+		table.Dropped(0, tunnel.Received, segment(netip.AddrPortFrom(device.Addr(), c.port), broker, header.TCPFlagSyn), OutOfReach)
+		if got := table.Recent(0); len(got) != 1 || got[0].IsProbe != c.want {
+			t.Errorf("packet %d: %+v", i, got)
+		}
+	}
+}
+
 func TestWhichServersAreProbed(t *testing.T) {
 	table := Attempts{IsBroker: func(port uint16) bool { return port == 1883 }}
 	want := func(now time.Duration, want ...string) {

@@ -74,7 +74,8 @@ func (t *Attempts) Dropped(now time.Duration, d tunnel.Direction, h *ip.Header, 
 	}
 	client, server := endpoints(h)
 	path := Path{d, client.Addr(), server}
-	switch isProbe := probe.IsOwnPort(client.Port()); {
+	isProbe := probe.IsOwnPort(client.Port())
+	switch {
 	case isProbe && why != OutOfReach:
 		return
 	case isProbe && d == tunnel.Sent:
@@ -82,7 +83,11 @@ func (t *Attempts) Dropped(now time.Duration, d tunnel.Direction, h *ip.Header, 
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.record(now, path, why).Datagram = t.classify(h, server.Port())
+	earlier := t.find(now, path)
+	hasClientFailed := earlier != nil && earlier.Result.Failed() && !earlier.IsProbe
+	a := t.record(now, path, why)
+	a.Datagram = t.classify(h, server.Port())
+	a.IsProbe = isProbe && !hasClientFailed
 }
 
 // classify says whether a packet for a port is a datagram that belongs to no broker. The caller holds mu.
