@@ -30,7 +30,7 @@ var ErrConfig = errors.New("configuration")
 func Load(path string) (*Config, error) {
 	b, err := readTrusted(path, MaxFileSize)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrConfig, err)
+		return nil, fmt.Errorf("%w: %w", ErrConfig, boundedfile.ReadError{Err: err})
 	}
 	c, doc, err := parse(b)
 	if err != nil {

@@ -12,6 +12,11 @@ type Verdict struct {
 	Fix  string `json:"fix,omitempty"`
 	// Command is a line for a shell on this host, if Fix refers to one.
 	Command string `json:"command,omitempty"`
+	// Commands lists the commands within Text and Fix that depend on how the user runs sheaf.
+	// It is a pointer, so that a Verdict stays comparable.
+	Commands *[]Command `json:"commands,omitempty"`
+	// Kind is the same for fixes that differ only in names and numbers. It has no other meaning, and may change.
+	Kind string `json:"kind,omitempty"`
 	// Server is the server that clients could not connect to, if the verdict is about one.
 	Server netip.AddrPort `json:"server,omitzero"`
 	// IsFailure is set on the first [AnswerNo] to [QuestionReachability] if none of the peer's clients gets in.

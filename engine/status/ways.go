@@ -21,6 +21,8 @@ type WayCount struct {
 	// empty for the cheapest way.
 	Why  string `json:"why,omitempty"`
 	Cure string `json:"cure,omitempty"`
+	// Commands lists the commands within Cure, as in a [Verdict].
+	Commands *[]Command `json:"commands,omitempty"`
 	// IsIntended is set if the operator's own settings permit no cheaper way.
 	IsIntended bool `json:"intended,omitempty"`
 }

@@ -56,6 +56,19 @@ func Textf(format string, args ...any) Text {
 // Plain returns a message that suggests no command, and is a kind of its own.
 func Plain(words string) Text { return Text{Kind: words, Words: words} }
 
+// Join returns one message for several, with a separator between them.
+func Join(texts []Text, separator string) (all Text) {
+	for i, t := range texts {
+		if i > 0 {
+			all.Words += separator
+		}
+		all.Kind += t.Kind
+		all.Words += t.Words
+		all.Commands = append(all.Commands, t.Commands...)
+	}
+	return all
+}
+
 // String returns the message as its author wrote it.
 func (t Text) String() string { return t.Words }
 
@@ -113,3 +126,12 @@ func commandsOf(err error) (commands []Command) {
 	}
 	return commands
 }
+
+// A FixError is an error whose message ends with its fix, which doctor prints on a line of its own.
+type FixError struct {
+	Err error
+	Fix string
+}
+
+func (e *FixError) Error() string { return e.Err.Error() + "; " + e.Fix }
+func (e *FixError) Unwrap() error { return e.Err }

@@ -54,3 +54,9 @@ func ReadOpen(f *os.File, limit int64) ([]byte, error) {
 	}
 	return b, nil
 }
+
+// A ReadError marks an error as one about a file as a whole, and not about its content.
+type ReadError struct{ Err error }
+
+func (e ReadError) Error() string { return e.Err.Error() }
+func (e ReadError) Unwrap() error { return e.Err }

@@ -1,13 +1,12 @@
 package verdict
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
 
 	"sheaf/engine/internal/fleet/settings"
 	"sheaf/engine/internal/observe/monitor"
-	"sheaf/internal/base/usertext"
+	"sheaf/internal/base/advice"
 	"sheaf/internal/core/permit"
 	"sheaf/tunnel"
 )
@@ -40,61 +39,63 @@ func (e Access) isAdopted(server netip.AddrPort) bool {
 	return slices.Contains(e.Adopted, server) || e.Role == settings.RoleHub && !e.IsBehindPeer(server.Addr())
 }
 
-// explain returns the cause and the fix of an attempt that a gateway's settings have stopped, and the command if
-// that runs on this host. It reports false for any other attempt.
-func (e Access) explain(a monitor.Attempt) (why, fix, command string, ok bool) {
+// atHub returns a command for the hub of this gateway or of its peer.
+func (e Access) atHub(line string, words ...string) advice.Command {
+	return hubCommand(e.Role == settings.RoleSite, line, words...)
+}
+
+// explain returns the cause and the fix of an attempt that a gateway's settings have stopped. It reports false for any other attempt.
+func (e Access) explain(a monitor.Attempt) (why string, fix remedy, ok bool) {
 	switch {
 	case a.Result == monitor.NotAllowed:
-		return "the source is outside the peer's subnets", e.admitClient(a.Client), "", true
+		return "the source is outside the peer's subnets", e.admitClient(a.Client), true
 	case a.Result == monitor.NoRoute:
-		return "the server is not in the peer's subnets", e.routeServer(a.Server), "", true
+		return "the server is not in the peer's subnets", e.routeServer(a.Server), true
 	case a.Result != monitor.OutOfReach:
-		return "", "", "", false
+		return "", fix, false
 	case a.Direction == tunnel.Received:
-		why = "the server is outside the peer's reach list"
-	default:
-		why = "the peer rejects it as outside its reach list for this gateway"
+		return "the server is outside the peer's reach list", e.permitServer(a), true
 	}
-	fix, command = e.permitServer(a)
-	return why, fix, command, true
+	return "the peer rejects it as outside its reach list for this gateway", e.permitServer(a), true
 }
 
-func (e Access) admitClient(client netip.Addr) string {
+func (e Access) admitClient(client netip.Addr) remedy {
 	switch e.Role {
 	case settings.RoleSite:
-		return fmt.Sprintf("if %v belongs to that site, run with the prefix of its LAN: sudo sheaf peer add-subnet %s PREFIX", client, usertext.ShellQuote(e.Peer))
+		return fixf("if %v belongs to that site, run with the prefix of its LAN: %s", client, advice.Here("sudo sheaf peer add-subnet", e.Peer, "PREFIX"))
 	case settings.RoleHub:
-		return fmt.Sprintf("if %v belongs to the hub's side, run on the hub with the prefix of its LAN: sudo sheaf set routes+=PREFIX", client)
+		return fixf("if %v belongs to the hub's side, run on the hub with the prefix of its LAN: %s", client, e.atHub("sudo sheaf set routes+=PREFIX"))
 	}
-	return fmt.Sprintf("if %v belongs to that peer, add its subnet to the peer's allowed list, and reload", client)
+	return fixf("if %v belongs to that peer, add its subnet to the peer's allowed list, and reload", client)
 }
 
-func (e Access) routeServer(server netip.AddrPort) string {
+func (e Access) routeServer(server netip.AddrPort) remedy {
 	switch {
 	case e.Role == settings.RoleSite:
-		return fmt.Sprintf("if it belongs to that site, run with the prefix of its LAN: sudo sheaf peer add-subnet %s PREFIX", usertext.ShellQuote(e.Peer))
+		return fixf("if it belongs to that site, run with the prefix of its LAN: %s", advice.Here("sudo sheaf peer add-subnet", e.Peer, "PREFIX"))
 	case e.Role == settings.RoleHub && e.IsBroker(server.Port()):
-		return "if the clients still need it, run on the hub, with --site NAME for this site alone: sudo sheaf set " + usertext.ShellQuote("reach+="+server.String())
+		return fixf("if the clients still need it, run on the hub, with --site NAME for this site alone: %s", e.atHub("sudo sheaf set", "reach+="+server.String()))
 	}
-	return "if the clients still need it, add its subnet to the peer's allowed list, and reload"
+	return fixf("if the clients still need it, add its subnet to the peer's allowed list, and reload")
 }
 
 // permitServer offers to open only the ports of brokers, and the hosts of DDS. Anything else may be a scan or a stray
 // connection, and the entry for a ping would open every port of its host.
-func (e Access) permitServer(a monitor.Attempt) (fix, command string) {
+func (e Access) permitServer(a monitor.Attempt) remedy {
 	isDDS, isSite := a.Datagram == monitor.RTPS, e.Role == settings.RoleSite
 	switch isKnown := isDDS || e.isAtBroker(a); {
 	case !isKnown && slices.Contains(e.Named, a.Server.Addr()):
-		return `if the client wants another service under the broker's name, such as HTTPS, see "Other services" in docs/cloud.md; otherwise leave the port closed`, ""
+		return fixf(`if the client wants another service under the broker's name, such as HTTPS, see "Other services" in docs/cloud.md; otherwise leave the port closed`)
 	case !isKnown:
-		return "no broker is known there, so find out why the client tries, and leave it closed unless that is intended; docs/routing.md explains reach", ""
+		return fixf("no broker is known there, so find out why the client tries, and leave it closed unless that is intended; docs/routing.md explains reach")
 	case a.Direction == tunnel.Sent:
-		return `run "sheaf doctor" on the peer, which shows how to permit it there`, ""
+		return fixf(`run "sheaf doctor" on the peer, which shows how to permit it there`)
 	case e.IsBehindPeer(a.Server.Addr()) && !isSite:
-		return `the server is behind another peer; if the two should reach each other, add "peers" to the reach of both, and reload; see docs/routing.md`, ""
+		return fixf(`the server is behind another peer; if the two should reach each other, add "peers" to the reach of both, and reload; see docs/routing.md`)
 	case isDDS:
-		fix, command = permit.Fix(a.Server.Addr().String(), e.Peer, isSite)
-		return "this is DDS (RTPS), whose ports vary, so it needs every port of that address; " + fix, command
+		fix, command := permit.Fix(a.Server.Addr().String(), e.Peer, isSite)
+		return remedy{advice.Textf("this is DDS (RTPS), whose ports vary, so it needs every port of that address; %s", fix), command}
 	}
-	return permit.Fix(a.Server.String(), e.Peer, isSite)
+	fix, command := permit.Fix(a.Server.String(), e.Peer, isSite)
+	return remedy{fix, command}
 }

@@ -30,7 +30,7 @@ func TestExplainBridge(t *testing.T) {
 		"the site's broker refuses it: malformed":    refused(status.BridgeRefused, status.BridgeRefusal{Code: 0x81, IsCommand: true}),
 		"central broker refuses it: topic not valid": refused(status.BridgeRefused, status.BridgeRefusal{Code: 0x90}),
 	} {
-		if problem, fix := ExplainBridge(b); !strings.Contains(problem+"; "+fix, want) || fix == "" {
+		if problem, fix := ExplainBridge(b, ""); !strings.Contains(problem+"; "+fix.Words, want) || fix.IsEmpty() {
 			t.Errorf("got %q and %q, want %q", problem, fix, want)
 		}
 	}

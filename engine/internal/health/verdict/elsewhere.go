@@ -14,22 +14,23 @@ import (
 
 // explainElsewhere returns a clause to add to a broker's failure, and a fix that replaces the usual one. It reports
 // false if they try nothing else. The clients are those that have failed, and none after a probe.
-func (e Reachability) explainElsewhere(server netip.AddrPort, clients []netip.Addr) (clause, fix string, ok bool) {
+func (e Reachability) explainElsewhere(server netip.AddrPort, clients []netip.Addr) (clause string, fix remedy, ok bool) {
 	if e.hasDirectDevices(server) {
 		return fmt.Sprintf("; the site has %s on the direct path", count(e.Bypass.direct(), "device")),
-			"check that the broker is running; if its log shows that those devices get in, it bans or limits the hub's address or their tunnel addresses: exempt those there, " +
-				"and then run on the hub: sudo sheaf set --reconnect", true
+			fixf("check that the broker is running; if its log shows that those devices get in, it bans or limits the hub's address or their tunnel addresses: exempt those there, "+
+				"and then run on the hub: %s", e.Access.atHub("sudo sheaf set --reconnect")), true
 	}
 	successor := e.findSuccessor(server, clients)
 	if !successor.IsValid() {
-		return "", "", false
+		return "", fix, false
 	}
-	fix = "if the broker has moved, correct the peer's allowed and reach lists"
+	fix = plain("if the broker has moved, correct the peer's allowed and reach lists")
 	switch {
 	case e.Access.isAdopted(server):
-		fix = fmt.Sprintf(`if the broker has moved, give its old entry back on the hub with "sheaf set adopt-=ENTRY", and run there: sudo sheaf set 'adopt+=%v'`, successor)
+		fix = fixf(`if the broker has moved, give its old entry back on the hub with "%s", and run there: %s`,
+			e.Access.atHub("sheaf set adopt-=ENTRY"), e.Access.atHub(fmt.Sprintf("sudo sheaf set 'adopt+=%v'", successor)))
 	case e.Access.Role != settings.RoleNone:
-		fix = fmt.Sprintf("if the broker has moved, run on the hub: sudo sheaf set 'reach-=%v' 'reach+=%v'", server, successor)
+		fix = fixf("if the broker has moved, run on the hub: %s", e.Access.atHub(fmt.Sprintf("sudo sheaf set 'reach-=%v' 'reach+=%v'", server, successor)))
 	}
 	return fmt.Sprintf("; its clients now try %v, so it seems to have moved", successor), fix, true
 }

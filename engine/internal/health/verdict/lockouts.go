@@ -23,15 +23,15 @@ func (e Reachability) isLockedOut(client netip.Addr, server netip.AddrPort) bool
 // judgeLockouts reports the devices whose TLS fails with the broker itself, and those whose failed logins TLS hides.
 func (e Reachability) judgeLockouts(a *answers) {
 	e.reportLockouts(a, e.failsInHandshake, "the TLS handshakes of %s with %v keep failing, also if no gateway ends them",
-		"check that the broker's certificate has not expired, that the devices trust its issuer and dial one of its names, and that their clocks are right")
-	e.reportLockouts(a, e.failsUnseen, "the connections of %s to %v keep ending soon after the TLS handshake, and TLS hides why", fixHangingUp)
+		plain("check that the broker's certificate has not expired, that the devices trust its issuer and dial one of its names, and that their clocks are right"))
+	e.reportLockouts(a, e.failsUnseen, "the connections of %s to %v keep ending soon after the TLS handshake, and TLS hides why", e.fixHangingUp())
 }
 
 // judgeTurnedAway reports the devices that fail on the direct path. They can stay there for hours, during which the tunnel
 // shows nothing of them.
 func (e Reachability) judgeTurnedAway(a *answers) {
 	if e.Bypass.isTurnedAway() {
-		a.no(waycount.Remedy(e.Bypass.Paths.DirectWhy)+"; then run on the hub: sudo sheaf set --reconnect", "%s", e.Bypass.describeDirect())
+		a.no(fixf("%s; then run on the hub: %s", waycount.Remedy(e.Bypass.Paths.DirectWhy), e.Access.atHub("sudo sheaf set --reconnect")), "%s", e.Bypass.describeDirect())
 	}
 }
 
@@ -52,7 +52,7 @@ func (e Reachability) hasClient(l Lockout, matches func(logins.Client) bool) boo
 }
 
 // reportLockouts adds a problem for each server whose port is open. The format takes the clients and the server.
-func (e Reachability) reportLockouts(a *answers, selects func(Lockout) bool, format, fix string) {
+func (e Reachability) reportLockouts(a *answers, selects func(Lockout) bool, format string, fix remedy) {
 	clients := map[netip.AddrPort][]string{}
 	var servers []netip.AddrPort
 	for _, l := range e.Lockouts {

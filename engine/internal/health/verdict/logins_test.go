@@ -117,7 +117,7 @@ func TestClientsOfTheStatus(t *testing.T) {
 
 func TestEveryReasonCodeIsExplained(t *testing.T) {
 	for code := range 256 {
-		if reason, fix := explainCode(uint8(code), "permit it"); !strings.Contains(reason, fmt.Sprint("reason code ", code)) || fix == "" {
+		if reason, fix := explainCode(uint8(code), "permit it"); !strings.Contains(reason, fmt.Sprint("reason code ", code)) || fix.IsEmpty() {
 			t.Errorf("%d: %q, fix %q", code, reason, fix)
 		}
 	}

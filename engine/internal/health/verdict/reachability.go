@@ -1,7 +1,6 @@
 package verdict
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
 	"time"
@@ -9,6 +8,7 @@ import (
 	"sheaf/engine/internal/observe/logins"
 	"sheaf/engine/internal/observe/monitor"
 	"sheaf/engine/status"
+	"sheaf/internal/base/advice"
 	"sheaf/tunnel"
 )
 
@@ -54,16 +54,16 @@ func (e Reachability) Judge() []status.Verdict {
 	}
 	e.judgeFailures(&a, elsewhere[:min(len(elsewhere), maxNamed-named)])
 	if more := len(failures) - maxNamed; more > 0 {
-		a.no("", "clients have had at least %s", count(more, "more failure"))
+		a.no(remedy{}, "clients have had at least %s", count(more, "more failure"))
 	}
 	if host := e.Misleading; host.Own.IsValid() {
-		a.no(fmt.Sprintf(`make it announce %v as its external address, or give its LAN addresses that need no map; see "DDS and ROS 2" in docs/routing.md`, host.Mapped),
+		a.no(fixf(`make it announce %v as its external address, or give its LAN addresses that need no map; see "DDS and ROS 2" in docs/routing.md`, host.Mapped),
 			"DDS (RTPS) at %v announces its own address %v, which the map does not translate inside messages, so no replies reach it", host.Mapped, host.Own)
 	}
-	judgeBridge(&a, e.OwnBridge, "this site")
+	judgeBridge(&a, e.OwnBridge, "")
 	judgeBridge(&a, e.PeerBridge, e.Access.Peer)
 	if e.Dropped > 0 {
-		a.no(`send less; "sheaf status --verbose" lists the busiest devices`,
+		a.no(fixf(`send less; "%s" lists the busiest devices`, advice.Here("sheaf status --verbose")),
 			"the link is overloaded: the send queue has dropped over %s, the last from %v", count(e.Dropped, "packet"), e.DroppedFrom)
 	}
 	if i := slices.IndexFunc(e.Attempts, func(a monitor.Attempt) bool { return a.Result == monitor.Inconclusive }); i >= 0 {
@@ -87,30 +87,29 @@ func (e Reachability) Judge() []status.Verdict {
 
 func (e Reachability) judgeFailures(a *answers, failures []failure) {
 	for _, f := range failures {
-		why, fix, command := e.explainFailure(&f)
-		a.no(fix, "%s could not reach %s %s ago: %s", f.who(), service(f.Server), duration(e.Now-f.At), why)
-		v := &a.list[len(a.list)-1]
-		v.Command, v.Server = command, f.Server
+		why, fix := e.explainFailure(&f)
+		v := a.no(fix, "%s could not reach %s %s ago: %s", f.who(), service(f.Server), duration(e.Now-f.At), why)
+		v.Server = f.Server
 	}
 }
 
-// explainFailure returns the cause of a failure and its fix, and the command if that runs on this host.
-func (e Reachability) explainFailure(f *failure) (why, fix, command string) {
-	if why, fix, command, isAccess := e.Access.explain(f.Attempt); isAccess {
-		return why, fix, command
+// explainFailure returns the cause of a failure and its fix.
+func (e Reachability) explainFailure(f *failure) (string, remedy) {
+	if why, fix, isAccess := e.Access.explain(f.Attempt); isAccess {
+		return why, fix
 	}
 	othersConnect := e.lastSuccess(f.Server).At > f.At
-	why, fix = f.explain(othersConnect)
+	why, fix := f.explain(othersConnect)
 	isServersDoing := isDown(f.Result) || f.Result == monitor.HungUp
 	// A broker that limits its connections accepts some devices, and keeps the others on the direct path.
 	hasRecovered := othersConnect && !e.hasDirectDevices(f.Server)
 	if !isServersDoing || hasRecovered || !e.Access.isBroker(f.Server) {
-		return why, fix, ""
+		return why, plain(fix)
 	}
 	if clause, fix, ok := e.explainElsewhere(f.Server, f.clients); ok {
-		return why + clause, fix, ""
+		return why + clause, fix
 	}
-	return why, fix, ""
+	return why, plain(fix)
 }
 
 func isClientSuccess(a monitor.Attempt) bool {

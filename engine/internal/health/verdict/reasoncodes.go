@@ -5,7 +5,8 @@ import "fmt"
 // explainCode returns the meaning of an MQTT reason code, and the fix. The codes below 0x80 are those of a CONNACK
 // before version 5 (MQTT 3.1.1 section 3.2.2.3), and the others those of MQTT 5.0 section 2.4. What a client is not
 // authorized to do depends on its request, so the caller supplies that fix.
-func explainCode(code uint8, fixAuthorization string) (reason, fix string) {
+func explainCode(code uint8, fixAuthorization string) (string, remedy) {
+	var reason, fix string
 	const (
 		fixBroker  = "check the broker's load and limits; " + fixReadLog
 		fixClient  = "correct the client; " + fixReadLog
@@ -60,7 +61,7 @@ func explainCode(code uint8, fixAuthorization string) (reason, fix string) {
 	case 0x9e, 0xa1, 0xa2:
 		reason, fix = "kind of subscription not supported", fixFeature
 	default:
-		return fmt.Sprintf("reason code %d", code), fixReadLog
+		return fmt.Sprintf("reason code %d", code), plain(fixReadLog)
 	}
-	return fmt.Sprintf("%s (reason code %d)", reason, code), fix
+	return fmt.Sprintf("%s (reason code %d)", reason, code), plain(fix)
 }

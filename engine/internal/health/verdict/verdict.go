@@ -9,10 +9,12 @@ package verdict
 
 import (
 	"fmt"
+	"hash/crc32"
 	"net/netip"
 	"time"
 
 	"sheaf/engine/status"
+	"sheaf/internal/base/advice"
 )
 
 // answers collects the verdicts on one question.
@@ -21,9 +23,37 @@ type answers struct {
 	list     []status.Verdict
 }
 
-// no adds a problem.
-func (a *answers) no(fix, format string, args ...any) {
-	a.list = append(a.list, status.Verdict{Question: a.question, Answer: status.AnswerNo, Text: fmt.Sprintf(format, args...), Fix: fix})
+// A remedy is a fix. If it has a command, that is for this host, and is printed after the words.
+type remedy struct {
+	advice.Text
+	command advice.Command
+}
+
+// fixf returns a remedy that no command follows.
+func fixf(format string, args ...any) remedy { return remedy{Text: advice.Textf(format, args...)} }
+
+func plain(words string) remedy { return remedy{Text: advice.Plain(words)} }
+
+// run returns the remedy with the command that follows it.
+func (r remedy) run(line string, words ...string) remedy {
+	return remedy{r.Text, advice.Here(line, words...)}
+}
+
+// hubCommand returns a command for the hub, which may be this gateway.
+func hubCommand(isHub bool, line string, words ...string) advice.Command {
+	if isHub {
+		return advice.Here(line, words...)
+	}
+	return advice.On("the hub", line, words...)
+}
+
+// no adds a problem, and returns it for the caller to complete.
+func (a *answers) no(fix remedy, format string, args ...any) *status.Verdict {
+	a.list = append(a.list, status.Verdict{
+		Question: a.question, Answer: status.AnswerNo, Text: fmt.Sprintf(format, args...), Fix: fix.Words, Command: fix.command.Line,
+		Commands: advice.ToStatus[status.Command](fix.Commands), Kind: fmt.Sprintf("%08x", crc32.ChecksumIEEE([]byte(fix.Kind))),
+	})
+	return &a.list[len(a.list)-1]
 }
 
 // otherwise returns the problems, or the given answer if there are none.

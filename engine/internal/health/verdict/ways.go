@@ -2,9 +2,9 @@ package verdict
 
 import (
 	"fmt"
-	"strings"
 
 	"sheaf/engine/status"
+	"sheaf/internal/base/advice"
 	"sheaf/internal/waycount"
 )
 
@@ -16,24 +16,28 @@ func (e Savings) Judge() []status.Verdict {
 		return e.judgeBytes()
 	}
 	a := answers{question: status.QuestionSavings}
-	var others []string
+	var others []advice.Text
 	for _, w := range e.Ways {
+		cure := advice.FromStatus(w.Cure, w.Commands)
 		// The question on connections beside the tunnel has the direct path.
 		if waycount.HasLostSaving(e.Ways) && waycount.IsDetour(w) && w.Way != status.WayDirect && len(a.list) < maxNamed {
-			a.no(w.Cure, "%s", describeWay(w))
+			a.no(remedy{Text: cure}, "%s", describeWay(w))
 			continue
 		}
 		if waycount.IsDetour(w) && w.Way != status.WayDirect {
-			others = append(others, fmt.Sprintf("%s (%s)", describeWay(w), w.Cure))
+			others = append(others, advice.Textf("%s (%s)", describeWay(w), cure))
 			continue
 		}
-		others = append(others, describeWay(w))
+		others = append(others, advice.Plain(describeWay(w)))
 	}
 	if len(a.list) == 0 {
 		a.list = e.judgeBytes()
 	}
 	if len(others) > 0 {
-		a.list[len(a.list)-1].Text += "; " + strings.Join(others, "; ")
+		v := &a.list[len(a.list)-1]
+		rest := advice.Join(others, "; ")
+		v.Text += "; " + rest.Words
+		v.Commands = advice.ToStatus[status.Command](append(rest.Commands, advice.FromStatus(v.Fix, v.Commands).Commands...))
 	}
 	return a.list
 }

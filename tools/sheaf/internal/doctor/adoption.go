@@ -10,8 +10,10 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/config"
 	"sheaf/internal/base/addrscope"
+	"sheaf/internal/base/advice"
 	"sheaf/netstack"
 	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/view"
 )
 
 // checkAdoption examines the paths to adopted servers, at this site and at this hub's sites.
@@ -35,7 +37,7 @@ func (d *doctor) checkDirectReplies() {
 			}
 			arguments := fmt.Sprint(display.ShellQuote(p.Name), " ", subnet)
 			add := fmt.Sprintf("peer add-subnet %s --map %v", arguments, addrscope.MapRange(subnet))
-			d.warn("adoption", fmt.Sprintf("add a map (%s): %s && %s", addrscope.MapCaution, d.command("peer remove-subnet "+arguments), d.command(add)),
+			d.caution(subjectAdoption, fixf("add a map (%s): %s && %s", addrscope.MapCaution, command("peer remove-subnet "+arguments), command(add)),
 				"unless %s has NAT, its devices in %v cannot reach %v while the tunnel is down, because that subnet has no map", p.Name, subnet, servers[j])
 		}
 	}
@@ -54,11 +56,11 @@ func (d *doctor) checkAdoptedServers(ctx context.Context) {
 				continue
 			}
 			if fault == a.LimitFault {
-				d.warn("adoption", `raise that limit, or add a hub; see "Size a hub" in docs/tuning.md`, "%s: further devices take a costlier way, because %s", a.Server, fault)
+				d.warn(subjectAdoption, plain(`raise that limit, or add a hub; see "Size a hub" in docs/tuning.md`), "%s: further devices take a costlier way, because %s", a.Server, fault)
 				continue
 			}
-			d.warn("adoption", `check the broker, and this host's DNS and firewall; then repeat the "sheaf set" command that adopted it, which tests the connection`,
-				"%s: %s", a.Server, fault)
+			d.warn(subjectAdoption, plain(`check the broker, and this host's DNS and firewall; then repeat the "sheaf set" command that adopted it, which tests the connection`),
+				"%s: %s", a.Server, view.Fault(fault))
 		}
 		isOwn := func(s engine.TLSServerStatus) bool { return slices.Equal(s.Servers, []string{a.Server}) }
 		if j := slices.IndexFunc(d.running.TLSServers, isOwn); netstack.HasStack && a.TLS && j >= 0 {
@@ -74,14 +76,14 @@ func (d *doctor) checkSiteFirewalls() {
 	if !d.isRunning() {
 		return
 	}
-	var unread []string
+	var unread []advice.Text
 	for i := range d.running.Peers {
 		if p := &d.running.Peers[i]; p.Paths != nil && p.Paths.FirewallFault != "" {
-			unread = append(unread, fmt.Sprintf(`the firewall of %s is not checked (%s); run "sudo sheaf doctor" there`, p.Name, p.Paths.FirewallFault))
+			unread = append(unread, advice.Textf(`the firewall of %s is not checked (%s); run "%s" there`, p.Name, p.Paths.FirewallFault, advice.On(p.Name, "sudo sheaf doctor")))
 		}
 	}
 	for _, text := range d.summarise(unread) {
-		d.skip("adoption", "%s", text)
+		d.skip(subjectAdoption, "%s", text)
 	}
 }
 

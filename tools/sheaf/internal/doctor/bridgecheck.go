@@ -11,6 +11,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/status"
+	"sheaf/internal/base/advice"
 	"sheaf/internal/store/bridgerecord"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/hostsetup"
@@ -21,6 +22,7 @@ type BridgeCheck struct {
 	Host    *hostsetup.Host
 	Gateway *engine.Client
 	File    string
+	Shell   advice.Shell         // Shell completes the commands in a fix.
 	Record  *bridgerecord.Record // Record is nil unless the gateway serves the bridge.
 	// Restarted is when mosquitto was told to restart. Answers to its earlier connections do not count.
 	Restarted time.Time
@@ -45,6 +47,7 @@ type BridgeOutcome struct {
 	// connection is the finding without the queue.
 	connection, finding bridgeFinding
 	isStored            bool
+	shell               advice.Shell
 }
 
 // IsConnected reports whether the central broker has let the bridge in, as far as that can be seen.
@@ -66,7 +69,7 @@ func (o BridgeOutcome) IsStoring() bool { return o.isStored }
 
 // Report prints the finding. If the bridge does not work, the error is a [cli.ExitCode].
 func (o BridgeOutcome) Report(out io.Writer) error {
-	d := &doctor{out: out}
+	d := &doctor{out: out, shell: o.shell}
 	d.reportBridge(o.finding)
 	if d.failures > 0 || !o.IsConnected() {
 		return cli.ExitCode(cli.ExitFailing)
@@ -79,7 +82,7 @@ func (c BridgeCheck) connection(ctx context.Context) (o BridgeOutcome) {
 	bridges, err := c.Host.Bridges(ctx, c.Record)
 	i := slices.IndexFunc(bridges, func(b hostsetup.Bridge) bool { return b.File == c.File })
 	if i < 0 {
-		o.connection = bridgeFinding{bridgeDown, fmt.Sprintf("%s was not found in mosquitto's configuration: %v", c.File, err), `run "sheaf doctor"`}
+		o.connection = bridgeFinding{bridgeDown, fmt.Sprintf("%s was not found in mosquitto's configuration: %v", c.File, err), fixf(`run "%s"`, advice.Here("sheaf doctor"))}
 		return o
 	}
 	o.bridge = bridges[i]
@@ -88,7 +91,7 @@ func (c BridgeCheck) connection(ctx context.Context) (o BridgeOutcome) {
 	if err != nil {
 		o.connection = judgeBridge(o.bridge, nil, sinceRestart)
 		if o.connection.state == bridgeDown {
-			o.connection.fix = "start the gateway, which does not answer"
+			o.connection.fix = plain("start the gateway, which does not answer")
 		}
 		return o
 	}
@@ -103,6 +106,7 @@ func (c BridgeCheck) connection(ctx context.Context) (o BridgeOutcome) {
 
 // complete adds the evidence of the queue.
 func (c BridgeCheck) complete(ctx context.Context, o BridgeOutcome) BridgeOutcome {
+	o.shell = c.Shell
 	o.finding = o.connection
 	if o.bridge.File != "" {
 		e := examineQueue(ctx, c.Host, o.bridge, o.client, o.served)

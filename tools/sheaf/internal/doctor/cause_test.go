@@ -12,6 +12,13 @@ import (
 
 func TestOutputEndsWithOneCause(t *testing.T) {
 	unreached := &engine.Status{Peers: []status.Peer{{Verdicts: []status.Verdict{{Server: netip.MustParseAddrPort("10.2.0.10:1883")}}}}}
+	subjects := map[string]subject{"port": subjectClosedPort}
+	for _, s := range []subject{
+		subjectReachability, subjectFirewall, subjectBridge, subjectPeer, subjectAdoption, subjectLAN, subjectKey, subjectBuffers,
+		subjectBroker, subjectForwarding, subjectClock, subjectSavings, subjectTerminate, subjectControl, subjectFallback,
+	} {
+		subjects[s.label] = s
+	}
 	for _, c := range []struct {
 		findings string // Each is a subject, after "!" for a failure or "?" for a check that could not be made.
 		running  *engine.Status
@@ -20,6 +27,7 @@ func TestOutputEndsWithOneCause(t *testing.T) {
 		{"!reachability,!firewall,!bridge", unreached, "firewall"},
 		{"!bridge,!peer,adoption", nil, "peer"},
 		{"!reachability,!firewall,LAN", unreached, "LAN"},
+		{"!firewall,port,peer", nil, "port"},
 		{"LAN,!peer", nil, "peer"},
 		{"!peer,!key", nil, "key"},
 		{"!reachability,UDP buffers,broker", unreached, "broker"},
@@ -34,14 +42,14 @@ func TestOutputEndsWithOneCause(t *testing.T) {
 		var out strings.Builder
 		d := &doctor{out: &out, running: c.running}
 		for finding := range strings.SplitSeq(c.findings, ",") {
-			report, subject := d.warn, strings.TrimLeft(finding, "!?")
+			report, label := d.warn, strings.TrimLeft(finding, "!?")
 			switch finding[0] {
 			case '!':
 				report = d.fail
 			case '?':
-				report = d.warnUnchecked
+				report = d.caution
 			}
-			report(subject, "repair "+subject, "%s is wrong", subject)
+			report(subjects[label], plain("repair "+label), "%s is wrong", label)
 		}
 		out.Reset()
 		d.printCause()
@@ -70,11 +78,11 @@ func TestStoppedGatewayIsTheCauseButNoFailure(t *testing.T) {
 func TestOnlyPassedChecksOfTheHostAreFolded(t *testing.T) {
 	var out strings.Builder
 	d := &doctor{out: &out, folds: true}
-	d.ok("key", "hidden")
-	d.ok("clock", "hidden")
-	d.ok("peer", "is up")
-	d.skip("MTU", "is unknown")
-	d.warn("firewall", "", "may drop")
+	d.ok(subjectKey, "hidden")
+	d.ok(subjectClock, "hidden")
+	d.ok(subjectPeer, "is up")
+	d.skip(subjectMTU, "is unknown")
+	d.warn(subjectFirewall, remedy{}, "may drop")
 	d.reportOmitted()
 	want := "ok peer is up skip MTU is unknown warn firewall may drop ok host 2 checks passed (use --verbose to list them)"
 	if got := strings.Join(strings.Fields(out.String()), " "); got != want {

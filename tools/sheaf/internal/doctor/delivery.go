@@ -1,12 +1,12 @@
 package doctor
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"time"
 
 	"sheaf/engine/status"
+	"sheaf/internal/base/advice"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/hostsetup"
 	"sheaf/tools/sheaf/internal/mosquitto"
@@ -14,8 +14,9 @@ import (
 
 // This file judges a bridge by the queue of the running mosquitto.
 
+var fixStall = fixf(`run "%s", which restarts mosquitto and keeps its queue`, advice.Here("sheaf bridge --install"))
+
 const (
-	fixStall = `run "sheaf bridge --install", which restarts mosquitto and keeps its queue`
 	// secondLook is the wait before a queue is read again. A connected bridge sends within milliseconds.
 	secondLook = 3 * time.Second
 	// countSlack covers the messages that arrive between the gateway's count and the look at the queue.
@@ -71,15 +72,17 @@ func judgeDelivery(f bridgeFinding, e queueEvidence) bridgeFinding {
 	length := display.Count(uint64(e.last.Length), "message")
 	switch {
 	case hasOtherFile:
-		return bridgeFinding{bridgeFailing, other.Error() + ", so it neither stores nor forwards the devices' messages", other.Repair()}
+		return bridgeFinding{bridgeFailing, other.Error() + ", so it neither stores nor forwards the devices' messages", plain(other.Repair())}
 	case errors.Is(e.err, hostsetup.ErrUnsaved):
 		return bridgeFinding{bridgeFailing, f.text + "; " + e.err.Error() + ", so a restart would lose it",
-			"make room on that disk, and let mosquitto's user write there; do not restart mosquitto before that"}
+			plain("make room on that disk, and let mosquitto's user write there; do not restart mosquitto before that")}
 	case errors.Is(e.err, hostsetup.ErrNoPersistence) && isQuiet:
-		return bridgeFinding{bridgeImpaired, f.text + "; " + e.err.Error(), "add that line to its configuration, and restart it while the bridge is connected"}
+		return bridgeFinding{bridgeImpaired, f.text + "; " + e.err.Error(), plain("add that line to its configuration, and restart it while the bridge is connected")}
 	case e.isFull && (!isQuiet || e.last.InFlight > 0): // Otherwise the stall is the cause.
-		return bridgeFinding{bridgeFailing, f.text + "; its queue is full with " + length + ", so new ones are dropped",
-			cmp.Or(f.fix, "send less, or raise max_queued_messages and max_queued_bytes")}
+		if f.fix.IsEmpty() {
+			f.fix = plain("send less, or raise max_queued_messages and max_queued_bytes")
+		}
+		return bridgeFinding{bridgeFailing, f.text + "; its queue is full with " + length + ", so new ones are dropped", f.fix}
 	case !isQuiet && e.err == nil && e.last.IsStored:
 		f.text += "; its queue holds " + length
 	case !isQuiet:
@@ -89,7 +92,7 @@ func judgeDelivery(f bridgeFinding, e queueEvidence) bridgeFinding {
 		f.text += "; its delivery was not checked, because mosquitto stores no session for it"
 	case e.isBehind() && (e.hasMoved() || e.last.InFlight > 0): // Otherwise it is stalled.
 		return bridgeFinding{bridgeImpaired, f.text + "; it is behind: the oldest of its " + length + " has waited more than " + display.Duration(e.acceptedIn),
-			"unless it is catching up after an outage, send less, or raise max_inflight_messages in both brokers, which limits the messages per round trip"}
+			plain("unless it is catching up after an outage, send less, or raise max_inflight_messages in both brokers, which limits the messages per round trip")}
 	case e.hasMoved(), e.isOnItsWay():
 		f.state, f.text = bridgeDelivering, f.text+"; it is delivering its queue, which can be saved"
 	case e.last.Length == 0 && f.state == bridgeAccepted:

@@ -9,10 +9,7 @@ import (
 	"sheaf/internal/core/hubname"
 )
 
-const (
-	subjectDNS = "DNS"
-	fixDNS     = "check that the servers in /etc/resolv.conf respond, and those that the devices use"
-)
+const fixDNS = "check that the servers in /etc/resolv.conf respond, and those that the devices use"
 
 // checkEndpointName warns if the name of a peer that is up or on standby resolves into the tunnel, or not at all.
 // Doctor's own look-up is fresher than the gateway's, but the gateway may have another resolver.
@@ -24,9 +21,9 @@ func (d *doctor) checkEndpointName(p *engine.Peer, s *engine.PeerStatus, found l
 	answers, err := found()
 	switch problem := cmp.Or(d.runningTunnel().Problem(name, answers), s.EndpointFault); {
 	case problem != "":
-		d.warn("peer", hubname.Fix, "%s: %s", p.Name, problem)
+		d.caution(subjectPeer, plain(hubname.Fix), "%s: %s", p.Name, problem)
 	case err != nil:
-		d.warn(subjectDNS, fixDNS, "this host cannot look up the name of %s, and devices that share its resolver may not find their server: %v", p.Name, err)
+		d.warn(subjectDNS, plain(fixDNS), "this host cannot look up the name of %s, and devices that share its resolver may not find their server: %v", p.Name, err)
 	case len(d.running.Steering) > 0: // The devices of an adopted server depend on the DNS.
 		d.ok(subjectDNS, "this host can look up the name of %s; the devices' own look-ups are not checked", p.Name)
 	}

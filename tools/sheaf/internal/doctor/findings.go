@@ -2,10 +2,9 @@ package doctor
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
-	"strings"
 
+	"sheaf/internal/base/advice"
 	"sheaf/tools/sheaf/internal/display"
 )
 
@@ -26,49 +25,49 @@ const (
 	severityFailure = "FAIL"
 )
 
-// hostSubjects lists the subjects whose passed checks can be folded into one line.
-var hostSubjects = []string{
-	"control", "key", "clock", "driver", "capability", "network", subjectLAN, "interface", "routes", "ip rules", "fallback",
-	"forwarding", "rp_filter", "MTU", "networkd", "firewall", "redirect", "privileges", "UDP buffers", "listen", "memory", "status",
+// A finding is one result of a check.
+type finding struct {
+	severity string
+	subject  subject
+	text     advice.Text
+	fix      remedy
 }
 
-// A findingKind counts the findings that differ only in names and numbers.
-type findingKind struct {
-	key                      string
-	severity, subject, first string
-	n                        int
+// isLike reports whether two findings differ only in names and numbers.
+func (f *finding) isLike(other *finding) bool {
+	return f.severity == other.severity && f.subject == other.subject && f.text.Kind == other.text.Kind && f.fix.Kind == other.fix.Kind
 }
 
-// siteName matches the name of a site in a command.
-var siteName = regexp.MustCompile(`(--site|add-subnet) \S+`)
+// A findingGroup counts the findings that are like its first one.
+type findingGroup struct {
+	first finding
+	n     int
+}
 
-// report prints a finding unless its kind has reached maxSimilar.
-func (d *doctor) report(severity, about, fix, format string, args ...any) {
-	what := d.shell.Adapt(fmt.Sprintf(format, args...))
-	fix = d.shell.Adapt(fix)
-	words := slices.DeleteFunc(strings.Fields(siteName.ReplaceAllString(fix, "")), func(w string) bool { return strings.ContainsAny(w, "0123456789") })
-	key := fmt.Sprint(severity, about, format, words)
-	at := slices.IndexFunc(d.kinds, func(k findingKind) bool { return k.key == key })
+// report prints a finding unless its group has reached maxSimilar.
+func (d *doctor) report(f finding, isHarmless bool) {
+	at := slices.IndexFunc(d.groups, func(g findingGroup) bool { return g.first.isLike(&f) })
 	if at < 0 {
-		at, d.kinds = len(d.kinds), append(d.kinds, findingKind{key, severity, about, what, 0})
+		at = len(d.groups)
+		d.groups = append(d.groups, findingGroup{first: f})
 	}
-	d.kinds[at].n++
-	if d.kinds[at].n == 1 && fix != "" {
-		d.problems = append(d.problems, problem{severity == severityFailure, about, what, fix})
+	d.groups[at].n++
+	if d.groups[at].n == 1 && !f.fix.IsEmpty() {
+		d.problems = append(d.problems, problem{f, f.severity == severityFailure, isHarmless})
 	}
-	if d.all || d.kinds[at].n <= maxSimilar {
-		d.printFinding(severity, about, what, fix)
+	if d.all || d.groups[at].n <= maxSimilar {
+		d.printFinding(f.severity, f.subject, f.text, f.fix)
 	}
 }
 
 // reportOmitted prints how many findings have been folded or suppressed.
 func (d *doctor) reportOmitted() {
 	if d.folded > 0 {
-		d.printFinding(severityPassed, "host", display.Count(d.folded, "check")+" passed (use --verbose to list them)", "")
+		d.printFinding(severityPassed, subjectHost, advice.Textf("%s passed (use --verbose to list them)", display.Count(d.folded, "check")), remedy{})
 	}
-	for _, k := range d.kinds {
-		if k.n > maxSimilar && !d.all {
-			d.printFinding(k.severity, k.subject, fmt.Sprintf("and %d more (use --all to list them), similar to: %s", k.n-maxSimilar, k.first), "")
+	for _, g := range d.groups {
+		if g.n > maxSimilar && !d.all {
+			d.printFinding(g.first.severity, g.first.subject, advice.Textf("and %d more (use --all to list them), similar to: %s", g.n-maxSimilar, g.first.text), remedy{})
 		}
 	}
 }
@@ -77,43 +76,43 @@ func (d *doctor) reportOmitted() {
 const fixColumn = 26
 
 // printFinding prints a finding, with its fix on the next line.
-func (d *doctor) printFinding(severity, about, what, fix string) {
-	d.printf("%-4s  %-13s  %s\n", severity, about, display.OneLine(what))
-	if fix != "" {
+func (d *doctor) printFinding(severity string, about subject, text advice.Text, fix remedy) {
+	d.printf("%-4s  %-13s  %s\n", severity, about.label, d.render(text))
+	if !fix.IsEmpty() {
 		d.printFix(fixColumn, fix)
 	}
 }
 
 // ok reports a check that passed.
-func (d *doctor) ok(about, format string, args ...any) {
-	if d.folds && slices.Contains(hostSubjects, about) {
+func (d *doctor) ok(about subject, format string, args ...any) {
+	if d.folds && about.folds {
 		d.folded++
 		return
 	}
-	d.report(severityPassed, about, "", format, args...)
+	d.report(finding{severityPassed, about, advice.Textf(format, args...), remedy{}}, true)
 }
 
 // skip reports a check that could not be made, although nothing is wrong.
-func (d *doctor) skip(about, format string, args ...any) {
+func (d *doctor) skip(about subject, format string, args ...any) {
 	d.skipped++
-	d.report(severitySkipped, about, "", format, args...)
+	d.report(finding{severitySkipped, about, advice.Textf(format, args...), remedy{}}, true)
 }
 
-// warn reports a possible problem that may be intentional.
-func (d *doctor) warn(about, fix, format string, args ...any) {
+// warn reports a possible problem that may be intentional. A running gateway works in spite of those about its host.
+func (d *doctor) warn(about subject, fix remedy, format string, args ...any) {
 	d.warnings++
-	d.report(severityWarning, about, fix, format, args...)
+	isHarmless := about.layer == layerOther || about.layer == layerGateway && about != subjectGateway
+	d.report(finding{severityWarning, about, advice.Textf(format, args...), fix}, isHarmless)
 }
 
-// warnUnchecked is like warn for a check that could not be made. That is never the cause of another finding.
-func (d *doctor) warnUnchecked(about, fix, format string, args ...any) {
-	known := len(d.problems)
-	d.warn(about, fix, format, args...)
-	d.problems = d.problems[:known]
+// caution is like warn for a check that could not be made, or a fault that does no harm yet. That is never a cause.
+func (d *doctor) caution(about subject, fix remedy, format string, args ...any) {
+	d.warnings++
+	d.report(finding{severityWarning, about, advice.Textf(format, args...), fix}, true)
 }
 
 // fail reports a problem that prevents the gateway from working.
-func (d *doctor) fail(about, fix, format string, args ...any) {
+func (d *doctor) fail(about subject, fix remedy, format string, args ...any) {
 	d.failures++
-	d.report(severityFailure, about, fix, format, args...)
+	d.report(finding{severityFailure, about, advice.Textf(format, args...), fix}, false)
 }

@@ -53,18 +53,18 @@ func (c *forwardChains) checkSegment(ctx context.Context, lan netip.Prefix, s fi
 	if s.Interface != "" {
 		between = fmt.Sprintf("between %v on %s and %s", s.Prefix, s.Interface, c.tunnelInterface())
 	}
-	fix := func() string {
+	fix := func() remedy {
 		return c.fixForLANs(c.firewallFix(ctx, c.rules, firewall.Needs{LANs: []netip.Prefix{lan}}), lan)
 	}
 	switch v := c.judge(s.Into(c.tunnelInterface())); v.Outcome {
 	case firewall.Dropped:
-		c.fail("firewall", fix(), "%v drops forwarded packets %s", v.Chain, between)
+		c.fail(subjectFirewall, fix(), "%v drops forwarded packets %s", v.Chain, between)
 	case firewall.ProbablyDropped:
-		c.warn("firewall", fix(), "%v drops forwarded packets %s, unless a rule that doctor cannot evaluate accepts them", v.Chain, between)
+		c.warn(subjectFirewall, fix(), "%v drops forwarded packets %s, unless a rule that doctor cannot evaluate accepts them", v.Chain, between)
 	case firewall.Undecided:
-		c.skip("firewall", "not checked: %v has a rule that doctor cannot evaluate, and that may drop packets %s", v.Chain, between)
+		c.skip(subjectFirewall, "not checked: %v has a rule that doctor cannot evaluate, and that may drop packets %s", v.Chain, between)
 	case firewall.PartlyPassed:
-		c.skip("firewall", "%v forwards only some packets %s; doctor cannot tell whether they are all that you need", v.Chain, between)
+		c.skip(subjectFirewall, "%v forwards only some packets %s; doctor cannot tell whether they are all that you need", v.Chain, between)
 	}
 }
 
@@ -133,14 +133,14 @@ func (c *forwardChains) checkUnnamedLANs(ctx context.Context) (open []netip.Pref
 		return open
 	}
 	if worst.Outcome == firewall.Undecided {
-		c.skip("firewall", "not checked: %v has a rule that doctor cannot evaluate, and that may drop forwarded packets", worst.Chain)
+		c.skip(subjectFirewall, "not checked: %v has a rule that doctor cannot evaluate, and that may drop forwarded packets", worst.Chain)
 		return nil
 	}
 	say := c.warn
 	if isCertain && !c.transit.unknown {
 		say = c.fail
 	}
-	say("firewall", c.firewallFix(ctx, c.rules, firewall.Needs{LANs: unnamed}),
+	say(subjectFirewall, c.firewallFix(ctx, c.rules, firewall.Needs{LANs: unnamed}),
 		"%v drops forwarded packets between this host's networks and %s", worst.Chain, c.tunnelInterface())
 	return nil
 }

@@ -1,13 +1,13 @@
 package doctor
 
 import (
-	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
 
 	"sheaf/engine"
 	"sheaf/engine/config"
+	"sheaf/internal/base/advice"
 	"sheaf/internal/store/setkeys"
 	"sheaf/tools/sheaf/internal/hostsetup"
 	"sheaf/tools/sheaf/internal/machine"
@@ -157,22 +157,22 @@ func (d *doctor) checkForwarding() {
 	switch {
 	case t.needed():
 	case hasJoined && d.grant == nil: // Only the hub knows whether it has added a LAN since.
-		d.skip("forwarding", `not checked: the site had no LAN when it joined; if the hub has added one since, run "sheaf join --refresh" here`)
+		d.skip(subjectForwarding, `not checked: the site had no LAN when it joined; if the hub has added one since, run "%s" here`, advice.Here("sheaf join --refresh"))
 	case t.unknown:
-		d.skip("forwarding", "not checked: the configuration does not say whether other hosts use the tunnel")
+		d.skip(subjectForwarding, "not checked: the configuration does not say whether other hosts use the tunnel")
 	default:
-		d.ok("forwarding", "not needed: the tunnel was set up for no other host on this side")
+		d.ok(subjectForwarding, "not needed: the tunnel was set up for no other host on this side")
 	}
 	check := func(name, first string) {
 		switch value := d.host.sysctl(name); value {
 		case "":
-			d.warn("forwarding", "check that the kernel supports this IP version", "%s does not exist on this host", name)
+			d.warn(subjectForwarding, plain("check that the kernel supports this IP version"), "%s does not exist on this host", name)
 		case "0":
-			fix := fmt.Sprintf("%srun this, and add the setting to %s to make it permanent: %s", first, hostsetup.SysctlFile, d.asRoot("sysctl -w "+name+"=1"))
-			d.warn("forwarding", d.fixForLANs(fix, t.lans...),
+			fix := fixf("%srun this, and add the setting to %s to make it permanent: %s", first, hostsetup.SysctlFile, d.asRoot("sysctl -w "+name+"=1"))
+			d.warn(subjectForwarding, d.fixForLANs(fix, t.lans...),
 				"%s is 0: only local programs can use the tunnel; packets from other hosts are dropped", name)
 		default:
-			d.ok("forwarding", "%s is %s", name, value)
+			d.ok(subjectForwarding, "%s is %s", name, value)
 		}
 	}
 	if t.v4 {
@@ -187,7 +187,7 @@ func (d *doctor) checkForwarding() {
 		}
 		for _, which := range []string{"all", "default"} {
 			if name := "net.ipv6.conf." + which + ".disable_ipv6"; d.host.sysctl(name) == "1" {
-				d.fail("address", "use only IPv4 addresses, or run: "+d.asRoot("sysctl -w "+name+"=0"), "%v: IPv6 is off on this host: %s is 1", a.Prefix, name)
+				d.fail(subjectAddress, fixf("use only IPv4 addresses, or run: %s", d.asRoot("sysctl -w "+name+"=0")), "%v: IPv6 is off on this host: %s is 1", a.Prefix, name)
 				return
 			}
 		}

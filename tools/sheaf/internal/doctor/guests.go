@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"sheaf/engine"
+	"sheaf/internal/base/advice"
 	"sheaf/tools/sheaf/internal/display"
 )
 
@@ -15,32 +16,32 @@ func (d *doctor) checkGuests() {
 	}
 	ports, faults := engine.InspectPorts(d.cfg)
 	for _, f := range faults {
-		about := "guests"
+		about := subjectGuests
 		switch {
 		case f.Port == "":
-			d.fail(about, f.Mend, "[vm] directory: %v", f.Err)
+			d.fail(about, plain(f.Mend), "[vm] directory: %v", f.Err)
 		case d.isRunning(): // The gateway holds the sockets and may run as another user.
-			d.warn(about, f.Mend, "port %q: %v", f.Port, f.Err)
+			d.warn(about, plain(f.Mend), "port %q: %v", f.Port, f.Err)
 		default:
-			d.fail(about, f.Mend, "port %q: %v", f.Port, f.Err)
+			d.fail(about, plain(f.Mend), "port %q: %v", f.Port, f.Err)
 		}
 	}
 	hasOpenPorts := d.isRunning() && d.running.Guests != nil && len(d.running.Guests.Ports) > 0
 	if len(ports) == 0 && len(faults) == 0 && !hasOpenPorts {
-		d.warn("guests", `add a [[vm.port]] table, or use "sheaf port add NAME KIND:PATH"`, "[vm] has no ports")
+		d.warn(subjectGuests, fixf(`add a [[vm.port]] table, or use "%s"`, advice.Here("sheaf port add NAME KIND:PATH")), "[vm] has no ports")
 	}
 	if !d.isRunning() {
 		if len(faults) == 0 && len(ports) > 0 {
-			d.ok("guests", "the sockets of %s can be created", display.Count(uint64(len(ports)), "port"))
+			d.ok(subjectGuests, "the sockets of %s can be created", display.Count(uint64(len(ports)), "port"))
 		}
 		return
 	}
 	if d.running.Guests == nil {
-		d.warn("guests", "restart the gateway", "the running gateway has no [vm]")
+		d.warn(subjectGuests, plain("restart the gateway"), "the running gateway has no [vm]")
 		return
 	}
 	for _, fault := range d.running.Guests.Faults {
-		d.fail("guests", "correct the file; the gateway reloads it automatically", "%s", fault)
+		d.fail(subjectGuests, plain("correct the file; the gateway reloads it automatically"), "%s", fault)
 	}
 	there := map[string]bool{}
 	for i := range d.running.Guests.Ports {
@@ -49,7 +50,7 @@ func (d *doctor) checkGuests() {
 	}
 	for i := range ports {
 		if !there[ports[i].Name] {
-			d.warn("guests", `reload the gateway, or use "sheaf port add NAME KIND:PATH"`, "the running gateway does not have port %q", ports[i].Name)
+			d.warn(subjectGuests, fixf(`reload the gateway, or use "%s"`, advice.Here("sheaf port add NAME KIND:PATH")), "the running gateway does not have port %q", ports[i].Name)
 		}
 	}
 }
@@ -60,33 +61,33 @@ func (d *doctor) checkGuest(p *engine.PortStatus) {
 	c := &p.Counters
 	switch {
 	case p.Link.Fault != "":
-		d.fail("guests", "correct the hypervisor's options for this port; "+manual, "%s: the guest was disconnected: %s", p.Name, p.Link.Fault)
+		d.fail(subjectGuests, plain("correct the hypervisor's options for this port; "+manual), "%s: the guest was disconnected: %s", p.Name, p.Link.Fault)
 		return
 	case p.Link.Idle:
-		d.warn("guests", "resume the guest if it is paused; otherwise check that its memory is shared (share=on) and that it has the virtio driver; "+manual,
+		d.warn(subjectGuests, plain("resume the guest if it is paused; otherwise check that its memory is shared (share=on) and that it has the virtio driver; "+manual),
 			"%s: the hypervisor is connected, but the guest's device is not running", p.Name)
 		return
 	case !p.Link.Up && p.Link.Connects == 0 && p.Dial:
-		d.warn("guests", "start the hypervisor and check that it listens on this socket; "+manual, "%s: nothing is listening at %s", p.Name, p.At)
+		d.warn(subjectGuests, plain("start the hypervisor and check that it listens on this socket; "+manual), "%s: nothing is listening at %s", p.Name, p.At)
 		return
 	case !p.Link.Up && p.Link.Connects == 0:
-		d.warn("guests", "start the hypervisor with this socket; "+manual, "%s: no hypervisor has connected to %s", p.Name, p.At)
+		d.warn(subjectGuests, plain("start the hypervisor with this socket; "+manual), "%s: no hypervisor has connected to %s", p.Name, p.At)
 		return
 	case !p.Link.Up:
-		d.warn("guests", "start the guest if it should be running", "%s: the guest has disconnected", p.Name)
+		d.warn(subjectGuests, plain("start the guest if it should be running"), "%s: the guest has disconnected", p.Name)
 		return
 	case p.Refusal != "":
-		d.warn("guests", "give each guest its own MAC address and use DHCP in it, or change the port's mac and address or the size of the guests' network", "%s: %s", p.Name, p.Refusal)
+		d.warn(subjectGuests, plain("give each guest its own MAC address and use DHCP in it, or change the port's mac and address or the size of the guests' network"), "%s: %s", p.Name, p.Refusal)
 		return
 	case p.Kind != engine.KindVsock && c.Received == 0:
-		d.warn("guests", "check that the guest's NIC is up; the gateway provides DHCP", "%s: the guest is connected but has sent nothing", p.Name)
+		d.warn(subjectGuests, plain("check that the guest's NIC is up; the gateway provides DHCP"), "%s: the guest is connected but has sent nothing", p.Name)
 		return
 	}
 	isSpoofing := func(why string) bool { return strings.HasPrefix(why, "spoofed") }
 	if n := p.Spoofed(); slices.ContainsFunc(p.RecentLosses, isSpoofing) {
-		d.warn("guests", "use DHCP in the guest, or set the port's address and mac to match it; otherwise the guest may be spoofing",
+		d.warn(subjectGuests, plain("use DHCP in the guest, or set the port's address and mac to match it; otherwise the guest may be spoofing"),
 			"%s: %s refused: the source address is not the guest's", p.Name, display.Count(n, "packet"))
 		return
 	}
-	d.ok("guests", "%s is up, %s", p.Name, strings.TrimSuffix("with "+display.List(p.Addresses), "with "))
+	d.ok(subjectGuests, "%s is up, %s", p.Name, strings.TrimSuffix("with "+display.List(p.Addresses), "with "))
 }

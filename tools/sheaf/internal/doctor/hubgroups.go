@@ -38,23 +38,23 @@ func (g *hubGroups) reportFailures() {
 
 // failPeer reports that a peer cannot be used. The cause may be empty. A site that has just joined needs only
 // one working hub, because the others cannot have its peer file yet.
-func (d *doctor) failPeer(p *engine.Peer, why engine.Cause, fix, format string, args ...any) {
+func (d *doctor) failPeer(p *engine.Peer, why engine.Cause, fix remedy, format string, args ...any) {
 	if p.Group == "" {
-		d.fail("peer", fix, format, args...)
+		d.fail(subjectPeer, fix, format, args...)
 		return
 	}
 	d.hubs.reports = append(d.hubs.reports, func() {
 		isServed := d.hubs.isServed(p)
 		switch {
 		case isServed && why == engine.CauseRefused:
-			fix = fixMissingPeerFile
+			fix = plain(fixMissingPeerFile)
 		case isServed && why == engine.CauseKey:
-			fix = `correct that hub's fingerprint or endpoint, with "sheaf set" on the hubs or in this site's [[peer]] table`
+			fix = plain(`correct that hub's fingerprint or endpoint, with "sheaf set" on the hubs or in this site's [[peer]] table`)
 		}
 		if isServed && d.hasJustJoined {
-			d.warn("peer", fix, format, args...)
+			d.warn(subjectPeer, fix, format, args...)
 		} else {
-			d.fail("peer", fix, format, args...)
+			d.fail(subjectPeer, fix, format, args...)
 		}
 	})
 }

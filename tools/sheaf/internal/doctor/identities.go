@@ -2,12 +2,12 @@ package doctor
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"slices"
 	"time"
 
 	"sheaf/engine"
+	"sheaf/internal/base/advice"
 	"sheaf/internal/store/siteidentity"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/identities"
@@ -23,21 +23,21 @@ func (d *doctor) checkIdentities() {
 	rows, errs := identities.Rows(store, holders)
 	for _, err := range errs {
 		if errors.Is(err, fs.ErrPermission) {
-			d.warnUnchecked("identities", "run as root", "this user cannot check the sites' identities: %v", err)
+			d.caution(subjectIdentities, plain("run as root"), "this user cannot check the sites' identities: %v", err)
 		} else {
-			d.fail("identities", "correct the file; the site cannot log in to the broker", "%v", err)
+			d.fail(subjectIdentities, plain("correct the file; the site cannot log in to the broker"), "%v", err)
 		}
 	}
 	// The gateway may run as another user than doctor, so it can have faults of its own.
 	if len(errs) == 0 && d.running != nil && d.running.Identities != nil && len(d.running.Identities.Faults) > 0 {
-		d.fail("identities", fmt.Sprintf("check that the gateway's user owns %s and its files", store),
+		d.fail(subjectIdentities, fixf("check that the gateway's user owns %s and its files", store),
 			"the gateway cannot use them: %s", d.running.Identities.Faults[0])
 	}
 	if len(rows) == 0 {
 		return
 	}
 	if !slices.ContainsFunc(d.cfg.Upstreams, siteidentity.AppliesTo) {
-		d.warn("identities", `add an [[upstream]] table without certificate or identities, or run "sheaf identity remove"`, "no broker gets the sites' identities")
+		d.warn(subjectIdentities, fixf(`add an [[upstream]] table without certificate or identities, or run "%s"`, advice.Here("sheaf identity remove")), "no broker gets the sites' identities")
 	}
 	d.checkIdentityExpiry(rows)
 }
@@ -46,15 +46,15 @@ func (d *doctor) checkIdentities() {
 func (d *doctor) checkIdentityExpiry(rows []identities.Row) {
 	slices.SortStableFunc(rows, func(a, b identities.Row) int { return a.Expires.Compare(b.Expires) })
 	now := d.host.now()
-	const remedy = `replace it with "sheaf identity renew"`
+	fix := fixf(`replace it with "%s"`, advice.Here("sheaf identity renew"))
 	for i, r := range rows {
 		switch left, date := r.Expires.Sub(now), r.Expires.UTC().Format(time.DateTime); {
 		case left <= 0:
-			d.fail("identities", remedy, "certificate %s of %s expired on %s", r.ID, r.Site, date)
+			d.fail(subjectIdentities, fix, "certificate %s of %s expired on %s", r.ID, r.Site, date)
 		case left < expiryWarning:
-			d.warn("identities", remedy, "certificate %s of %s expires on %s", r.ID, r.Site, date)
+			d.caution(subjectIdentities, fix, "certificate %s of %s expires on %s", r.ID, r.Site, date)
 		case i == 0:
-			d.ok("identities", "the sites have %s, and none expires before %s", display.Count(uint64(len(rows)), "certificate"), date)
+			d.ok(subjectIdentities, "the sites have %s, and none expires before %s", display.Count(uint64(len(rows)), "certificate"), date)
 		}
 	}
 }
@@ -62,7 +62,8 @@ func (d *doctor) checkIdentityExpiry(rows []identities.Row) {
 // checkSitesHaveIdentities follows a handshake without a client certificate that a broker has
 // rejected. Doctor does not try the sites' certificates, because it must not log in as a device.
 func (d *doctor) checkSitesHaveIdentities(u *engine.Upstream, rejection error) {
-	const remedy = `give each site a certificate with "sheaf invite NAME --certificate FILE --key FILE" or "sheaf identity add", or set certificate and private_key in [[upstream]]`
+	fix := fixf(`give each site a certificate with "%s" or "%s", or set certificate and private_key in [[upstream]]`,
+		advice.Here("sheaf invite NAME --certificate FILE --key FILE"), advice.Here("sheaf identity add"))
 	peers, _ := engine.InspectPeers(d.cfg) // Another check reports bad peer files.
 	store := siteidentity.StoreOf(d.cfg)
 	var lacking []string
@@ -73,11 +74,11 @@ func (d *doctor) checkSitesHaveIdentities(u *engine.Upstream, rejection error) {
 	}
 	switch len(lacking) {
 	case 0:
-		d.ok("upstream", "%s has a valid certificate and rejects clients without one; the sites' identities were not tried", u.To)
+		d.ok(subjectUpstream, "%s has a valid certificate and rejects clients without one; the sites' identities were not tried", u.To)
 	case len(peers):
-		d.fail("upstream", remedy, "%s rejects the gateway, and no site has an identity: %v", u.To, rejection)
+		d.fail(subjectUpstream, fix, "%s rejects the gateway, and no site has an identity: %v", u.To, rejection)
 	default:
-		d.warn("upstream", remedy, "%s rejects clients without a certificate, and there is no identity for %s, such as %s",
+		d.warn(subjectUpstream, fix, "%s rejects clients without a certificate, and there is no identity for %s, such as %s",
 			u.To, display.Count(uint64(len(lacking)), "site"), lacking[0])
 	}
 }

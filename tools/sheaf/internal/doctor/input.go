@@ -61,10 +61,10 @@ func (d *doctor) checkBrokerInput(ctx context.Context, rules *firewall.Ruleset) 
 			port := firewall.Port{Protocol: protocol, Number: at.Port()}
 			switch v := rules.Judge(port.Arriving(d.tunnelInterface(), at.Addr().Is6())); v.Outcome {
 			case firewall.Dropped:
-				d.warn("firewall", d.firewallFix(ctx, rules, firewall.Needs{Private: []firewall.Port{port}}),
+				d.warn(subjectFirewall, d.firewallFix(ctx, rules, firewall.Needs{Private: []firewall.Port{port}}),
 					"%v drops %s connections from the tunnel to %v", v.Chain, strings.ToUpper(protocol), at)
 			case firewall.ProbablyDropped:
-				d.skip("firewall", "not checked: in %v, only a rule that doctor cannot evaluate may accept connections from the tunnel to %v", v.Chain, at)
+				d.skip(subjectFirewall, "not checked: in %v, only a rule that doctor cannot evaluate may accept connections from the tunnel to %v", v.Chain, at)
 			}
 		}
 	}
@@ -100,12 +100,16 @@ func (d *doctor) checkListenPort(ctx context.Context, rules *firewall.Ruleset, p
 		everywhere = everywhere && rules.Judge(anywhere).Outcome == firewall.Dropped
 	}
 	if worst.Outcome == firewall.ProbablyDropped {
-		d.skip("firewall", "not checked: in %v, only a rule that doctor cannot evaluate may accept connections to port %d", worst.Chain, p.Ports[0])
+		d.skip(subjectFirewall, "not checked: in %v, only a rule that doctor cannot evaluate may accept connections to port %d", worst.Chain, p.Ports[0])
 	}
 	if len(blocked) == 0 {
 		return worst.Outcome > firewall.ProbablyDropped
 	}
 	say, where := d.warn, ""
+	about := subjectFirewall
+	if required && len(blocked) == len(protocols) && (everywhere || !d.hasPeerUp()) {
+		about = subjectClosedPort
+	}
 	if p.IPv6 {
 		where = " over IPv6"
 	}
@@ -114,6 +118,6 @@ func (d *doctor) checkListenPort(ctx context.Context, rules *firewall.Ruleset, p
 	} else if required && len(blocked) == len(protocols) {
 		say = d.fail
 	}
-	say("firewall", d.firewallFix(ctx, rules, needs), "%v drops connections to %s port %d%s", worst.Chain, strings.Join(blocked, " and "), p.Ports[0], where)
+	say(about, d.firewallFix(ctx, rules, needs), "%v drops connections to %s port %d%s", worst.Chain, strings.Join(blocked, " and "), p.Ports[0], where)
 	return false
 }

@@ -13,8 +13,7 @@ import (
 // This file has the lowest checks, those of the interfaces and routes that lead to the LANs and to the peers.
 
 const (
-	subjectLAN = "LAN"
-	fixUplink  = "check this host's uplink, such as its modem"
+	fixUplink = "check this host's uplink, such as its modem"
 
 	fixUnansweredLookup = fixUplink + ", and then that the DNS servers in /etc/resolv.conf answer for that name"
 )
@@ -56,7 +55,7 @@ func (d *doctor) checkLANs() {
 		toLAN := d.waysTo(lan)
 		switch fault := commonFault(d.net, toLAN); {
 		case fault != "":
-			d.warn(subjectLAN, "check that interface, its cable, and the power of the switch or device at the other end", "%s, so %v is cut off", fault, lan)
+			d.warn(subjectLAN, plain("check that interface, its cable, and the power of the switch or device at the other end"), "%s, so %v is cut off", fault, lan)
 		case len(toLAN) > 0:
 			d.ok(subjectLAN, "an interface that is up leads to %v", lan)
 		default:
@@ -132,17 +131,17 @@ func (d *doctor) uplinkFault(to ...netip.Addr) string {
 }
 
 // fixForLookup returns the fix for a failed look-up. That is fixName only if the DNS has said that the name does not exist.
-func (d *doctor) fixForLookup(err error, fixName string) string {
+func (d *doctor) fixForLookup(err error, fixName string) remedy {
 	dns, ok := errors.AsType[*net.DNSError](err)
 	if !ok || dns.IsNotFound {
-		return fixName
+		return plain(fixName)
 	}
 	var resolvers []netip.Addr
 	if at, err := netip.ParseAddrPort(dns.Server); err == nil && !at.Addr().IsLoopback() { // A local resolver asks an unknown one.
 		resolvers = append(resolvers, at.Addr())
 	}
 	if fault := d.uplinkFault(resolvers...); fault != "" {
-		return fixUplink + ", because " + fault
+		return fixf(fixUplink+", because %s", fault)
 	}
-	return fixUnansweredLookup
+	return plain(fixUnansweredLookup)
 }

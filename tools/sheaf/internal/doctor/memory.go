@@ -6,6 +6,6 @@ import "sheaf/tools/sheaf/internal/view"
 func (d *doctor) checkMemory() {
 	m := d.running.Memory
 	if problem, fix := view.MemoryShortage(m); problem != "" {
-		d.fail("memory", fix, "%s: %s", problem, view.MemoryUse(m))
+		d.fail(subjectMemory, plain(fix), "%s: %s", problem, view.MemoryUse(m))
 	}
 }

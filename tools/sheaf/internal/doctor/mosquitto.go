@@ -8,12 +8,12 @@ func (d *doctor) checkMosquitto(ctx context.Context) {
 	hazards, err := d.host.setup().MosquittoHazards()
 	hazards = append(hazards, d.host.setup().RecipeHazards(ctx, d.path)...)
 	for _, hazard := range hazards {
-		d.warn("mosquitto", hazard.Repair, "%s", hazard.Problem)
+		d.warn(subjectMosquitto, plain(hazard.Repair), "%s", hazard.Problem)
 	}
 	switch {
 	case err != nil:
-		d.skip("mosquitto", "not all of its files were checked: %v", err)
+		d.skip(subjectMosquitto, "not all of its files were checked: %v", err)
 	case len(hazards) == 0:
-		d.ok("mosquitto", "/etc/mosquitto has no outdated recipe of sheaf")
+		d.ok(subjectMosquitto, "/etc/mosquitto has no outdated recipe of sheaf")
 	}
 }

@@ -55,7 +55,7 @@ func TestSiteWhoseClientsAreAllRefusedFails(t *testing.T) {
 	var out strings.Builder
 	refused := status.Verdict{Question: status.QuestionReachability, Answer: status.AnswerNo, Text: "refused", IsFailure: true}
 	d := &doctor{out: &out, running: &status.Gateway{Peers: []status.Peer{{Verdicts: []status.Verdict{refused}}}}}
-	d.reportVerdicts(status.QuestionReachability)
+	d.reportVerdicts(status.QuestionReachability, subjectReachability)
 	if d.failures != 1 || !strings.Contains(out.String(), "no client gets in") {
 		t.Error(&out)
 	}

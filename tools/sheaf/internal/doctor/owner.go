@@ -54,9 +54,9 @@ func (d *doctor) unreadableFile() string {
 }
 
 // failToRead reports a file that this user cannot read, which ends the examination. That is no fault of the gateway.
-func (d *doctor) failToRead(about, path string) {
+func (d *doctor) failToRead(about subject, path string) {
 	d.cfg = nil
 	d.contact = contactFailed
-	d.fail(about, "run doctor as the gateway's user, or try sudo", "%s cannot be read by this user, so nothing was checked", path)
+	d.fail(about, plain("run doctor as the gateway's user, or try sudo"), "%s cannot be read by this user, so nothing was checked", path)
 	d.problems = nil
 }

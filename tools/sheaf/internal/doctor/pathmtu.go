@@ -39,13 +39,13 @@ type pathNetwork interface {
 
 // fixForOutage is like fixForCause. If the cause is unknown, it first tests whether the path
 // drops large packets, which looks like a firewall to the tunnel.
-func (d *doctor) fixForOutage(ctx context.Context, endpoint string, why engine.Cause) string {
-	if fix := d.fixForPortal(ctx, endpoint, why); fix != "" {
+func (d *doctor) fixForOutage(ctx context.Context, endpoint string, why engine.Cause) remedy {
+	if fix := d.fixForPortal(ctx, endpoint, why); !fix.IsEmpty() {
 		return fix
 	}
 	if why == "" && endpoint != "" {
 		if evidence := d.narrowPath(ctx, endpoint); evidence != "" {
-			return fmt.Sprintf("raise the path MTU to at least %s for QUIC or %d for TCP; %s", quicPacketSize, tcpMTU, evidence)
+			return fixf("raise the path MTU to at least %s for QUIC or %d for TCP; %s", quicPacketSize, tcpMTU, evidence)
 		}
 	}
 	return d.fixForCause(endpoint, why)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -44,7 +43,7 @@ func (d *doctor) checkPeers(ctx context.Context) {
 	for i := range d.cfg.Peers {
 		p := &d.cfg.Peers[i]
 		if lookups[i] == nil {
-			d.skip("peer", "%s initiates the connection, so it cannot be tested from this end", p.Name)
+			d.skip(subjectPeer, "%s initiates the connection, so it cannot be tested from this end", p.Name)
 			continue
 		}
 		prints, err := p.Fingerprint.Parse()
@@ -55,9 +54,9 @@ func (d *doctor) checkPeers(ctx context.Context) {
 	switch {
 	case len(wanted) == 0:
 	case d.key == nil:
-		d.warn("peer", "fix the key first", "not tested: there is no usable key")
+		d.caution(subjectPeer, plain("fix the key first"), "not tested: there is no usable key")
 	case d.contact != contactStopped:
-		d.warn("peer", "stop the gateway, or give doctor access to its control socket", "not tested: a gateway may be running, and a test connection would disconnect it")
+		d.caution(subjectPeer, plain("stop the gateway, or give doctor access to its control socket"), "not tested: a gateway may be running, and a test connection would disconnect it")
 	default:
 		d.dialPeers(ctx, wanted)
 	}
@@ -67,55 +66,55 @@ func (d *doctor) checkPeers(ctx context.Context) {
 func (d *doctor) checkRunningPeers(ctx context.Context, lookups []lookup) {
 	d.checkMemory()
 	if d.running.Draining {
-		d.warn("peer", "to accept them again, run: "+d.command("drain --undo"), "this hub is drained and refuses its sites")
+		d.warn(subjectPeer, fixf("to accept them again, run: %s", command("drain --undo")), "this hub is drained and refuses its sites")
 	}
 	if why := d.running.Unhealthy; why != "" {
-		d.fail("peer", "check the servers in [health] and the routes to them", "this hub refuses its sites: %s", why)
+		d.fail(subjectPeer, plain("check the servers in [health] and the routes to them"), "this hub refuses its sites: %s", why)
 	}
 	running := make(map[string]*engine.PeerStatus, len(d.running.Peers))
 	for i := range d.running.Peers {
 		running[d.running.Peers[i].Name] = &d.running.Peers[i]
 	}
 	verified := d.verifyStandbys(ctx, running)
-	fixes := make([]chan string, len(d.cfg.Peers)) // The paths to peers that are down are tested concurrently.
+	fixes := make([]chan remedy, len(d.cfg.Peers)) // The paths to peers that are down are tested concurrently.
 	for i := range d.cfg.Peers {
 		if p, s := &d.cfg.Peers[i], running[d.cfg.Peers[i].Name]; s != nil && !s.Connected && !s.Up && !s.Standby() && !view.MayBeElsewhere(d.running, s) {
-			fixes[i] = make(chan string, 1)
+			fixes[i] = make(chan remedy, 1)
 			go func() { fixes[i] <- d.fixForOutage(ctx, p.Endpoint, s.Cause) }()
 		}
 	}
 	for i := range d.cfg.Peers {
 		p := &d.cfg.Peers[i]
 		if running[p.Name] == nil {
-			d.warn("peer", "reload the configuration: "+d.command("reload"), "%s is not among the peers of the running gateway", p.Name)
+			d.warn(subjectPeer, fixf("reload the configuration: %s", command("reload")), "%s is not among the peers of the running gateway", p.Name)
 			continue
 		}
 		switch s := running[p.Name]; {
 		case len(s.Symptoms.Clones) > 0:
-			d.fail("peer", fixClonedKey+"; this finding ends some minutes later", "%s has a cloned key: the gateways at %s keep disconnecting each other", p.Name, strings.Join(s.Symptoms.Clones, " and "))
+			d.fail(subjectPeer, plain(fixClonedKey+"; this finding ends some minutes later"), "%s has a cloned key: the gateways at %s keep disconnecting each other", p.Name, strings.Join(s.Symptoms.Clones, " and "))
 		case s.Standby():
 			d.reportStandby(p, verified[i])
 			d.checkEndpointName(p, s, lookups[i])
 		case s.Up:
 			d.hubs.noteWorking(p)
-			d.ok("peer", "%s is up over %s with %s, %s", p.Name, s.Carrier, s.Remote, view.LinkQuality(s.RTT, s.Loss))
+			d.ok(subjectPeer, "%s is up over %s with %s, %s", p.Name, s.Carrier, s.Remote, view.LinkQuality(s.RTT, s.Loss))
 			d.checkEndpointName(p, s, lookups[i])
 		case lookups[i] != nil && !d.resolve(p, lookups[i]): // resolve has reported the problem.
 		case s.Connected:
 			d.failPeer(p, s.Cause, d.fixForCause(p.Endpoint, cmp.Or(s.Cause, causeLane)), "%s is connected, but: %s", p.Name, view.Outage(d.running, s))
 		case p.Endpoint == "" && (d.running.Draining || d.running.Unhealthy != ""): // That has a finding of its own.
-			d.skip("peer", "%s cannot connect while this hub refuses its sites", p.Name)
+			d.skip(subjectPeer, "%s cannot connect while this hub refuses its sites", p.Name)
 		case view.MayBeElsewhere(d.running, s):
-			d.skip("peer", "%s is not connected to this replica, but may be connected to another", p.Name)
+			d.skip(subjectPeer, "%s is not connected to this replica, but may be connected to another", p.Name)
 		case p.Endpoint == "" && (s.Cause == "" || isDeferral(s.Cause)):
-			fix := fmt.Sprintf("start the peer's gateway and check that it can reach this one on %s", d.cfg.Listen)
+			fix := fixf("start the peer's gateway and check that it can reach this one on %s", d.cfg.Listen)
 			if !s.Heard.IsZero() {
-				fix = "it has been connected before, so check its power and its link, such as its SIM's credit; otherwise " + fix
+				fix = fixf("it has been connected before, so check its power and its link, such as its SIM's credit; otherwise %s", fix)
 			}
 			if n := d.running.Strangers; n > 0 {
-				fix += fmt.Sprintf("; this gateway has refused %s (see its log)", display.Count(n, "connection attempt"))
+				fix = fixf("%s; this gateway has refused %s (see its log)", fix, display.Count(n, "connection attempt"))
 			}
-			d.warn("peer", fix, "%s has not connected", p.Name)
+			d.warn(subjectPeer, fix, "%s has not connected", p.Name)
 		default:
 			d.failPeer(p, s.Cause, <-fixes[i], "%s is down: %s", p.Name, view.Outage(d.running, s))
 		}
@@ -150,7 +149,7 @@ func (d *doctor) resolve(p *engine.Peer, found lookup) bool {
 	}
 	fault := d.uplinkFault(addresses...)
 	if fault != "" {
-		d.failPeer(p, engine.CauseRoute, fixUplink+`, and the route with "ip route get ADDRESS"`, "%s is down: %s", p.Name, fault)
+		d.failPeer(p, engine.CauseRoute, plain(fixUplink+`, and the route with "ip route get ADDRESS"`), "%s is down: %s", p.Name, fault)
 	}
 	return fault == ""
 }
@@ -167,10 +166,10 @@ func (d *doctor) checkOutsideTunnel(p *engine.Peer, addresses []netip.Addr) bool
 					continue
 				}
 				if !d.isSupernet(allowed.Prefix) {
-					d.warn("peer", "use the peer's outer address as the endpoint, or a name that resolves to it on this host, or exclude that address from allowed", "%s: endpoint %s is inside allowed %v, but is dialed outside the tunnel", p.Name, a.Unmap(), allowed.Prefix)
+					d.caution(subjectPeer, plain("use the peer's outer address as the endpoint, or a name that resolves to it on this host, or exclude that address from allowed"), "%s: endpoint %s is inside allowed %v, but is dialed outside the tunnel", p.Name, a.Unmap(), allowed.Prefix)
 				}
 				if !d.isRunning() && d.net.HasRoute(allowed.Prefix, func(r machine.Entry) bool { return r.IsFallback }) {
-					d.warn("peer", "start the gateway, or run: "+d.command("down"), "%s was not tested: only the gateway can pass the unreachable route for %v", p.Name, allowed.Prefix)
+					d.caution(subjectPeer, fixf("start the gateway, or run: %s", command("down")), "%s was not tested: only the gateway can pass the unreachable route for %v", p.Name, allowed.Prefix)
 					return false
 				}
 			}
@@ -185,7 +184,7 @@ func (d *doctor) dialPeers(ctx context.Context, peers []tunnel.PeerConfig) {
 		Key: *d.key, Carriers: d.transports(), Peers: peers, Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
-		d.fail("peer", "correct the [[peer]] tables", "%v", err)
+		d.fail(subjectPeer, plain("correct the [[peer]] tables"), "%v", err)
 		return
 	}
 	defer t.Close()
@@ -242,7 +241,7 @@ func (d *doctor) dial(ctx context.Context, p *tunnel.Peer, table *engine.Peer) f
 	}
 	d.hubs.noteWorking(table)
 	return func() {
-		d.ok("peer", "%s answers over %v from %v, %s", p.Name(), carrier, remote, view.LinkQuality(path.RTT, path.Loss))
+		d.ok(subjectPeer, "%s answers over %v from %v, %s", p.Name(), carrier, remote, view.LinkQuality(path.RTT, path.Loss))
 	}
 }
 
@@ -259,28 +258,27 @@ func isDeferral(why engine.Cause) bool {
 }
 
 // fixForInvitedSite returns the fix if a site that has joined with a token and its hub do not know each other's key.
-// Otherwise it returns "".
-func (d *doctor) fixForInvitedSite(why engine.Cause) string {
+func (d *doctor) fixForInvitedSite(why engine.Cause) remedy {
 	facts, _ := configedit.ReadJoinFacts(d.path) // The check of the configuration reports an error.
 	if facts.Name == "" {
-		return ""
+		return remedy{}
 	}
-	invite := "sudo sheaf invite " + display.ShellQuote(facts.Name)
+	invite := "invite " + display.ShellQuote(facts.Name)
 	for _, lan := range facts.Invited().LANs {
 		invite += " --subnet " + lan.String()
 	}
-	steps := "it needs a new invitation: run on the hub, with any --map that it had: " + invite + thenRunHere + d.command("join TOKEN")
+	steps := fixf("it needs a new invitation: run on the hub, with any --map that it had: %s", onHub(invite)).then("join TOKEN")
 	switch why {
 	case engine.CauseRefused:
-		return "if the hub has removed or replaced this site, " + steps
+		return fixf("if the hub has removed or replaced this site, %s", steps)
 	case engine.CauseKey:
-		return `if the hub has changed its key, set the fingerprint of this [[peer]] to the new one; if the hub was set up again and has lost this site, ` + steps
+		return fixf("if the hub has changed its key, set the fingerprint of this [[peer]] to the new one; if the hub was set up again and has lost this site, %s", steps)
 	}
-	return ""
+	return remedy{}
 }
 
 // fixForCause says what to do about a peer that is not up.
-func (d *doctor) fixForCause(endpoint string, why engine.Cause) string {
+func (d *doctor) fixForCause(endpoint string, why engine.Cause) remedy {
 	port := cli.PortOf(endpoint)
 	fingerprint := "the output of \"sheaf keygen KEY_FILE\" on this host"
 	if d.key != nil {
@@ -296,36 +294,36 @@ func (d *doctor) fixForCause(endpoint string, why engine.Cause) string {
 			kinds = append(kinds, kind)
 		}
 	}
-	if fix := d.fixForInvitedSite(why); fix != "" {
+	if fix := d.fixForInvitedSite(why); !fix.IsEmpty() {
 		return fix
 	}
 	switch why {
 	case engine.CauseOlder:
-		return "upgrade sheaf on this host; it is too old for the peer"
+		return plain("upgrade sheaf on this host; it is too old for the peer")
 	case engine.CauseNewer:
-		return "upgrade sheaf on the peer; it is too old for this gateway"
+		return plain("upgrade sheaf on the peer; it is too old for this gateway")
 	case engine.CauseVersion, engine.CauseLimit:
-		return "upgrade the older gateway, or both"
+		return plain("upgrade the older gateway, or both")
 	case engine.CauseKey:
-		return "set the fingerprint of this [[peer]] to what \"sheaf keygen KEY_FILE\" prints on the peer; if it already matches, the endpoint points to another gateway"
+		return plain("set the fingerprint of this [[peer]] to what \"sheaf keygen KEY_FILE\" prints on the peer; if it already matches, the endpoint points to another gateway")
 	case engine.CauseRefused:
-		return "in the peer's configuration, set this gateway's fingerprint to " + fingerprint
+		return fixf("in the peer's configuration, set this gateway's fingerprint to %s", fingerprint)
 	case engine.CauseProtocol:
-		return "check that the endpoint is a sheaf gateway of a compatible version"
+		return plain("check that the endpoint is a sheaf gateway of a compatible version")
 	case engine.CauseClosed:
-		return fmt.Sprintf("start the peer's gateway with listen = \":%s\"", port)
+		return fixf("start the peer's gateway with listen = \":%s\"", port)
 	case engine.CauseRoute:
-		return "check the route to the endpoint with \"ip route get ADDRESS\""
+		return plain("check the route to the endpoint with \"ip route get ADDRESS\"")
 	case engine.CauseName:
-		return fixUnansweredLookup
+		return plain(fixUnansweredLookup)
 	case engine.CauseReplaced:
-		return "if this repeats, another gateway is using this gateway's key: " + fixClonedKey
+		return plain("if this repeats, another gateway is using this gateway's key: " + fixClonedKey)
 	case status.CauseDrained:
-		return "the hub is drained, so wait until its maintenance ends, or run on the hub: sudo sheaf drain --undo"
+		return fixf("the hub is drained, so wait until its maintenance ends, or run on the hub: %s", onHub("drain --undo"))
 	case status.CauseDeferred:
-		return "the hub answers, but takes no sites at present; to see why, run on the hub: sudo sheaf doctor"
+		return fixf("the hub answers, but takes no sites at present; to see why, run on the hub: %s", onHub("doctor"))
 	case causeLane:
-		return "check the logs of both gateways, and test for an MTU black hole with: ping -M do -s 1400 PEER_ADDRESS"
+		return plain("check the logs of both gateways, and test for an MTU black hole with: ping -M do -s 1400 PEER_ADDRESS")
 	}
-	return fmt.Sprintf("start the peer's gateway, and allow %s port %s through all firewalls on the path; if the peer runs, %s", strings.Join(kinds, " and "), port, fixUplink)
+	return fixf("start the peer's gateway, and allow %s port %s through all firewalls on the path; if the peer runs, %s", strings.Join(kinds, " and "), port, fixUplink)
 }

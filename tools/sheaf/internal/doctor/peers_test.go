@@ -104,7 +104,7 @@ func TestHubThatAnswersGetsNoAdviceOnFirewalls(t *testing.T) {
 		tunnel.ReasonUnhealthy: "sheaf doctor",
 	} {
 		fix := d.fixForOutage(t.Context(), "127.0.0.1:9", engine.CauseOf(&tunnel.Deferral{Reason: reason}))
-		if !strings.HasSuffix(fix, want) {
+		if !strings.HasSuffix(fix.Words, want) {
 			t.Errorf("%v: %s", reason, fix)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"fmt"
 	"net"
 	"net/netip"
 	"slices"
@@ -20,18 +19,18 @@ const realName = "example.com."
 // unprovenCauses lists the causes of an outage that do not show that the peer itself has answered.
 var unprovenCauses = []engine.Cause{"", engine.CauseClosed, engine.CauseRoute, engine.CauseKey, engine.CauseProtocol}
 
-// fixForPortal returns the fix for an outage if a portal seems to answer in the DNS's place, or "".
-func (d *doctor) fixForPortal(ctx context.Context, endpoint string, why engine.Cause) string {
+// fixForPortal returns the fix for an outage if a portal seems to answer in the DNS's place.
+func (d *doctor) fixForPortal(ctx context.Context, endpoint string, why engine.Cause) remedy {
 	if !slices.Contains(unprovenCauses, why) {
-		return ""
+		return remedy{}
 	}
 	portal := d.findPortal(ctx, endpoint)
-	fix := fmt.Sprintf("the DNS answers every name with %v, as a portal does: top up or unblock the SIM, or log in to the network's portal", portal)
+	fix := fixf("the DNS answers every name with %v, as a portal does: top up or unblock the SIM, or log in to the network's portal", portal)
 	switch {
 	case !portal.IsValid(), addrscope.IsPublic(portal) && hubname.Of(endpoint) == "":
-		return ""
+		return remedy{}
 	case addrscope.IsPublic(portal): // A network that permits only the peer may answer in the same way.
-		return fix + "; if that is the peer's own address, " + d.fixForCause(endpoint, why)
+		return fixf("%s; if that is the peer's own address, %s", fix, d.fixForCause(endpoint, why))
 	}
 	return fix
 }

@@ -32,10 +32,10 @@ func TestPortalAnswersEveryName(t *testing.T) {
 			return c.known, nil
 		}
 		d := &doctor{host: &host{lookUp: lookUp}, cfg: new(engine.Config)}
-		if fix := d.fixForOutage(t.Context(), c.endpoint, engine.CauseClosed); strings.Contains(fix, "SIM") != c.want {
+		if fix := d.fixForOutage(t.Context(), c.endpoint, engine.CauseClosed); strings.Contains(fix.Words, "SIM") != c.want {
 			t.Errorf("%s: %s", name, fix)
 		}
-		if fix := d.fixForOutage(t.Context(), c.endpoint, engine.CauseRefused); strings.Contains(fix, "SIM") {
+		if fix := d.fixForOutage(t.Context(), c.endpoint, engine.CauseRefused); strings.Contains(fix.Words, "SIM") {
 			t.Errorf("%s, although the hub has answered: %s", name, fix)
 		}
 	}

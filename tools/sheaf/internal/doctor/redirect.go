@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"context"
-	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -51,13 +50,13 @@ func (d *doctor) checkRedirect(ctx context.Context) {
 	switch err := rules.Unread(firewall.Input); {
 	case port == 0 || d.failures+d.warnings != before:
 	case len(covered) > 0:
-		d.ok("redirect", "the firewall has rules that send %s to port %d", strings.Join(slices.Compact(covered), " and "), port)
+		d.ok(subjectRedirect, "the firewall has rules that send %s to port %d", strings.Join(slices.Compact(covered), " and "), port)
 	case err != nil:
-		d.skip("redirect", "rules not checked: %v", err)
+		d.skip(subjectRedirect, "rules not checked: %v", err)
 	case !rules.HasProgram():
-		d.skip("redirect", "rules not checked: %v", firewall.ErrNoProgram)
+		d.skip(subjectRedirect, "rules not checked: %v", firewall.ErrNoProgram)
 	default:
-		d.ok("redirect", "no firewall rule redirects clients to port %d, and none is needed", port)
+		d.ok(subjectRedirect, "no firewall rule redirects clients to port %d, and none is needed", port)
 	}
 }
 
@@ -67,14 +66,14 @@ func (d *doctor) checkRedirectListener(r firewall.Redirect, isConfigured bool) {
 	if awaitsGateway && r.Names(d.tunnelInterface()) || d.listensOn(r.Port) {
 		return
 	}
-	fix := "delete that rule, also from the saved firewall configuration"
+	fix := plain("delete that rule, also from the saved firewall configuration")
 	if command := r.DeleteCommand(); command != "" {
-		fix = "delete the rule from the saved firewall configuration, and run: " + d.asRoot(command)
+		fix = fixf("delete the rule from the saved firewall configuration, and run: %s", d.asRoot(command))
 	}
 	if awaitsGateway {
-		fix = "start the gateway, or " + fix
+		fix = fixf("start the gateway, or %s", fix)
 	}
-	d.warn("redirect", fix, "%v redirects clients to port %d, on which nothing listens", r.Chain, r.Port)
+	d.warn(subjectRedirect, fix, "%v redirects clients to port %d, on which nothing listens", r.Chain, r.Port)
 }
 
 // listensOn reports whether a TCP port is open on any of the host's addresses.
@@ -91,14 +90,14 @@ func (d *doctor) listensOn(port uint16) bool {
 // checkRedirectInput reports a chain that drops the redirected clients.
 func (d *doctor) checkRedirectInput(rules *firewall.Ruleset, r firewall.Redirect) {
 	if v := rules.Judge(r.Client()); v.Outcome == firewall.Dropped {
-		d.fail("redirect", fmt.Sprintf("accept TCP port %d from the LAN in that chain", r.Port), "%v drops the redirected clients", v.Chain)
+		d.fail(subjectRedirect, fixf("accept TCP port %d from the LAN in that chain", r.Port), "%v drops the redirected clients", v.Chain)
 	}
 }
 
 // checkOwnPorts reports a rule in the output hook that also matches the gateway's own connections.
 func (d *doctor) checkOwnPorts(r firewall.Redirect) {
 	if !r.SparesSourcePort(firstOwnPort) || !r.SparesSourcePort(lastOwnPort) {
-		d.warn("redirect", fmt.Sprintf("exclude the source ports %d-%d in that rule", firstOwnPort, lastOwnPort),
+		d.warn(subjectRedirect, fixf("exclude the source ports %d-%d in that rule", firstOwnPort, lastOwnPort),
 			"%v also redirects the gateway's own connections, so clients fail whenever split mode is unavailable", r.Chain)
 	}
 }

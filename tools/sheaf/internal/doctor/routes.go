@@ -7,14 +7,15 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
-	"strings"
 	"sync"
 
 	"sheaf/engine"
+	"sheaf/internal/base/advice"
 	"sheaf/netstack"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/machine"
 	"sheaf/tools/sheaf/internal/privilege"
+	"sheaf/tools/sheaf/internal/view"
 )
 
 // checkRunningInterface checks the running gateway's interface, addresses and routes. The gateway
@@ -23,19 +24,19 @@ func (d *doctor) checkRunningInterface() {
 	if !d.isRunning() || d.runningInterface() == "" {
 		return
 	}
-	const fix = "check the gateway's log, configure systemd-networkd or NetworkManager to ignore the interface, or restart the gateway"
+	fix := plain("check the gateway's log, configure systemd-networkd or NetworkManager to ignore the interface, or restart the gateway")
 	before := d.failures + d.warnings
 	link := d.net.Interface(d.runningInterface())
 	if link == nil {
-		d.fail("interface", "restart the gateway", "%s no longer exists", d.runningInterface())
+		d.fail(subjectInterface, plain("restart the gateway"), "%s no longer exists", d.runningInterface())
 		return
 	}
 	if !link.IsUp {
-		d.fail("interface", fix, "%s is down", d.runningInterface())
+		d.fail(subjectInterface, fix, "%s is down", d.runningInterface())
 	}
 	for _, a := range d.cfg.TUN.Address {
 		if !slices.ContainsFunc(d.net.Addresses, func(l machine.Entry) bool { return l.Prefix == a.Prefix && l.Interface == d.runningInterface() }) {
-			d.fail("address", fix, "%v is missing on interface %s", a.Prefix, d.runningInterface())
+			d.fail(subjectAddress, fix, "%v is missing on interface %s", a.Prefix, d.runningInterface())
 		}
 	}
 	n, configured := 0, d.configured()
@@ -50,7 +51,7 @@ func (d *doctor) checkRunningInterface() {
 				n++
 			}
 			if expected && !d.net.HasRoute(prefix, func(r machine.Entry) bool { return r.Interface == d.runningInterface() }) {
-				d.fail("routes", fix, "%v (peer %s) has no route to interface %s", prefix, display.Escape(p.Name), d.runningInterface())
+				d.fail(subjectRoutes, fix, "%v (peer %s) has no route to interface %s", prefix, display.Escape(p.Name), d.runningInterface())
 			}
 			if !configured[prefix] { // checkRoutes covers the others.
 				d.checkOverlap("peer "+display.Escape(p.Name), prefix)
@@ -58,7 +59,7 @@ func (d *doctor) checkRunningInterface() {
 		}
 	}
 	if d.failures+d.warnings == before {
-		d.ok("routes", "%s has its addresses and routes to %s", d.runningInterface(), display.Count(uint64(n), "subnet"))
+		d.ok(subjectRoutes, "%s has its addresses and routes to %s", d.runningInterface(), display.Count(uint64(n), "subnet"))
 	}
 }
 
@@ -77,15 +78,15 @@ func (d *doctor) checkPolicy() {
 	}
 	found, untested, err := d.host.detours(d.runningInterface(), slices.SortedFunc(maps.Keys(prefixes), netip.Prefix.Compare))
 	for _, detour := range found {
-		d.fail("ip rules", "run this, and also add it to the saved network configuration: "+d.asRoot(strings.Split(detour.Fix, " && ")...), "%v", detour)
+		d.fail(subjectIPRules, fixf("run this, and also add it to the saved network configuration: %s", d.asRoot(view.DetourCommands(detour)...)), "%v", detour)
 	}
 	switch {
 	case err != nil:
-		d.warn("ip rules", `check that "ip rule" works for this user`, "%v", err)
+		d.caution(subjectIPRules, plain(`check that "ip rule" works for this user`), "%v", err)
 	case untested:
-		d.warn("ip rules", "run doctor again while the gateway is running", "other programs have policy rules, which cannot be tested for subnets that have no route")
+		d.caution(subjectIPRules, plain("run doctor again while the gateway is running"), "other programs have policy rules, which cannot be tested for subnets that have no route")
 	case len(found) == 0:
-		d.ok("ip rules", "no policy rule diverts unmarked packets from the tunnel")
+		d.ok(subjectIPRules, "no policy rule diverts unmarked packets from the tunnel")
 	}
 }
 
@@ -115,25 +116,25 @@ func (d *doctor) checkFallback() {
 	}
 	deliberate, stale := d.routesWithoutPeer()
 	if len(deliberate) > 0 {
-		d.ok("fallback", `packets to %s without a peer, such as %v, are refused on purpose; see "sheaf route refused"`,
-			display.Count(uint64(len(deliberate)), "subnet"), deliberate[0])
+		d.ok(subjectFallback, `packets to %s without a peer, such as %v, are refused on purpose; see "%s"`,
+			display.Count(uint64(len(deliberate)), "subnet"), deliberate[0], advice.Here("sheaf route refused"))
 	}
 	subnets := display.Count(uint64(all), "subnet")
 	switch {
 	case len(stale) > 0:
-		d.warn("fallback", `unless another gateway on this host needs the route, run "sheaf down -c FILE" with the original key, or: `+d.asRoot(fmt.Sprintf("ip route del unreachable %v proto 115", stale[0])),
+		d.warn(subjectFallback, fixf(`unless another gateway on this host needs the route, run "sheaf down -c FILE" with the original key, or: %s`, d.asRoot(fmt.Sprintf("ip route del unreachable %v proto 115", stale[0]))),
 			"a leftover unreachable route blocks %v, which belongs to no peer", stale[0])
 	case d.cfg.TUN.Plain():
 		d.checkFallbackRoutes()
 	case d.cfg.TUN.Fallback == "route":
-		d.ok("fallback", "while the gateway is stopped, packets to the peers' %s follow the host's other routes", subnets)
+		d.ok(subjectFallback, "while the gateway is stopped, packets to the peers' %s follow the host's other routes", subnets)
 	case have == all:
-		d.ok("fallback", "while the gateway is stopped, packets to the peers' %s are refused", subnets)
+		d.ok(subjectFallback, "while the gateway is stopped, packets to the peers' %s are refused", subnets)
 	case d.runningInterface() != "":
-		d.warn("fallback", "check the gateway's log for why it cannot restore the unreachable routes, or restart it",
+		d.warn(subjectFallback, plain("check the gateway's log for why it cannot restore the unreachable routes, or restart it"),
 			"of the peers' %s, %d would be routed outside the tunnel if the gateway stopped", subnets, all-have)
 	case d.isRunning() || d.host.capable(privilege.CapNetAdmin):
-		d.ok("fallback", "after the first sheaf up, packets to the peers' %s will be refused while the gateway is stopped", subnets)
+		d.ok(subjectFallback, "after the first sheaf up, packets to the peers' %s will be refused while the gateway is stopped", subnets)
 	}
 }
 
@@ -192,9 +193,9 @@ func covers(outer, inner netip.Prefix) bool {
 func (d *doctor) checkFallbackRoutes() {
 	for p, r := range d.fallbackRoutes() {
 		if r.IsOnward {
-			d.ok("fallback", "while its peer is down, %v is sent unencrypted over route %v on %s", p, r.Prefix, cmp.Or(r.Interface, "several interfaces"))
+			d.ok(subjectFallback, "while its peer is down, %v is sent unencrypted over route %v on %s", p, r.Prefix, cmp.Or(r.Interface, "several interfaces"))
 		} else {
-			d.warn("fallback", "remove the fallback setting, or run: "+d.asRoot(fmt.Sprintf("ip route append %v via WAN_ROUTER", p)), `fallback = "plain", but no other route leads to %v`, p)
+			d.warn(subjectFallback, fixf("remove the fallback setting, or run: %s", d.asRoot(fmt.Sprintf("ip route append %v via WAN_ROUTER", p))), `fallback = "plain", but no other route leads to %v`, p)
 		}
 	}
 }

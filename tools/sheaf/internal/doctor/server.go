@@ -11,6 +11,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/status"
+	"sheaf/internal/base/advice"
 	"sheaf/internal/core/permit"
 	"sheaf/tools/sheaf/internal/display"
 )
@@ -44,23 +45,23 @@ func (d *doctor) checkServer(ctx context.Context) {
 		return
 	}
 	if !d.isRunning() {
-		d.fail("server", "start the gateway, and give doctor access to its control socket", "%s was not tested: no gateway answers", d.server.Host)
+		d.fail(subjectServer, plain("start the gateway, and give doctor access to its control socket"), "%s was not tested: no gateway answers", d.server.Host)
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(d.timeout, DefaultTimeout))
 	defer cancel()
 	addresses, err := net.DefaultResolver.LookupNetIP(ctx, "ip", d.server.Host)
 	if err != nil {
-		d.fail("server", d.fixForLookup(err, "correct the name, or use the server's IP address"), "%v", err)
+		d.fail(subjectServer, d.fixForLookup(err, "correct the name, or use the server's IP address"), "%v", err)
 		return
 	}
 	for _, a := range addresses[:min(len(addresses), maxServerAddresses)] {
 		to := d.forwardTarget(netip.AddrPortFrom(a.Unmap(), d.server.Port))
 		switch t, err := engine.NewClient(d.control()).Try(ctx, to); {
 		case ctx.Err() != nil:
-			d.fail("server", "raise --timeout", "the test of %v did not finish in time", to)
+			d.fail(subjectServer, plain("raise --timeout"), "the test of %v did not finish in time", to)
 		case err != nil:
-			d.fail("server", "restart the gateway if it runs an older version", "%v was not tested: %v", to, err)
+			d.fail(subjectServer, plain("restart the gateway if it runs an older version"), "%v was not tested: %v", to, err)
 		default:
 			d.reportTrial(to, &t)
 		}
@@ -90,30 +91,32 @@ func success(t *engine.Trial) string {
 }
 
 func (d *doctor) reportTrial(to netip.AddrPort, t *engine.Trial) {
-	where, next := "from this host, outside the tunnel", ""
+	where := "from this host, outside the tunnel"
+	atPeer := advice.On(t.Peer, fmt.Sprintf("sudo sheaf doctor '%v'", to))
+	var next advice.Text
 	if t.Peer != "" {
 		where = "through peer " + t.Peer
-		next = fmt.Sprintf("; to see the other end, run on %s: sudo sheaf doctor '%v'", t.Peer, to)
+		next = advice.Textf("; to see the other end, run on %s: %s", t.Peer, atPeer)
 	}
-	listen := fmt.Sprintf("make the server listen on %v with its usual access rules, not only on loopback (mosquitto: listener %d %[1]v, beside the listeners that it has)", t.Server.Addr(), t.Server.Port())
+	listen := fixf("make the server listen on %v with its usual access rules, not only on loopback (mosquitto: listener %d %[1]v, beside the listeners that it has)", t.Server.Addr(), t.Server.Port())
 	switch t.Outcome {
 	case engine.OutcomeConnected:
-		d.ok("server", "%v %s %s (%s)", t.Server, success(t), where, display.Duration(t.Took))
+		d.ok(subjectServer, "%v %s %s (%s)", t.Server, success(t), where, display.Duration(t.Took))
 	case status.OutcomeInconclusive:
-		d.skip("server", ignoredPing, t.Server)
+		d.skip(subjectServer, ignoredPing, t.Server)
 	case engine.OutcomeNoRoute:
-		d.fail("server", "use the address that the server has at the other end, and list its subnet in allowed", "%v is in no peer's allowed list, and peers cannot reach it at this end", to.Addr())
+		d.fail(subjectServer, plain("use the address that the server has at the other end, and list its subnet in allowed"), "%v is in no peer's allowed list, and peers cannot reach it at this end", to.Addr())
 		return
 	case engine.OutcomePeerDown:
-		d.fail("server", "fix the connection to the peer first", "the tunnel to %v is down: %s", to, cmp.Or(t.Error, "no peer is available"))
+		d.fail(subjectServer, plain("fix the connection to the peer first"), "the tunnel to %v is down: %s", to, cmp.Or(t.Error, "no peer is available"))
 	case engine.OutcomeNoSource:
-		d.warn("server", "test it from a client, or from the other end", "%v was not tested: this gateway has no address to connect from, or passes it on by name", to)
+		d.caution(subjectServer, plain("test it from a client, or from the other end"), "%v was not tested: this gateway has no address to connect from, or passes it on by name", to)
 	case engine.OutcomeDenied:
-		d.fail("server", fmt.Sprintf("to see how to permit it, run on %s: sudo sheaf doctor '%v'", t.Peer, to), "peer %s rejects %v, which is outside its reach list for this gateway", t.Peer, to)
+		d.fail(subjectServer, fixf("to see how to permit it, run on %s: %s", t.Peer, atPeer), "peer %s rejects %v, which is outside its reach list for this gateway", t.Peer, to)
 	case engine.OutcomeRefused:
-		d.fail("server", "start the server, check the port, and "+listen+next, "%v refuses connections %s", t.Server, where)
+		d.fail(subjectServer, fixf("start the server, check the port, and %s%s", listen, next), "%v refuses connections %s", t.Server, where)
 	case engine.OutcomeLoopbackOnly:
-		d.fail("server", listen, "the server on port %d listens only on loopback", t.Server.Port())
+		d.fail(subjectServer, listen, "the server on port %d listens only on loopback", t.Server.Port())
 	case engine.OutcomeSilent:
 		if t.UDP {
 			where = "over UDP " + where
@@ -122,16 +125,17 @@ func (d *doctor) reportTrial(to netip.AddrPort, t *engine.Trial) {
 		if t.Peer != "" {
 			fix += fmt.Sprintf(", that the peer forwards packets and lists one of %v in allowed, and that the server has a route back", t.From)
 		}
-		d.fail("server", fix+next, "%v does not answer %s", t.Server, where)
+		d.fail(subjectServer, fixf("%s%s", fix, next), "%v does not answer %s", t.Server, where)
 	default:
-		d.fail("server", "check that the server's host is up, and the routes and firewalls before it"+next, "%v is unreachable %s: %s", t.Server, where, t.Error)
+		d.fail(subjectServer, fixf("check that the server's host is up, and the routes and firewalls before it%s", next), "%v is unreachable %s: %s", t.Server, where, t.Error)
 	}
 	say := d.warn
 	if t.Permitted == 0 {
 		say = d.fail
 	}
 	for _, peer := range t.Denied {
-		say("server", d.withCommand(permit.Fix(to.String(), peer, d.isSite(peer))), "%v is outside the reach list of peer %s", to, peer)
+		words, line := permit.Fix(to.String(), peer, d.isSite(peer))
+		say(subjectServer, fixf("%s: %s", words, line), "%v is outside the reach list of peer %s", to, peer)
 	}
 }
 

@@ -2,9 +2,9 @@ package doctor
 
 import (
 	"slices"
-	"strings"
 
 	"sheaf/engine/status"
+	"sheaf/internal/base/advice"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/view"
 )
@@ -19,28 +19,28 @@ func (d *doctor) checkSettings() {
 		return
 	}
 	switch s := d.running.Settings; {
-	case declinesRoute(s):
-		d.warn("hub settings", declinedFix, "this site %s", s.Why)
+	case view.DeclinesRoute(s):
+		d.warn(subjectHubSettings, plain(declinedFix), "this site %s", s.Why)
 	case s != nil && s.State == status.SettingsCurrent && s.Why != "": // The check of adoption has reported it.
 	case view.SettingsTrouble(s) != "":
-		d.warn("hub settings", "correct [sites] at the hub, or the cause here", "this site has %s", view.SettingsTrouble(s))
+		d.warn(subjectHubSettings, plain("correct [sites] at the hub, or the cause here"), "this site has %s", view.SettingsTrouble(s))
 	case s != nil && s.State == status.SettingsCurrent:
-		d.ok("hub settings", "the last ones received are in use")
+		d.ok(subjectHubSettings, "the last ones received are in use")
 	}
 	var failed, declining []string
 	for i := range d.running.Peers {
 		p := &d.running.Peers[i]
-		if declinesRoute(p.Settings) {
+		if view.DeclinesRoute(p.Settings) {
 			declining = append(declining, p.Name+" "+p.Settings.Why)
 		} else if trouble := view.SettingsTrouble(p.Settings); trouble != "" && !isTurnedAway(p) {
 			failed = append(failed, p.Name+" "+trouble)
 		}
 	}
 	if n := len(failed); n > 0 {
-		d.warn("site settings", `"sheaf peer list" shows the state of each site`, "they are not in use at %s: %s", display.Count(uint64(n), "site"), failed[n-1])
+		d.warn(subjectSiteSettings, fixf(`"%s" shows the state of each site`, advice.Here("sheaf peer list")), "they are not in use at %s: %s", display.Count(uint64(n), "site"), failed[n-1])
 	}
 	if n := len(declining); n > 0 {
-		d.warn("site settings", declinedFix, "the routes differ at %s: %s", display.Count(uint64(n), "site"), declining[n-1])
+		d.warn(subjectSiteSettings, plain(declinedFix), "the routes differ at %s: %s", display.Count(uint64(n), "site"), declining[n-1])
 	}
 }
 
@@ -48,8 +48,4 @@ func (d *doctor) checkSettings() {
 func isTurnedAway(p *status.Peer) bool {
 	isUnreached := func(v status.Verdict) bool { return v.Server.IsValid() }
 	return p.Settings.State == status.SettingsCurrent && p.Paths != nil && p.Paths.Direct > 0 && slices.ContainsFunc(p.Verdicts, isUnreached)
-}
-
-func declinesRoute(s *status.Settings) bool {
-	return s != nil && s.State == status.SettingsCurrent && strings.HasPrefix(s.Why, "declines ")
 }

@@ -10,7 +10,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/status"
-	"sheaf/internal/base/usertext"
+	"sheaf/internal/base/advice"
 	"sheaf/internal/store/configedit"
 	"sheaf/tools/sheaf/internal/cli"
 )
@@ -37,7 +37,7 @@ func CheckSite(ctx context.Context, s Site, out io.Writer) error {
 		d.checkKey()
 		outdated = s.Outdated && d.answers(ctx)
 		if outdated {
-			d.warn("peer", `restart the gateway, then run "sheaf doctor"`, "not tested: the gateway is still running with the previous settings")
+			d.warn(subjectPeer, fixf(`restart the gateway, then run "%s"`, advice.Here("sheaf doctor")), "not tested: the gateway is still running with the previous settings")
 		} else {
 			d.awaitHub(ctx, s.Started)
 		}
@@ -77,7 +77,7 @@ func (d *doctor) awaitHub(ctx context.Context, started bool) {
 			}
 			return
 		case late:
-			d.fail("control", `read the service's log, or run "sheaf doctor"`, "the gateway has not started")
+			d.fail(subjectControl, fixf(`read the service's log, or run "%s"`, advice.Here("sheaf doctor")), "the gateway has not started")
 			return
 		}
 	}
@@ -111,15 +111,15 @@ func (d *doctor) checkBrokers(ctx context.Context, brokers []netip.AddrPort) {
 	for _, broker := range brokers {
 		switch t, err := client.Try(ctx, broker); {
 		case err != nil:
-			d.warn("broker", "run: "+d.command("doctor "+usertext.ShellQuote(broker.String())), "%v was not tested: %v", broker, err)
+			d.caution(subjectBroker, fixf("run: %s", command("doctor", broker.String())), "%v was not tested: %v", broker, err)
 		case t.Outcome == engine.OutcomeConnected:
-			d.ok("broker", "%v %s through the tunnel", broker, success(&t))
+			d.ok(subjectBroker, "%v %s through the tunnel", broker, success(&t))
 		case t.Outcome == status.OutcomeInconclusive:
-			d.skip("broker", ignoredPing, broker)
+			d.skip(subjectBroker, ignoredPing, broker)
 		case t.Outcome == engine.OutcomeRefused:
-			d.warn("broker", `run "sheaf doctor" on the hub; without a "listener" line, mosquitto listens only on loopback`, "%v refuses connections", broker)
+			d.warn(subjectBroker, plain(`run "sheaf doctor" on the hub; without a "listener" line, mosquitto listens only on loopback`), "%v refuses connections", broker)
 		default:
-			d.warn("broker", `add the firewall rules and routes that "sheaf init" printed on the hub, where "sheaf doctor" checks them`, "%v cannot be reached: %s", broker, cmp.Or(t.Error, "it does not answer"))
+			d.warn(subjectBroker, plain(`add the firewall rules and routes that "sheaf init" printed on the hub, where "sheaf doctor" checks them`), "%v cannot be reached: %s", broker, cmp.Or(t.Error, "it does not answer"))
 		}
 	}
 }

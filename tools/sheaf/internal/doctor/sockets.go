@@ -48,7 +48,7 @@ func (d *doctor) checkBuffers() {
 		return
 	}
 	if d.cfg.TUN != nil && d.host.capable(privilege.CapNetAdmin) { // Only TUN mode keeps the capability.
-		d.ok("UDP buffers", "CAP_NET_ADMIN overrides the system limits")
+		d.ok(subjectBuffers, "CAP_NET_ADMIN overrides the system limits")
 		return
 	}
 	var small, settings []string
@@ -64,10 +64,10 @@ func (d *doctor) checkBuffers() {
 		if d.shell.Sudo == advice.SudoNeedless {
 			fix = "ask this host's administrator to run: " + command
 		}
-		d.warn("UDP buffers", fix, "%s, less than the %s that QUIC asks for; bursts may be lost on a fast link", strings.Join(small, " and "), display.Size(udpBuffer))
+		d.warn(subjectBuffers, plain(fix), "%s, less than the %s that QUIC asks for; bursts may be lost on a fast link", strings.Join(small, " and "), display.Size(udpBuffer))
 		return
 	}
-	d.ok("UDP buffers", "large enough")
+	d.ok(subjectBuffers, "large enough")
 }
 
 // checkListen checks whether the ports are free.
@@ -76,20 +76,20 @@ func (d *doctor) checkListen() {
 		return
 	}
 	if at := d.cfg.Listen; at != "" {
-		if d.canListen("listen", at, d.hasTCP(), d.hasQUIC()) {
-			d.ok("listen", "%s is free", at)
+		if d.canListen(subjectListen, at, d.hasTCP(), d.hasQUIC()) {
+			d.ok(subjectListen, "%s is free", at)
 		}
 	}
-	if at := d.cfg.PageAddress(); at != "" && d.canListen("http", at, true, false) {
-		d.ok("http", "%s is free", at)
+	if at := d.cfg.PageAddress(); at != "" && d.canListen(subjectHTTP, at, true, false) {
+		d.ok(subjectHTTP, "%s is free", at)
 	}
-	if at := d.cfg.Metrics; at != "" && d.canListen("metrics", at, true, false) {
-		d.ok("metrics", "%s is free", at)
+	if at := d.cfg.Metrics; at != "" && d.canListen(subjectMetrics, at, true, false) {
+		d.ok(subjectMetrics, "%s is free", at)
 	}
 }
 
 // canListen reports whether an address can be bound, and records a failure if it cannot.
-func (d *doctor) canListen(key, address string, tcp, udp bool) bool {
+func (d *doctor) canListen(about subject, address string, tcp, udp bool) bool {
 	var err error
 	if tcp {
 		var l net.Listener
@@ -103,20 +103,20 @@ func (d *doctor) canListen(key, address string, tcp, udp bool) bool {
 			l.Close()
 		}
 	}
-	port := cli.PortOf(address)
+	key, port := about.label, cli.PortOf(address) // The label is the key in the configuration.
 	switch {
 	case err == nil:
 		return true
 	case errors.Is(err, system.EADDRINUSE) && d.contact == contactOff:
-		d.skip(key, "%s is in use, perhaps by this gateway, which doctor cannot ask", address)
+		d.skip(about, "%s is in use, perhaps by this gateway, which doctor cannot ask", address)
 	case errors.Is(err, system.EADDRINUSE):
-		d.fail(key, fmt.Sprintf("set %s to another port, or stop the program that this shows: ss -lptun 'sport = :%s'", key, port), "another program, perhaps another sheaf, listens on %s", address)
+		d.fail(about, fixf("set %s to another port, or stop the program that this shows: ss -lptun 'sport = :%s'", key, port), "another program, perhaps another sheaf, listens on %s", address)
 	case errors.Is(err, system.EADDRNOTAVAIL):
-		d.fail(key, fmt.Sprintf("set %s to :%s for all addresses, or to an address that \"ip address\" lists", key, port), "%s: this host has no such address", address)
+		d.fail(about, fixf("set %s to :%s for all addresses, or to an address that \"ip address\" lists", key, port), "%s: this host has no such address", address)
 	case errors.Is(err, fs.ErrPermission):
-		d.fail(key, fmt.Sprintf("run as root, or set %s to port 1024 or higher", key), "this user has no permission to listen on %s", address)
+		d.fail(about, fixf("run as root, or set %s to port 1024 or higher", key), "this user has no permission to listen on %s", address)
 	default:
-		d.fail(key, fmt.Sprintf("set %s to HOST:PORT or :PORT", key), "%s: %v", address, err)
+		d.fail(about, fixf("set %s to HOST:PORT or :PORT", key), "%s: %v", address, err)
 	}
 	return false
 }
@@ -127,26 +127,26 @@ const dialTimeout = 2 * time.Second
 // checkUserspace checks the listeners of [[forward]] and the servers of [terminate].
 func (d *doctor) checkUserspace(ctx context.Context) {
 	if s := d.running; s != nil && s.Stack != nil && s.Stack.ForwardFault != "" {
-		d.fail("forward", "make that address available, or change from in [[forward]]; the gateway keeps trying", "%s", s.Stack.ForwardFault)
+		d.fail(subjectForward, plain("make that address available, or change from in [[forward]]; the gateway keeps trying"), "%s", s.Stack.ForwardFault)
 	}
 	for _, f := range d.cfg.Forward {
 		network, address, _ := strings.Cut(f.From, ":")
 		switch {
 		case d.isRunning():
 		case network == "tcp":
-			if d.canListen("forward", address, true, false) {
-				d.ok("forward", "%s is free", f.From)
+			if d.canListen(subjectForward, address, true, false) {
+				d.ok(subjectForward, "%s is free", f.From)
 			}
 		case network == "unix":
 			if err := writable(filepath.Dir(address)); err != nil {
-				d.fail("forward", "use a path in a writable directory", "%s: %v", f.From, err)
+				d.fail(subjectForward, plain("use a path in a writable directory"), "%s: %v", f.From, err)
 			} else {
-				d.ok("forward", "%s can be created", f.From)
+				d.ok(subjectForward, "%s can be created", f.From)
 			}
 		case network == "vsock": // Only guests can connect, so there is nothing to test.
-			d.ok("forward", "%s is for guests", f.From)
+			d.ok(subjectForward, "%s is for guests", f.From)
 		default:
-			d.fail("forward", `set from = "tcp:HOST:PORT", "unix:PATH" or "vsock:PORT"`, "from = %q", f.From)
+			d.fail(subjectForward, plain(`set from = "tcp:HOST:PORT", "unix:PATH" or "vsock:PORT"`), "from = %q", f.From)
 		}
 	}
 	if d.cfg.Terminate == nil {
@@ -163,10 +163,10 @@ func (d *doctor) checkUserspace(ctx context.Context) {
 		dialer := net.Dialer{Timeout: dialTimeout}
 		c, err := dialer.DialContext(ctx, "tcp", to)
 		if err != nil {
-			d.warn("terminate", "start the server, or correct map in [terminate]", "cannot connect to server %s: %v", to, err)
+			d.warn(subjectTerminate, plain("start the server, or correct map in [terminate]"), "cannot connect to server %s: %v", to, err)
 			continue
 		}
 		c.Close()
-		d.ok("terminate", "server %s accepts connections", to)
+		d.ok(subjectTerminate, "server %s accepts connections", to)
 	}
 }

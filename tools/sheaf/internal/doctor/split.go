@@ -13,8 +13,8 @@ func (d *doctor) checkSplit() {
 	}
 	switch peers := d.running.Peers; { // A peer that has not connected yet has no report.
 	case slices.ContainsFunc(peers, func(p status.Peer) bool { return p.Up && p.Split == nil }):
-		d.warn("split mode", "reload it if the table is new", "the gateway does not apply its [split] table")
+		d.warn(subjectSplitMode, plain("reload it if the table is new"), "the gateway does not apply its [split] table")
 	case slices.ContainsFunc(peers, func(p status.Peer) bool { return p.Up && !p.Split.Off }):
-		d.ok("split mode", "the gateway applies its [split] table")
+		d.ok(subjectSplitMode, "the gateway applies its [split] table")
 	}
 }

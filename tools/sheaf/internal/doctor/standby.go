@@ -31,19 +31,19 @@ func (d *doctor) verifyStandbys(ctx context.Context, running map[string]*engine.
 func (d *doctor) reportStandby(hub *engine.Peer, result <-chan error) {
 	err := <-result
 	if err == nil {
-		d.ok("peer", "%s is on standby, and accepts this site's key", hub.Name)
+		d.ok(subjectPeer, "%s is on standby, and accepts this site's key", hub.Name)
 		return
 	}
 	why := view.PeerError(hub.Name, err.Error())
 	switch _, deferred := errors.AsType[*tunnel.Deferral](err); {
 	case errors.Is(err, errNoKey):
-		d.warn("peer", "fix the key first", "%s is on standby, and was not tested: %s", hub.Name, why)
+		d.caution(subjectPeer, plain("fix the key first"), "%s is on standby, and was not tested: %s", hub.Name, why)
 	case slices.Contains(d.transports(), tunnel.Plain):
-		d.skip("peer", "%s is on standby, and cannot be tested over the plain transport", hub.Name)
+		d.skip(subjectPeer, "%s is on standby, and cannot be tested over the plain transport", hub.Name)
 	case deferred:
-		d.warn("peer", `run "sheaf doctor" on that hub`, "%s is on standby, and takes no sites at present: %s", hub.Name, why)
+		d.caution(subjectPeer, plain(`run "sheaf doctor" on that hub`), "%s is on standby, and takes no sites at present: %s", hub.Name, why)
 	case errors.Is(err, tunnel.ErrRefused):
-		d.failPeer(hub, engine.CauseRefused, fixMissingPeerFile,
+		d.failPeer(hub, engine.CauseRefused, plain(fixMissingPeerFile),
 			"%s is on standby, and would refuse this site: it does not know the key %v", hub.Name, d.key.Fingerprint())
 	default:
 		cause := engine.CauseOf(err)

@@ -5,11 +5,10 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"sheaf/engine/status"
+	"sheaf/internal/base/advice"
 	"sheaf/internal/base/containernet"
-	"sheaf/internal/base/iprule"
 	"sheaf/internal/waycount"
 	"sheaf/tools/sheaf/internal/firewall"
 	"sheaf/tools/sheaf/internal/machine"
@@ -23,7 +22,7 @@ func (d *doctor) checkSteering(ctx context.Context) {
 	}
 	rules := d.host.firewall().Read(ctx)
 	if err := rules.Unread(firewall.Forward); err != nil && d.cfg.TUN != nil {
-		d.warnUnchecked("adoption", "run doctor as root, and install the firewall's program if it is missing",
+		d.caution(subjectAdoption, plain("run doctor as root, and install the firewall's program if it is missing"),
 			"the firewall may block the devices, and cannot be read: %v", err)
 	}
 	for i := range d.running.Steering {
@@ -32,26 +31,26 @@ func (d *doctor) checkSteering(ctx context.Context) {
 		followsOutage := !s.Tunnel && !s.Problem && isTunnelDown(d.running)
 		isOnlyBypassed := !s.Tunnel || s.Direct > 0 && !s.Problem
 		followsServer := isOnlyBypassed && isReportedDown(d.running, s.Server)
-		remedy := waycount.Remedy(s.DirectWhy)
+		cure := waycount.Remedy(s.DirectWhy)
 		switch blocked := d.blockedSubnet(rules, s); {
 		case blocked == nil && (followsOutage || followsServer):
-			d.skip("adoption", "%s", text) // The cause has a finding of its own.
-		case s.Problem && strings.Contains(s.Why, iprule.Earlier):
-			d.warn("adoption", d.ruleOrderFix(ctx, s.Server.Addr()), "%s", text)
+			d.skip(subjectAdoption, "%s", text) // The cause has a finding of its own.
+		case view.HasEarlierRule(s):
+			d.warn(subjectAdoption, d.ruleOrderFix(ctx, s.Server.Addr()), "%s", text)
 		case s.Problem && s.Tunnel && !s.Return.IsZero(): // The gateway has given a subnet back.
-			d.warn("adoption", "run this, and the firewall commands that it prints: "+d.command("join --refresh")+thenRunHere+d.command("set --reconnect"), "%s", text)
+			d.warn(subjectAdoption, fixf("run this, and the firewall commands that it prints: %s", command("join --refresh")).then("set --reconnect"), "%s", text)
 		case s.Problem:
-			d.warn("adoption", fmt.Sprintf("remove the cause, or run on the hub: sudo sheaf set --site NAME adopt-=HOST:%d", s.Server.Port()), "%s", text)
+			d.warn(subjectAdoption, fixf("remove the cause, or run on the hub: %s", onHub(fmt.Sprint("set --site NAME adopt-=HOST:", s.Server.Port()))), "%s", text)
 		case blocked != nil: // The gateway cannot read every kind of firewall.
-			d.fail("adoption", "run this, and the firewall commands that it prints: "+d.command("join --refresh"), "devices cannot reach %v: %v", s.Server, blocked)
+			d.fail(subjectAdoption, fixf("run this, and the firewall commands that it prints: %s", command("join --refresh")), "devices cannot reach %v: %v", s.Server, blocked)
 		case !s.Tunnel && len(s.From) > 0:
-			d.warn("adoption", "they return by themselves once the tunnel is stable", "%s", text)
-		case remedy != "":
-			d.warn("adoption", remedy+"; then run on the hub: sudo sheaf set --reconnect", "%s", text)
+			d.warn(subjectAdoption, plain("they return by themselves once the tunnel is stable"), "%s", text)
+		case cure != "":
+			d.warn(subjectAdoption, fixf("%s; then run on the hub: %s", advice.Plain(cure), onHub("set --reconnect")), "%s", text)
 		case s.Direct > 0:
-			d.warn("adoption", "they return by themselves once the tunnel has worked for some minutes, or at once with: "+d.command("set --reconnect"), "%s", text)
+			d.warn(subjectAdoption, fixf("they return by themselves once the tunnel has worked for some minutes, or at once with: %s", command("set --reconnect")), "%s", text)
 		default:
-			d.ok("adoption", "%s", text)
+			d.ok(subjectAdoption, "%s", text)
 		}
 	}
 	d.checkMarkRules()

@@ -9,6 +9,7 @@ import (
 	"sheaf/engine"
 	"sheaf/internal/store/siteidentity"
 	"sheaf/tools/sheaf/internal/brokercheck"
+	"sheaf/tools/sheaf/internal/view"
 )
 
 var upstreamTerms = brokercheck.Terms{
@@ -24,12 +25,12 @@ func (d *doctor) checkUpstreams(ctx context.Context) {
 		u := &d.cfg.Upstreams[i]
 		switch client, err := d.cfg.OpenUpstream(i); {
 		case errors.Is(err, fs.ErrPermission):
-			d.warnUnchecked("upstream", "run as root", "this user has no permission to read a file: %v", err)
+			d.caution(subjectUpstream, plain("run as root"), "this user has no permission to read a file: %v", err)
 		case err != nil:
-			d.fail("upstream", "correct the file; the gateway cannot start with it", "%v", err)
+			d.fail(subjectUpstream, plain("correct the file; the gateway cannot start with it"), "%v", err)
 		default:
 			if until, _ := client.Check(); !until.IsZero() {
-				d.checkExpiry("upstream", u.To+": "+u.Certificate, until)
+				d.checkExpiry(subjectUpstream, u.To+": "+u.Certificate, until)
 			}
 			d.checkUpstream(ctx, u)
 		}
@@ -39,15 +40,15 @@ func (d *doctor) checkUpstreams(ctx context.Context) {
 	}
 	for _, u := range d.running.Upstreams {
 		if u.Failing {
-			d.warn("upstream", `see "Upstream failures" in docs/cloud.md`, "%s: the gateway's connection failed at %s UTC: %s",
-				u.To, u.LastFailure.UTC().Format(time.DateTime), u.LastError)
+			d.warn(subjectUpstream, plain(`see "Upstream failures" in docs/cloud.md`), "%s: the gateway's connection failed at %s UTC: %s",
+				u.To, u.LastFailure.UTC().Format(time.DateTime), view.Fault(u.LastError))
 		}
 	}
 }
 
 // checkUpstream checks that the gateway and the broker accept each other's certificates.
 func (d *doctor) checkUpstream(ctx context.Context, u *engine.Upstream) {
-	if u.Plaintext && d.skipRemoteBackend("upstream", u.To) {
+	if u.Plaintext && d.skipRemoteBackend(subjectUpstream, u.To) {
 		return
 	}
 	if u.Passthrough {
@@ -56,16 +57,16 @@ func (d *doctor) checkUpstream(ctx context.Context, u *engine.Upstream) {
 	}
 	switch r := brokercheck.Try(ctx, u); {
 	case r.AsksForCertificate && u.Identities != "":
-		d.ok("upstream", "%s has a valid certificate; the devices' certificates were not tried", u.To)
+		d.ok(subjectUpstream, "%s has a valid certificate; the devices' certificates were not tried", u.To)
 	case r.Outcome == brokercheck.CertificateRefused && siteidentity.AppliesTo(*u) && d.cfg.PeersDir != "":
 		d.checkSitesHaveIdentities(u, r.Err)
 	case r.Outcome != brokercheck.Accepted:
 		problem, fix := r.Explain(u.To, upstreamTerms)
-		d.fail("upstream", fix, "%s", problem)
+		d.fail(subjectUpstream, plain(fix), "%s", problem)
 	case u.Plaintext:
-		d.ok("upstream", "%s accepts connections, which are not encrypted", u.To)
+		d.ok(subjectUpstream, "%s accepts connections, which are not encrypted", u.To)
 	default:
-		d.ok("upstream", "%s has a valid certificate and accepts the handshake", u.To)
+		d.ok(subjectUpstream, "%s has a valid certificate and accepts the handshake", u.To)
 	}
 }
 
@@ -74,9 +75,9 @@ func (d *doctor) checkUpstream(ctx context.Context, u *engine.Upstream) {
 func (d *doctor) checkPassthrough(ctx context.Context, u *engine.Upstream) {
 	c, err := brokercheck.Dial(ctx, u.To, dialTimeout)
 	if err != nil {
-		d.skip("upstream", "%s accepts no connection, which matters only if devices use that port: %v", u.To, err)
+		d.skip(subjectUpstream, "%s accepts no connection, which matters only if devices use that port: %v", u.To, err)
 		return
 	}
 	defer c.Close()
-	d.ok("upstream", "%s accepts connections, to which the devices' own TLS is passed through", u.To)
+	d.ok(subjectUpstream, "%s accepts connections, to which the devices' own TLS is passed through", u.To)
 }

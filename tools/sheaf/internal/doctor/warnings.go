@@ -3,8 +3,8 @@ package doctor
 import (
 	"cmp"
 	"slices"
-	"strings"
 
+	"sheaf/internal/base/advice"
 	"sheaf/tools/sheaf/internal/view"
 )
 
@@ -19,18 +19,30 @@ var topicFixes = map[view.Topic]string{
 	view.TopicGuests:    "check the guests' addresses; see docs/vm.md",
 }
 
+// topicSubjects has the topics that share a subject with doctor's own checks.
+var topicSubjects = map[view.Topic]subject{
+	view.TopicInterface: subjectInterface, view.TopicPeerFiles: subjectPeerFiles, view.TopicTLSServer: subjectTLSServer,
+	view.TopicUpstream: subjectUpstream, view.TopicKeyLog: subjectKeyLog, view.TopicSuites: subjectTLS,
+	view.TopicPeer: subjectPeer, view.TopicFallback: subjectFallback, view.TopicGuests: subjectGuests,
+}
+
 // checkWarnings reports the warnings of the running gateway's status that no earlier check has explained.
 func (d *doctor) checkWarnings() {
 	earlier := d.problems
 	all := view.Warnings(d.running)
 	for _, w := range all {
 		explains := func(p problem) bool { return p.explains(w) }
-		if w.Topic != view.TopicExamined && !slices.ContainsFunc(earlier, explains) {
-			d.warn(string(w.Topic), cmp.Or(w.Fix, topicFixes[w.Topic], "see the gateway's log"), "%s", w.Text)
+		if w.Topic == view.TopicExamined || slices.ContainsFunc(earlier, explains) {
+			continue
 		}
+		if w.Fix.IsEmpty() {
+			w.Fix = advice.Plain(cmp.Or(topicFixes[w.Topic], "see the gateway's log"))
+		}
+		about := cmp.Or(topicSubjects[w.Topic], subject{string(w.Topic), layerOther, listed})
+		d.warn(about, remedy{Text: w.Fix}, "%s", w.Text)
 	}
 	if len(all) == 0 {
-		d.ok("status", "the gateway's status has no warning")
+		d.ok(subjectStatus, "the gateway's status has no warning")
 	}
 }
 
@@ -40,10 +52,10 @@ func (p problem) explains(w view.Warning) bool {
 	switch {
 	case w.Cause == "":
 		return false
-	case strings.Contains(p.text, w.Cause):
+	case w.IsQuotedIn(p.text.Words):
 		return true
 	case w.Topic == view.TopicInterface:
-		return p.isFailure && slices.Contains([]string{"interface", "address", "routes", "ip rules"}, p.subject)
+		return p.isFailure && slices.Contains([]subject{subjectInterface, subjectAddress, subjectRoutes, subjectIPRules}, p.subject)
 	}
-	return p.isFailure && p.subject == string(w.Topic)
+	return p.isFailure && p.subject == topicSubjects[w.Topic]
 }

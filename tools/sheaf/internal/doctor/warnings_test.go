@@ -59,9 +59,9 @@ func TestExplainedWarningsAreNotRepeated(t *testing.T) {
 		Draining: true, Faults: []string{"the route is missing"}, PeerFaults: []string{"a.toml: line 1"},
 		TLSServers: []status.TLSServer{{Fault: "bad key"}}, Bills: &status.Bills{Fault: "disk full"},
 	}}
-	d.fail("routes", "restart", "a subnet has no route")
-	d.fail("peer files", "correct it", "a.toml is invalid")
-	d.warn("adoption", "correct it", "broker:8883: bad key")
+	d.fail(subjectRoutes, plain("restart"), "a subnet has no route")
+	d.fail(subjectPeerFiles, plain("correct it"), "a.toml is invalid")
+	d.warn(subjectAdoption, plain("correct it"), "broker:8883: bad key")
 	out.Reset()
 	d.checkWarnings()
 	if got := out.String(); d.warnings != 2 || !strings.Contains(got, "disk full") {

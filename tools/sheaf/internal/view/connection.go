@@ -2,7 +2,6 @@ package view
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"sheaf/engine"
@@ -11,11 +10,6 @@ import (
 
 // timeOf returns the gateway's time when it took the snapshot.
 func timeOf(s *engine.Status) time.Time { return s.Since.Add(s.Uptime) }
-
-// PeerError formats an error as one line, without the prefix that repeats the peer's name.
-func PeerError(peer, err string) string {
-	return display.OneLine(strings.ReplaceAll(err, fmt.Sprintf("tunnel: peer %q: ", peer), ""))
-}
 
 // downReason explains why a peer is not up.
 func downReason(p *engine.PeerStatus) string {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"sheaf/engine/status"
+	"sheaf/internal/base/advice"
 	"sheaf/tools/sheaf/internal/display"
 )
 
@@ -32,6 +33,6 @@ func MemoryShortage(m status.Memory) (problem, fix string) {
 
 func (l *warnings) addMemory(m status.Memory) {
 	if problem, fix := MemoryShortage(m); problem != "" {
-		*l = append(*l, Warning{Topic: TopicExamined, Text: "memory is full: " + problem, Fix: fix})
+		*l = append(*l, Warning{Topic: TopicExamined, Text: advice.Textf("memory is full: %s", problem), Fix: advice.Plain(fix)})
 	}
 }

@@ -15,7 +15,7 @@ func TestFullMemoryIsAWarning(t *testing.T) {
 	} {
 		var got string
 		for _, w := range Warnings(&status.Gateway{Memory: m}) {
-			got += w.Text
+			got += w.Text.Words
 		}
 		if got != want {
 			t.Errorf("%+v: got %q, want %q", m, got, want)

@@ -6,6 +6,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/status"
+	"sheaf/internal/base/advice"
 	"sheaf/internal/waycount"
 	"sheaf/tools/sheaf/internal/display"
 )
@@ -14,7 +15,7 @@ import (
 const maxWays = 8
 
 // writeWays writes how many devices of the peers take each way to the adopted servers, with the reason and the cure.
-func writeWays(w io.Writer, peers []engine.PeerStatus) {
+func writeWays(w io.Writer, peers []engine.PeerStatus, shell advice.Shell) {
 	var all []status.WayCount
 	for i := range peers {
 		all = append(all, peers[i].Ways...)
@@ -28,7 +29,7 @@ func writeWays(w io.Writer, peers []engine.PeerStatus) {
 		}
 		writeField(w, label, text)
 		if c.Cure != "" {
-			writeField(w, "", "  to save more: "+c.Cure)
+			writeField(w, "", "  to save more: "+shell.Text(advice.FromStatus(c.Cure, c.Commands)))
 		}
 		label = ""
 	}
