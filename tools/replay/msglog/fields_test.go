@@ -2,6 +2,7 @@ package msglog
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -132,6 +133,56 @@ func TestDoubts(t *testing.T) {
 		}
 		if r, got := readWith(c.log, c.fields); !strings.HasPrefix(got, c.settled) || r.Doubts() != nil {
 			t.Errorf("%s with %q: got %s and %q, want %s", c.name, c.fields, got, r.Doubts(), c.settled)
+		}
+	}
+}
+
+// A shell passes quotes around a flag and its value as one word, and keeps any punctuation after the value.
+func TestAdviceWorksWhenPasted(t *testing.T) {
+	const message, event = `{"t":@,"subject":"a","message":"x"}`, `{"t":@,"event":"boot"}`
+	for _, c := range []struct {
+		name, log string
+		want      []string // want has each flag of the advice that has no placeholder.
+	}{
+		{"a column for each value", "timestamp,topic,temp,hum\n" + rows(2, "@,farm/n1,21.5,48"), []string{"payload="}},
+		{"a field for each value", rows(2, `{"t":@,"topic":"a","temp":21}`), []string{"payload="}},
+		{"empty topic", rows(2, `{"t":@,"topic":"","payload":"x"}`), []string{"topic="}},
+		{"level before the topic", rows(2, `@ INFO farm/n1 {"temp": 21}`), []string{"topic="}},
+		{"events", rows(3, message) + rows(2, event) + rows(3, message), []string{"payload="}},
+		{"larger payload", rows(2, `{"t":@,"topic":"a","message":"x","data":"yy"}`), []string{"payload=data", "payload="}},
+		{"one field with topics", rows(2, `{"t":@,"to":"a/b","hex":"78"}`), []string{"topic=to", "topic="}},
+		{"two fields with topics", rows(2, `{"t":@,"to":"a/b","from":"c/d","hex":"78"}`), []string{"topic="}},
+		{"name that needs quotes", rows(2, `{"t":@,"sent to":"a/b","hex":"78"}`), []string{"topic="}},
+	} {
+		r, said := readWith(c.log, "")
+		words := strings.Fields(said + " " + strings.Join(r.Doubts(), " "))
+		var got []string
+		for i, word := range words[:len(words)-1] {
+			if word == "--fields" && !strings.Contains(words[i+1], "NAME") {
+				got = append(got, words[i+1])
+			}
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: got %q in %s, want %q", c.name, got, words, c.want)
+		}
+		for _, fields := range got {
+			if r, last := readWith(c.log, fields); !strings.Contains(last, "|") || r.Doubts() != nil {
+				t.Errorf("%s with %s: got %s and %q", c.name, fields, last, r.Doubts())
+			}
+		}
+	}
+}
+
+func TestTimeOfOwnTracks(t *testing.T) {
+	for line, want := range map[string]string{
+		`{"tst":@,"t":"u","lat":1.5}`:       `time from "tst"`,
+		`{"t":"u","tst":@,"lat":1.5}`:       `time from "tst"`,
+		`{"tst":1e9,"t":@,"lat":1.5}`:       `time from "t"`,
+		`{"t":"u","timestamp":@,"lat":1.5}`: "--fields time=NAME",
+	} {
+		r, last := readWith(rows(2, line), "")
+		if got := fmt.Sprint(last, r.Account()); !strings.Contains(got, want) {
+			t.Errorf("%s: got %s, want %s", line, got, want)
 		}
 	}
 }

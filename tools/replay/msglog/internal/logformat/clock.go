@@ -63,7 +63,7 @@ func (c *clock) stamp(f *fields) (Stamp, error) {
 	}
 	s, err := c.parse(text, v.unit, f.spreadsheet)
 	if err != nil {
-		return s, fmt.Errorf("bad time %.40q: %w; --rate ignores the times", text, err)
+		return s, fmt.Errorf("bad time %.40q: %w; name another field with --fields time=NAME, or give the messages per second with --rate", text, err)
 	}
 	return s, nil
 }

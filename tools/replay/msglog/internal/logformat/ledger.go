@@ -235,15 +235,17 @@ func (l *ledger) notes() (all []string) {
 func (l *ledger) doubts() (all []string) {
 	if float64(l.doubtful) > maxSkippedShare*float64(l.doubtful+l.usedWeight) {
 		all = append(all, fmt.Sprintf("%d of %d records were skipped, although they may be messages; "+
-			`add "--fields payload=" to replay every record that has a time in full, or name a field that only the messages have, as in --fields topic=NAME`, l.skipped, l.records()))
+			`add --fields payload= to replay every record that has a time in full, or name a field that only the messages have, as in --fields topic=NAME`, l.skipped, l.records()))
 	}
 	if l.rivalBytes > l.payloadBytes+l.remarkBytes && !l.names.states(rolePayload) {
 		taken := l.namesOf(func(u *fieldUse) bool { return u.role.kind() == rolePayload })
-		all = append(all, fmt.Sprintf(`the payload may be in %s or in the larger field %q; add --fields payload=NAME, or "--fields payload=" for the whole record`, quoteAll(taken), l.rival))
+		all = append(all, fmt.Sprintf(`the payload may be in %s or in the larger field %q; add %s for the latter, or --fields payload= for the whole record`,
+			quoteAll(taken), l.rival, fieldsFlag(rolePayload, l.rival)))
 	}
 	mayHaveTopics := func(u *fieldUse) bool { return 2*u.topics > l.used && !isMetadata(u.name) }
 	if names := l.namesOf(mayHaveTopics); names != nil && !l.names.states(roleTopic) {
-		all = append(all, fmt.Sprintf(`the topics may be in the ignored field %s; add --fields topic=NAME, or "--fields topic=" if there are none`, quoteAll(names)))
+		all = append(all, fmt.Sprintf(`the topics may be in the ignored field %s; add %s if they are, or --fields topic= if there are none`,
+			quoteAll(names), fieldsFlag(roleTopic, names...)))
 	}
 	return all
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"sheaf/internal/base/lazyregexp"
 	"sheaf/internal/base/usertext"
 )
 
@@ -51,6 +52,19 @@ func ParseNames(entries []string) (Names, error) {
 		n[r] = name
 	}
 	return n, nil
+}
+
+// plainName matches the names that neither a shell nor ParseNames would change.
+var plainName = lazyregexp.New(`^[\w.@-]+$`)
+
+// fieldsFlag returns the flag that gives a role to one of the candidates, ready to be pasted into a shell.
+// It has a placeholder unless there is only one candidate, whose name needs no quotes.
+func fieldsFlag(r role, candidates ...string) string {
+	name := "NAME"
+	if len(candidates) == 1 && plainName().MatchString(candidates[0]) {
+		name = candidates[0]
+	}
+	return "--fields " + roleLabels[r] + "=" + name
 }
 
 // kind returns rolePayload for each encoding of the payload, and otherwise r.
