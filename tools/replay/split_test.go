@@ -196,6 +196,25 @@ func TestSplitOfLongLink(t *testing.T) {
 	}
 }
 
+// Only a connection that begins without TLS waits for the hub, with a datagram in each direction.
+func TestAdoptedClientsWaitForTheHub(t *testing.T) {
+	for name, connections := range map[string]uint64{
+		"testdata/reconnecting-100ms.pcap.zst": 30,
+		"testdata/idle-100ms.pcap.zst":         0,
+		"../../testdata/adopt/wake10.pcap.zst": 0,
+	} {
+		cfg := splitConfig(20 * time.Millisecond)
+		cfg.Split.TerminateTLS = true
+		routed := replayFile(t, name, cfg)
+		cfg.Split.Adopts = true
+		adopted := replayFile(t, name, cfg)
+		added := adopted.Split[0].CarrierPackets - routed.Split[0].CarrierPackets
+		if added < connections*19/10 || added > connections*21/10 || adopted.Terminated != routed.Terminated {
+			t.Errorf("%s: %d more datagrams for %d connections; with TLS termination %v instead of %v", name, added, connections, adopted.Terminated, routed.Terminated)
+		}
+	}
+}
+
 // Thirty idle connections that began before the capture need no frames to open. Three commands and
 // their replies cross, with a few acknowledgements and heartbeats.
 func TestSplitOfEstablishedConnections(t *testing.T) {

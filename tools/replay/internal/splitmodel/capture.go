@@ -75,6 +75,9 @@ func (w Write) Clone() Write {
 // crosses reports whether the write has something that must cross the link.
 func (w *Write) crosses() bool { return len(w.data) > 0 || w.exchange != nil || w.fin || w.rst }
 
+// beginsTLS reports whether a connection whose first write is w uses TLS.
+func (w *Write) beginsTLS() bool { return w.exchange != nil || tlsshape.BeginsWithRecord(w.data) }
+
 // NewCapture returns a Capture without connections.
 func NewCapture(registry *parsers.Registry) *Capture {
 	id, _ := registry.Lookup("mqtt")

@@ -34,6 +34,11 @@ func meteredConfig() *engine.Config {
 	return &engine.Config{Profile: engine.ProfileMetered, Split: new(config.Split)}
 }
 
+// adopts reports whether a site, or the sites of a hub, adopt a server.
+func adopts(c *engine.Config) bool {
+	return len(c.Adopted) > 0 || c.Sites != nil && len(c.Sites.Adopt) > 0
+}
+
 // applySiteSettings replaces a hub's own settings with those that it sends to its sites, because
 // replay takes the windows of the clients' gateway.
 func applySiteSettings(c *engine.Config) {
