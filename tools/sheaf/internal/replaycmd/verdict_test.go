@@ -168,17 +168,25 @@ func TestWindowIsOfferedIfSheafHelpsOnlyWithIt(t *testing.T) {
 	}
 }
 
-func TestVerdictHasTheSettingsOfInit(t *testing.T) {
-	skipIfShort(t)
+// meteredHub returns the configuration file of "sheaf init --metered" with a subnet.
+func meteredHub(t *testing.T) string {
+	t.Helper()
 	hub := filepath.Join(t.TempDir(), "sheaf.toml")
 	_, err := engine.Init(engine.InitOptions{
 		Config: hub, Name: "hub", Listen: ":4747", Endpoint: "gw.example.net:4747", Metered: true,
 		Pool: []netip.Prefix{netip.MustParsePrefix("10.99.0.0/16")}, Subnets: []netip.Prefix{netip.MustParsePrefix("10.2.0.0/24")},
 	})
 	clitest.Must(t, err)
+	return hub
+}
+
+func TestVerdictHasTheSettingsOfInit(t *testing.T) {
+	skipIfShort(t)
+	hub := meteredHub(t)
+	adopting := clitest.Edited(t, hub, "[sites]", "[sites]\nadopt = ['10.2.0.10:1883']")
 	capture := clitest.ReadText(t, captured("telemetry-40.pcap.gz"))
-	if got, want := verdictOf(t, capture).Usage, verdictOf(t, capture, "-c", hub).Usage; got != want {
-		t.Errorf("got %+v, but %+v with the configuration that init writes", got, want)
+	if got, want := verdictOf(t, capture).Usage, verdictOf(t, capture, "-c", adopting).Usage; got != want {
+		t.Errorf("got %+v, but %+v with the configuration that the advised commands write", got, want)
 	}
 
 	log := sensorLog(1, 60, 1)
@@ -189,6 +197,16 @@ func TestVerdictHasTheSettingsOfInit(t *testing.T) {
 	}
 	off := clitest.Edited(t, hub, "enabled = true", "enabled = false")
 	clitest.WantWords(t, replayText(t, log, "-c", off), "with your settings, in packet mode")
+}
+
+// wakers is a capture of ten devices without TLS, each of which connects once a minute for one message.
+const wakers = "../../../replay/testdata/reconnecting-100ms.pcap.zst"
+
+// Live gateways carry 35 to 50 % more for such devices if their broker is adopted, as the verdict advises.
+func TestVerdictIsForAnAdoptedBroker(t *testing.T) {
+	capture, hub := clitest.ReadText(t, wakers), meteredHub(t)
+	advised, routed := verdictOf(t, capture), verdictOf(t, capture, "-c", hub)
+	wantNear(t, "the adopted broker", advised.With, routed.With*135/100, 0.05)
 }
 
 func TestReplayUsesTheSettingsFromTheHub(t *testing.T) {
