@@ -166,5 +166,8 @@ func (c *Capture) Broker() *Broker { return c.network.broker() }
 // Local returns the traffic that stays within the site. It must be called after Finish.
 func (c *Capture) Local() LocalTraffic { return c.network.local }
 
+// Other returns the bytes that cross the link, but belong to no TCP broker. It must be called after Finish.
+func (c *Capture) Other() uint64 { return c.network.other }
+
 // Close removes the temporary file, if there is one.
 func (c *Capture) Close() { c.spool.close() }

@@ -32,6 +32,8 @@ type network struct {
 	farthest  distance
 	hasBroker bool
 	local     LocalTraffic
+	// other counts the bytes that cross the link, but belong to no TCP broker.
+	other uint64
 }
 
 func newNetwork(registry *parsers.Registry, named replay.Endpoint) *network {
@@ -88,6 +90,9 @@ func (n *network) admit(p packet) bool {
 	if !n.crosses(p.client, p.server) && !(p.server.proto == ip.UDP && n.crosses(p.server.Addr(), atClient)) {
 		n.leaveOut(p)
 		return false
+	}
+	if p.server.proto != ip.TCP || !n.isBroker(p.server) {
+		n.other += uint64(p.size)
 	}
 	switch n.hops.between(p.client, p.server.Addr()) {
 	case unrouted:

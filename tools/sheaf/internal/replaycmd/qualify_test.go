@@ -67,6 +67,17 @@ func TestVerdictLeavesOutLocalTraffic(t *testing.T) {
 	clitest.WantWords(t, strings.Join(trial.Assumptions, " "), "as if it were across the link", "(846 B of 2.1 kB) is left out, such as that of 10.1.0.9:502")
 }
 
+// An adoption moves only the broker's connections into the tunnel, but the verdict compresses all traffic.
+func TestVerdictSaysThatOtherTrafficNeedsARoute(t *testing.T) {
+	mqtt := exchange{"192.0.2.2:1883", append([]byte("\x30\xb1\x06\x00\x01t"), make([]byte, 814)...), nil} // Both packets have 900 bytes.
+	for size, want := range map[int]bool{19: false, 20: true} {
+		capture := exchangeCapture(t, mqtt, exchange{"192.0.2.9:502", make([]byte, size), nil})
+		if got := strings.Join(verdictOf(t, capture).Assumptions, " "); strings.Contains(got, "needs a route") != want {
+			t.Errorf("beside %d bytes: %s", 80+size, got)
+		}
+	}
+}
+
 func TestRangeNeedsNoUsualPort(t *testing.T) {
 	web := tlsExchange("192.0.2.9:443", 200, 900)
 	usual := verdictOf(t, exchangeCapture(t, tlsExchange("192.0.2.2:8883", 2, 2)))
