@@ -42,7 +42,7 @@ func TestHTML(t *testing.T) {
 	clitest.WantWords(t, text, "sheaf would help. The link", "A month after init --metered", "all 3,480 came out identical", "extrapolated from only 3.7 s of traffic",
 		fmt.Sprintf("%.2f EUR instead of %.2f EUR", verdict["money_with"], verdict["money_without"]),
 		"up to the broker 1,780", "month mqtt 1,", "plant/4/alarms mqtt PUBLISH, down 800", "(17 more)",
-		"current 20 ms: "+link, "20 ms, current setting "+link, " 0 ms: ", " 100 ms: ", "transport overhead transport headers", "at 0 seconds: ")
+		" 20 ms: "+link, "20 ms, as in the other sections "+link, " 0 ms: ", " 100 ms: ", "transport overhead transport headers", "at 0 seconds: ")
 }
 
 // The report has the terminal's table of modes.
@@ -58,7 +58,11 @@ func TestHTMLShowsSplitMode(t *testing.T) {
 		window := time.Duration(s.(object)["window_ns"].(float64))
 		clitest.WantWords(t, text, fmt.Sprintf("split %v %[1]v %s %s", window, display.Size(link), display.Ratio(in, link)))
 	}
-	clitest.WantWords(t, text, "split (verdict) 20ms 20ms - ")
+	clitest.WantWords(t, text, "projected month split (verdict) after init --metered 20ms 20ms - ", "packet mode (default profile, window 5ms)",
+		"A month with store and forward", "up to 10 s late")
+	if _, body, _ := strings.Cut(text, "Would sheaf help? sheaf"); strings.Contains(body, "current") {
+		t.Errorf("the page calls a setting current: %s", body)
+	}
 }
 
 // A sparse sensor costs more in packet mode with the default settings, but less after init --metered.

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"sheaf/engine/config"
 	"sheaf/tools/replay"
@@ -43,7 +44,7 @@ func TestGoldenTable(t *testing.T) {
 	p.OddPorts = []replay.OddPort{{Proto: 6, Port: 8883, Bytes: 8_900_000}, {Proto: 17, Port: 5683, Bytes: 100_000}}
 	p.Known = []string{"mqtt", "nats", "redis"}
 	var out bytes.Buffer
-	writeResult(&out, result{Report: p}, &options{events: 3, linkOptions: linkOptions{gateway: new(config.Config)}})
+	writeResult(&out, result{Report: p}, &options{events: 3, window: 5 * time.Millisecond, given: func(string) bool { return false }, linkOptions: linkOptions{gateway: new(config.Config)}})
 	clitest.Golden(t, "report.golden", out.String())
 }
 
@@ -57,6 +58,8 @@ func TestTableOfCapture(t *testing.T) {
 	for _, want := range []string{
 		`^testdata/fanout-20-qos1.pcap.gz: 3,480 packets in [\d.]+ s$`,
 		`^  all 3,480 came out identical$`,
+		`^The whole recording in packet mode \(default profile, window 5ms\):\n +packets `,
+		`^The whole recording in each mode \(default profile, window 5ms\), and the verdict after init --metered:\n  mode `,
 		`^  to the broker +1,780 +0 +\S+ kB +\d+ +\S+ k?B +\d+ +\S+ k?B +- +\S+ less$`,
 		`^  both +3,480 +800 +294\.2 kB `,
 		`^  acknowledgements  `,

@@ -15,7 +15,6 @@ import (
 	"sheaf/engine"
 	"sheaf/internal/testbed/results"
 	"sheaf/internal/testbed/sites"
-	"sheaf/tools/replay"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
 	"sheaf/tools/sheaf/internal/display"
@@ -130,41 +129,6 @@ func TestVerdictBeginsTheReport(t *testing.T) {
 	costly := replayText(t, sensorLog(1, 3, 3600), "--client-keepalive", "2h")
 	if !strings.Contains(costly, "sheaf would not help.") || strings.Contains(costly, "sudo sheaf init") {
 		t.Error(costly)
-	}
-}
-
-// Common clients time out after 5 s, so longer windows are offered only where 4 s save too little.
-func TestVerdictOffersTheShortestWindowThatHelps(t *testing.T) {
-	const command, storing = "sudo sheaf set split.window=4s split.confirm_window=4s", "store and forward saves more"
-	for period, want := range map[int]string{1: command, 6: "10 s late, " + storing, 20: "60 s late, " + storing, 300: ""} {
-		report := replayText(t, sensorLog(1, 60, period))
-		clitest.WantWords(t, report, "split 4s 4s", "split 10s 10s")
-		_, offer, _ := strings.Cut(verdictText(report), "PUBLIC_NAME\n")
-		if !strings.Contains(offer, want) || (offer == "") != (want == "") || strings.Contains(offer, command) != (want == command) {
-			t.Errorf("a message every %d s: got %q, want %q", period, offer, want)
-		}
-	}
-}
-
-func TestWindowIsOfferedIfSheafHelpsOnlyWithIt(t *testing.T) {
-	for _, c := range []struct {
-		bytes []uint64 // bytes has the figure for each of splitWindows.
-		want  string
-	}{
-		{[]uint64{120, 50, 46, 20, 20}, "split.window=1s"},
-		{[]uint64{120, 50, 45, 20, 20}, "split.window=4s"},
-		{[]uint64{120, 110, 90, 50, 20}, "split.window=4s"},
-		{[]uint64{120, 110, 91, 50, 20}, "10 s late"},
-		{[]uint64{120, 110, 100, 95, 91}, "docs/guarantees.md"},
-	} {
-		res := result{Report: new(replay.Report), Verdict: new(verdict)}
-		res.BytesIn = 100
-		for i, window := range splitWindows {
-			var s replay.SplitReport
-			s.Window, s.BytesWire = window, c.bytes[i]
-			res.Split = append(res.Split, s)
-		}
-		clitest.WantWords(t, nextStep(res, new(options)), c.want)
 	}
 }
 
