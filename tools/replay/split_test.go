@@ -177,6 +177,14 @@ func TestSplitDeliversEveryCapture(t *testing.T) {
 			t.Errorf("%s: %s", name, p.Error)
 		}
 		covered += len(p.Split)
+		cfg := splitConfig(10 * time.Second)
+		cfg.Split.Adopts = true
+		cfg.Split.Only = true
+		for _, cfg.Split.StoreAndForward = range []bool{false, true} {
+			if p := replayFile(t, name, cfg); p.Error != "" {
+				t.Errorf("%s with %+v: %s", name, cfg.Split, p.Error)
+			}
+		}
 	}
 	if covered < 5 {
 		t.Errorf("only %d captures were split", covered)
@@ -212,6 +220,19 @@ func TestAdoptedClientsWaitForTheHub(t *testing.T) {
 		if added < connections*19/10 || added > connections*21/10 || adopted.Terminated != routed.Terminated {
 			t.Errorf("%s: %d more datagrams for %d connections; with TLS termination %v instead of %v", name, added, connections, adopted.Terminated, routed.Terminated)
 		}
+	}
+}
+
+// The bridge has no connection to open or close, so its datagrams are those of the windows and their replies.
+func TestStoreAndForwardNeedsMQTT(t *testing.T) {
+	cfg := splitConfig(10 * time.Second)
+	cfg.Split.StoreAndForward = true
+	const windows = 18
+	if n := replayFile(t, "testdata/reconnecting-100ms.pcap.zst", cfg).Split[0].CarrierPackets; n < windows || n > 2*windows {
+		t.Errorf("%d datagrams", n)
+	}
+	if p := replayFile(t, "../../testdata/adopt/wake10.pcap.zst", cfg); len(p.Split) > 0 {
+		t.Errorf("got %+v for TLS", p.Split)
 	}
 }
 

@@ -43,6 +43,9 @@ func TestSampleOutput(t *testing.T) {
 		clitest.GoldenFile(t, path, consoleBlock.ReplaceAllStringFunc(page, func(block string) string {
 			samples++
 			m := consoleBlock.FindStringSubmatch(block)
+			if path == "README.md" && strings.HasPrefix(m[1], "sheaf replay ") {
+				return block // It shows a terminal, so TestReadmeExample checks it.
+			}
 			return "```console\n$ " + m[1] + "\n" + excerpt(sampleOutput(t, m[1]), m[2]) + "```\n"
 		}))
 	}

@@ -30,6 +30,9 @@ type Capture struct {
 	plaintext     []byte
 	hasTerminated bool
 	large         int64 // large is the result of LargeBytes.
+	// isBridged is set by StoreAndForward. bridge is nil until an MQTT client appears.
+	isBridged bool
+	bridge    *captured
 }
 
 // captured is one TCP connection of the capture.
@@ -153,6 +156,9 @@ func (c *Capture) Add(from End, seg *parsers.Segment) (Write, bool) {
 	if bothEnded := way.ended && conn.ways[1-from].ended; w.rst || bothEnded {
 		delete(c.conns, key)
 	}
+	if c.isBridged && conn.isMQTT {
+		return c.forward(w), true
+	}
 	return w, true
 }
 
@@ -207,9 +213,15 @@ func (c *Capture) scan(w *Write, key *parsers.FlowKey, payload []byte) {
 	for i := range c.spans {
 		span := &c.spans[i]
 		b := payload[:span.Len]
-		payload, w.mqtt = payload[span.Len:], w.mqtt || span.Protocol == c.mqtt
-		name := mqtt.Name(span.Name)
-		if isPing := name == mqtt.PINGREQ || name == mqtt.PINGRESP; span.Protocol == c.mqtt && isPing {
+		payload = payload[span.Len:]
+		name, isMQTT := mqtt.Name(span.Name), span.Protocol == c.mqtt
+		w.conn.isMQTT = w.conn.isMQTT || isMQTT
+		if isMQTT && c.isBridged && endsAtSite(name) {
+			way.messages = true // The first message does not wait for a handshake across the link.
+			continue
+		}
+		w.mqtt = w.mqtt || isMQTT
+		if isPing := name == mqtt.PINGREQ || name == mqtt.PINGRESP; isMQTT && isPing {
 			continue
 		}
 		message := span.Class == parsers.ClassData && (span.Event != nil || span.At > 0)
@@ -223,5 +235,4 @@ func (c *Capture) scan(w *Write, key *parsers.FlowKey, payload []byte) {
 		}
 	}
 	w.data = c.data
-	w.conn.isMQTT = w.conn.isMQTT || w.mqtt
 }

@@ -10,12 +10,15 @@ import (
 	"sheaf/tools/replay"
 )
 
-// ErrTooManyPackets reports that a capture has exceeded Config.MaxPackets.
+// ErrTooManyPackets reports that a capture has exceeded Config.MaxPackets, or is too large to be repeated.
 var ErrTooManyPackets = errors.New("the capture has too many packets")
 
 // A packet waits until lookahead bytes have followed it, because only later ones show what its server is. Each packet
 // counts packetOverhead bytes more than its length.
 const lookahead, packetOverhead = 8 << 20, 64
+
+// maxKept bounds the bytes that are kept for Repeat, which are counted in the same way. At the bound, all are dropped.
+const maxKept = 16 << 20
 
 // A Capture makes a forecast from the packets that would cross a site's link.
 type Capture struct {
@@ -27,6 +30,9 @@ type Capture struct {
 	// waiting has the packets within the lookahead. The first surveyed ones had arrived when the link was last located.
 	waiting                []waitingPacket
 	waitingBytes, surveyed int
+	// kept has the packets that have crossed the link, unless keptBytes exceeds maxKept.
+	kept      []waitingPacket
+	keptBytes int
 
 	gaps                          gapMeter
 	packets, crossing, unassigned uint64
@@ -98,6 +104,7 @@ func (c *Capture) carry(p waitingPacket) error {
 	c.crossing++
 	c.gaps.add(p.at)
 	if c.link != nil {
+		c.keep(p)
 		return c.link.Add(p.at, p.data)
 	}
 	site, ok := c.cfg.Rule.siteOfAddress(p.client)
@@ -106,6 +113,18 @@ func (c *Capture) carry(p waitingPacket) error {
 		return nil
 	}
 	return c.spool.add(site, p.at, p.data)
+}
+
+// keep stores a packet for Repeat.
+func (c *Capture) keep(p waitingPacket) {
+	if !c.cfg.IsRepeated || c.keptBytes > maxKept {
+		return
+	}
+	c.kept = append(c.kept, p)
+	c.keptBytes += len(p.data) + packetOverhead
+	if c.keptBytes > maxKept {
+		c.kept = nil
+	}
 }
 
 // Finish returns the forecast for a capture of the given length.
@@ -119,22 +138,52 @@ func (c *Capture) Finish(length time.Duration) (*Fleet, error) {
 	if err := cmp.Or(c.err, checkLength(length)); err != nil {
 		return nil, err
 	}
-	// A file begins and ends with a packet, so ten periodic messages span only nine periods.
-	p := period{length: length, unseen: c.gaps.usual(length, &c.cfg)}
 	if c.link != nil {
-		usage, isSplit, err := finish(c.link, length)
-		if err != nil {
-			return nil, err
-		}
-		fleet := c.cfg.newFleet([]Site{{Records: c.crossing, Usage: usage}}, p)
-		fleet.IsSplit = isSplit
-		return fleet, nil
+		return c.finishLink(c.link, length)
 	}
-	fleet, err := c.cfg.measureFleet(c.spool, p, func(site string) (Usage, error) { return c.measure(site, length) })
+	fleet, err := c.cfg.measureFleet(c.spool, c.period(length), func(site string) (Usage, error) { return c.measure(site, length) })
 	if err != nil {
 		return nil, err
 	}
 	fleet.Unassigned, fleet.IsSplit = c.unassigned, c.isSplit
+	return fleet, nil
+}
+
+// Repeat is like Finish, which it must follow, but takes other settings for split mode. It returns ErrTooManyPackets
+// unless the packets were kept.
+func (c *Capture) Repeat(length time.Duration, split replay.SplitConfig) (*Fleet, error) {
+	if c.kept == nil {
+		return nil, ErrTooManyPackets
+	}
+	cfg := c.cfg.Replay
+	cfg.Split = &split
+	link, err := replay.New(cfg)
+	if err != nil {
+		return nil, err
+	}
+	for i, p := range c.kept {
+		if err := link.Add(p.at, p.data); err != nil {
+			return nil, err
+		}
+		c.cfg.report(uint64(i), uint64(len(c.kept)))
+	}
+	return c.finishLink(link, length)
+}
+
+// period returns the time for which a capture of the given length stands.
+func (c *Capture) period(length time.Duration) period {
+	// A file begins and ends with a packet, so ten periodic messages span only nine periods.
+	return period{length: length, unseen: c.gaps.usual(length, &c.cfg)}
+}
+
+// finishLink ends the replay of a single link, and returns its forecast.
+func (c *Capture) finishLink(link *replay.Replay, length time.Duration) (*Fleet, error) {
+	usage, isSplit, err := finish(link, length)
+	if err != nil {
+		return nil, err
+	}
+	fleet := c.cfg.newFleet([]Site{{Records: c.crossing, Usage: usage}}, c.period(length))
+	fleet.IsSplit = isSplit
 	return fleet, nil
 }
 

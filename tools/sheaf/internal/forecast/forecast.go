@@ -47,6 +47,8 @@ type Config struct {
 	ClientKeepalive time.Duration
 	// MaxPackets, unless it is zero, abandons the forecast for a capture with more packets.
 	MaxPackets int
+	// IsRepeated makes a Capture without a Rule keep its packets for Repeat.
+	IsRepeated bool
 	// Pause, if set, is called by Finish. It returns the length of the longest gap if that gap is not usual, or else 0.
 	Pause func() time.Duration
 	// SampleSilence simulates only the start of each long silence in a log, and calculates the rest from a sample.

@@ -64,6 +64,14 @@ func (l *Log) Finish(span time.Duration) (*Fleet, error) {
 	return fleet, nil
 }
 
+// Repeat is like Finish, which it must follow, but takes other settings for split mode.
+func (l *Log) Repeat(span time.Duration, split replay.SplitConfig) (*Fleet, error) {
+	l.cfg.Replay.Split = &split
+	l.replayed = 0
+	l.isSplit = false
+	return l.Finish(span)
+}
+
 // checkRule returns an error if the rule has matched no message.
 func (l *Log) checkRule() error {
 	switch {

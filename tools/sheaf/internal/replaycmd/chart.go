@@ -26,9 +26,8 @@ type chart struct {
 
 // A chartMark is a labelled position in a chart.
 type chartMark struct {
-	X, Y   float64
-	Text   string
-	Chosen bool
+	X, Y float64
+	Text string
 }
 
 // scaled maps v from the range 0..whole to 0..length, rounded to one decimal.
@@ -81,8 +80,8 @@ func windowCharts(windows []replay.WindowReport) []chart {
 		if n := len(bytes.XTicks); n == 0 || x-bytes.XTicks[n-1].X > 20 {
 			bytes.XTicks = append(bytes.XTicks, chartMark{X: x, Text: text})
 		}
-		bytes.Points = append(bytes.Points, chartMark{x, float64(w.BytesWire), text + " ms", w.Chosen})
-		waits.Points = append(waits.Points, chartMark{x, float64(w.MeanWait), text + " ms", w.Chosen})
+		bytes.Points = append(bytes.Points, chartMark{x, float64(w.BytesWire), text + " ms"})
+		waits.Points = append(waits.Points, chartMark{x, float64(w.MeanWait), text + " ms"})
 	}
 	waits.XTicks = bytes.XTicks
 	bytes.fit(bytes.Points, 5, display.Size)

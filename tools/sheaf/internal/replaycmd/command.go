@@ -75,10 +75,13 @@ for byte, and report how many bytes would have crossed the link. Replaying files
 needs no root privileges and opens no sockets.
 
 The report begins with a verdict: the bytes of a month without sheaf, and after
-"sheaf init --metered" or with the settings of --config. It recommends the set-up
-that suits the busiest broker of a capture, and leaves out the traffic that stays
-within the site. The traffic of --broker always counts. On a terminal, the
-breakdowns by purpose, message type and topic need --verbose.
+"sheaf init --metered" or with the settings of --config. If longer windows or store
+and forward would save more, it adds the better of those months, with its delay. It
+recommends the set-up that suits the busiest broker of a capture, and leaves out the
+traffic that stays within the site. The traffic of --broker always counts.
+
+Tables follow the verdict, and their headings name their settings. On a terminal they
+need --verbose, or a flag that changes them: --compare, --split, --guests or --events.
 
 Replay assumes that all traffic crosses one link. If it comes from several sites, use
 --sites to say what names a site:
@@ -181,7 +184,7 @@ sheaf exceeds the budget or cannot be forecast.`,
 				return cli.UsageError(cmd, err)
 			}
 			r.stdin, r.stdout, r.stderr = cmd.InOrStdin(), cmd.OutOrStdout(), cmd.ErrOrStderr()
-			o.layout = chooseLayout(r.stdout, o.verbose)
+			o.layout = o.chooseLayout(r.stdout)
 			if o.live != "" {
 				args = []string{o.live}
 			}
@@ -192,7 +195,7 @@ sheaf exceeds the budget or cannot be forecast.`,
 	f.SortFlags = false
 	f.BoolVar(&o.json, "json", false, "print one line of JSON per file")
 	f.BoolVar(&o.check, "check", false, "print one line per file, and fail if a packet differs, the input is empty, its records are ambiguous, or --budget is exceeded")
-	f.BoolVarP(&o.verbose, "verbose", "v", false, "show the breakdowns on a terminal too")
+	f.BoolVarP(&o.verbose, "verbose", "v", false, "show the tables on a terminal too")
 	f.StringVar(&o.html, "html", "", "also write an HTML report with charts to `FILE`")
 	f.StringVar(&o.live, "live", "", "capture from interface `IFACE` (or \"any\") until interrupted")
 	f.Var(cli.Number(&o.rate, 0), "rate", "replay a message log at `N` messages per second instead of its own times")

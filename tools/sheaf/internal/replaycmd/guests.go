@@ -70,9 +70,8 @@ func addConfigured(names map[netip.Addr]string, path string) error {
 	return nil
 }
 
-// writeReplayedGuests writes a table of as many guests as --events allows.
-func writeReplayedGuests(w io.Writer, p *replay.Report, o *options) {
-	limit := o.events
+// writeReplayedGuests writes a table of at most limit guests.
+func writeReplayedGuests(w io.Writer, p *replay.Report, limit int) {
 	if len(p.Guests) == 0 {
 		return
 	}
@@ -85,5 +84,5 @@ func writeReplayedGuests(w io.Writer, p *replay.Report, o *options) {
 		}
 		t.Add(display.Escape(g.Name), display.Number(g.Packets), display.Number(g.Together), display.Size(float64(g.BytesIn)), display.Size(g.BytesFrames), display.Size(g.BytesWire), display.Ratio(float64(g.BytesIn), g.BytesWire))
 	}
-	o.layout.writeTable(w, t, "in frames", "in shared frames")
+	t.Write(w)
 }

@@ -32,7 +32,7 @@ func (r *runner) writeHTML(res result) error {
 // A reportPage is the content of the HTML report. Its strings are plain text, which a [document] escapes.
 type reportPage struct {
 	Name, Answer, Settings string
-	Verdict                string
+	Verdict, TableSettings string
 	Overview, Hints        []string
 	Trouble, Empty         bool
 	Figures                []figure
@@ -65,6 +65,7 @@ type comparedRow struct {
 // A modeRow holds the result for packet mode, or for one setting of split mode.
 type modeRow struct {
 	Mode, Window, ConfirmWindow, After, Ratio, Month string
+	Verdict                                          string  // Verdict names the settings of the verdict in its row, and is otherwise empty.
 	Bar                                              float64 // Bar is a percentage of the most expensive row.
 }
 
@@ -91,6 +92,7 @@ func newReportPage(res result, o *options) *reportPage {
 		Trouble:  !p.Exact() || p.Error+p.Damage+dropWarning(p) != "",
 		Settings: fmt.Sprintf("window %v, ack_wait %v, ping_wait %v", o.window, o.ackWait, o.pingWait),
 	}
+	page.TableSettings = o.tableSettings()
 	if !o.flat {
 		page.Settings += fmt.Sprintf(", keepalive %v, over %s with a round trip of %v", o.keepalive, o.carrier, o.rtt)
 	}
@@ -129,9 +131,12 @@ func headline(res result) string {
 	v := res.Verdict
 	without := float64(v.Without)
 	saving := change(without, float64(v.With))
-	if v.hasRange() {
+	switch {
+	case v.hasRange():
 		saving = fmt.Sprintf("between %s and %s with the certificate",
 			change(without, float64(v.WithCertificate.Low)), change(without, float64(v.WithCertificate.High)))
+	case v.remedy != nil && !v.Helps:
+		saving = change(without, float64(v.remedy.bytes)) + " " + v.remedy.label()
 	}
 	return fmt.Sprintf("%s The link would carry %s.", v.answer(), saving)
 }
@@ -144,7 +149,7 @@ func change(in, link float64) string {
 	return fmt.Sprintf("%.1f%% fewer bytes", math.Floor(1000*(1-link/in))/10)
 }
 
-// modeRowsOf returns the rows of the table of modes. Their bars compare the shares of the bytes that remain.
+// modeRowsOf returns the rows of the table of modes, with the verdict first. Their bars compare the shares of the bytes that remain.
 func modeRowsOf(res result, o *options) (rows []modeRow) {
 	most := 0.0
 	add := func(m mode, after, month string, without, with float64) {
@@ -155,14 +160,15 @@ func modeRowsOf(res result, o *options) (rows []modeRow) {
 			Ratio: display.Ratio(without, with), Month: month, Bar: share,
 		})
 	}
-	for _, m := range modesOf(res) {
-		link := float64(m.BytesWire)
-		add(m, display.Size(link), monthOf(res, link), float64(res.BytesIn), link)
-	}
 	if v := res.Verdict; res.hasVerdict() {
 		m := v.mode()
 		m.name += " (verdict)"
 		add(m, "-", amount(v.With, o.gateway.Tariff()), float64(v.Without), float64(v.With))
+		rows[0].Verdict = o.settingsLabel()
+	}
+	for _, m := range modesOf(res) {
+		link := float64(m.BytesWire)
+		add(m, display.Size(link), monthOf(res, link), float64(res.BytesIn), link)
 	}
 	for i := range rows {
 		rows[i].Bar = scaled(rows[i].Bar, most, 100)
@@ -217,7 +223,12 @@ func figuresOf(res result, o *options) []figure {
 	if v.With > v.Without {
 		difference.Title = "Projected monthly increase"
 	}
-	return append(all, difference)
+	all = append(all, difference)
+	if m := v.remedy; m != nil {
+		all = append(all, figure{o.monthLabel() + " " + m.label(), display.Size(float64(m.bytes)),
+			display.Ratio(float64(v.Without), float64(m.bytes)) + ", with messages " + m.delay()})
+	}
+	return all
 }
 
 // comparisonsOf returns the comparison tables, with at most limit topics and devices.

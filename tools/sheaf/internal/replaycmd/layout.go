@@ -2,7 +2,9 @@ package replaycmd
 
 import (
 	"cmp"
+	"fmt"
 	"io"
+	"slices"
 
 	"sheaf/tools/sheaf/internal/display"
 )
@@ -13,15 +15,16 @@ type layout int
 const (
 	// full has every table, and lines of any length. Scripts get it, and so does --verbose.
 	full layout = iota
-	// brief leaves out the breakdowns, and fits briefWidth or a narrower terminal.
+	// brief has only the verdict and the hints, and fits briefWidth or a narrower terminal.
 	brief
 )
 
 const briefWidth = 80
 
-// chooseLayout returns the layout for an output.
-func chooseLayout(stdout io.Writer, verbose bool) layout {
-	if !verbose && display.NewScreen(stdout).IsTerminal() {
+// chooseLayout returns the layout for an output. A flag that only a table reflects implies --verbose.
+func (o *options) chooseLayout(stdout io.Writer) layout {
+	needsTables := o.verbose || o.compare || o.split || len(o.guests) > 0 || o.given("events") && o.sites == ""
+	if !needsTables && !o.json && display.NewScreen(stdout).IsTerminal() {
 		return brief
 	}
 	return full
@@ -39,10 +42,24 @@ func (l layout) write(w io.Writer, compose func(io.Writer)) {
 	io.WriteString(w, display.Wrap(text.String(), width))
 }
 
-// writeTable writes a table. The brief layout may leave out the dispensable columns, in the given order.
-func (l layout) writeTable(w io.Writer, t *display.Table, dispensable ...string) {
-	if l == brief {
-		t.Abridge(display.Width(w), dispensable...)
+// writeHeaded writes a heading directly above what compose writes, which must begin with a line break. If compose writes
+// nothing, the heading is left out.
+func writeHeaded(w io.Writer, heading string, compose func(io.Writer)) {
+	text := display.NewBuffer(display.Width(w))
+	compose(text)
+	if text.Len() > 0 {
+		fmt.Fprintf(w, "\n%s:%s", heading, text.String())
 	}
-	t.Write(w)
+}
+
+// tableSettings names the settings of the tables, which describe a new tunnel instead of the verdict's month.
+func (o *options) tableSettings() string {
+	settings := fmt.Sprintf("%s profile, window %v", cmp.Or(o.gateway.Profile, "default"), o.window)
+	switch {
+	case o.path != "":
+		return settings + ", your settings"
+	case slices.ContainsFunc(tuningFlags, o.given):
+		return settings + ", your flags"
+	}
+	return settings
 }

@@ -58,7 +58,7 @@ func (d *document) page(p *reportPage) {
 	if !p.Empty {
 		d.figures(p.Figures)
 		d.addIf(p.Verdict != "", "<section><pre>%s</pre></section>\n", p.Verdict)
-		d.modes(p.Modes, p.ModesNote)
+		d.modes(p)
 		d.timeline(p)
 		d.windows(p)
 	}
@@ -99,28 +99,32 @@ func (d *document) beginTable(label string) {
 func (d *document) endTable() { d.add("</table></div>\n") }
 
 // modes appends the section that compares packet mode with split mode.
-func (d *document) modes(rows []modeRow, note string) {
+func (d *document) modes(p *reportPage) {
 	d.add("<section>\n<h2>Packet mode and split mode</h2>\n")
-	if len(rows) > 0 {
+	if len(p.Modes) > 0 {
 		d.add(`<p>Split mode ends TCP in the gateways, so that ACKs and pings stay off the link. A message may then wait for up to the window.
-Only the verdict's row has the settings and assumptions above. The other rows describe a new tunnel that carries the whole recording,
-and the sections below do so for packet mode.</p>` + "\n")
+Only the verdict's row has the settings and assumptions above. The other rows describe a new tunnel that carries the whole recording (%s).</p>`+"\n", p.TableSettings)
 		d.beginTable("Modes")
 		d.add("<thead><tr><th>mode<th>window<th>confirm_window<th>with sheaf<th>ratio<th>projected month</thead>\n")
-		for _, r := range rows {
-			d.add(`<tr><th scope="row">%s<i class="after" style="width: %s%"></i>`, r.Mode, number(r.Bar))
+		for _, r := range p.Modes {
+			if r.Verdict != "" {
+				d.add(`<tr class="chosen"><th scope="row">%s <small>%s</small>`, r.Mode, r.Verdict)
+			} else {
+				d.add(`<tr><th scope="row">%s`, r.Mode)
+			}
+			d.add(`<i class="after" style="width: %s%"></i>`, number(r.Bar))
 			d.add("<td>%s<td>%s<td>%s<td>%s<td>%s\n", r.Window, r.ConfirmWindow, r.After, r.Ratio, r.Month)
 		}
 		d.endTable()
 	}
-	d.addIf(note != "", "<p>%s</p>\n", note)
+	d.addIf(p.ModesNote != "", "<p>%s</p>\n", p.ModesNote)
 	d.add("</section>\n")
 }
 
 func (d *document) timeline(p *reportPage) {
 	d.add("<section>\n<h2>Traffic over time</h2>\n<p>Both directions")
 	d.addIf(p.Start != "", ", from %s", p.Start)
-	d.add(". Both charts have the same scale.</p>\n")
+	d.add(". Both charts have the same scale. This section and those below describe packet mode (%s).</p>\n", p.TableSettings)
 	d.charts(p.Timelines)
 	d.add("</section>\n")
 }
@@ -136,7 +140,7 @@ The delays include ACKs and pings, which have their own limits.</p>
 	d.add("<thead><tr><th>window<th>with sheaf<th>difference<th>mean delay<th>max delay<th>projected month</thead>\n")
 	for _, r := range p.Windows {
 		if r.Chosen {
-			d.add(`<tr class="chosen"><th scope="row">%s, current setting<td>%s<td>`, r.Window, r.After)
+			d.add(`<tr><th scope="row">%s, as in the other sections<td>%s<td>`, r.Window, r.After)
 		} else {
 			d.add(`<tr><th scope="row">%s<td>%s<td>%s`, r.Window, r.After, r.Change)
 		}
@@ -201,12 +205,7 @@ func (d *document) chart(c *chart) {
 	}
 	d.addIf(line.Len() > 0, `<polyline points="%s"/>`, line.String())
 	for _, p := range c.Points {
-		x, radius := number(p.X), "3"
-		if p.Chosen {
-			radius = "5.5"
-			d.add(`<g class="chosen"><line x1="%s" x2="%s" y2="-155"/><text x="%s" y="-160">current</text></g>`, x, x, x)
-		}
-		d.add(`<circle cx="%s" cy="%s" r="%s"><title>%s</title></circle>`, x, number(p.Y), radius, p.Text)
+		d.add(`<circle cx="%s" cy="%s" r="3"><title>%s</title></circle>`, number(p.X), number(p.Y), p.Text)
 	}
 	d.add("</g></svg></figure>\n")
 }

@@ -40,13 +40,19 @@ func segmentOf(from, to netip.AddrPort, seq, ack int, data []byte) []byte {
 // exchangeCapture returns a capture in which each exchange recurs every 10 s, on a connection that is under way.
 func exchangeCapture(t *testing.T, exchanges ...exchange) string {
 	t.Helper()
+	return exchangeCaptureEvery(t, 10*time.Second, 6, exchanges...)
+}
+
+// exchangeCaptureEvery is like exchangeCapture, with the given period and number of repetitions.
+func exchangeCaptureEvery(t *testing.T, period time.Duration, n int, exchanges ...exchange) string {
+	t.Helper()
 	var file bytes.Buffer
 	out, err := pcap.NewWriter(&file)
 	clitest.Must(t, err)
 	client := netip.MustParseAddrPort("10.1.0.2:40000")
-	for i := range 6 {
+	for i := range n {
 		for _, e := range exchanges {
-			at, server := time.Unix(int64(1e9+10*i), 0), netip.MustParseAddrPort(e.server)
+			at, server := time.Unix(1e9, 0).Add(time.Duration(i)*period), netip.MustParseAddrPort(e.server)
 			clitest.Must(t, out.Write(at, segmentOf(client, server, i*len(e.request), i*len(e.answer), e.request)))
 			clitest.Must(t, out.Write(at, segmentOf(server, client, i*len(e.answer), (i+1)*len(e.request), e.answer)))
 		}

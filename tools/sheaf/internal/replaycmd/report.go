@@ -20,41 +20,38 @@ func writeResult(w io.Writer, res result, o *options) {
 	case o.sites != "":
 		writeSites(w, res.Verdict, o)
 		writeHints(w, res.Report)
-	case res.Packets > res.Skipped:
+	case res.Packets == res.Skipped:
+	case o.layout == brief:
+		writeBriefHints(w, res, o)
+	default:
 		writeTables(w, res, o)
+		writeHints(w, res.Report)
 	}
 }
 
-// writeTables writes the tables for traffic that crosses one link. The brief layout has only those that give the
-// totals, and those that a flag has asked for.
+// writeTables writes the tables for traffic that crosses one link.
 func writeTables(w io.Writer, res result, o *options) {
 	p := res.Report
-	writeDirections(w, p, o.layout)
+	table := func(subject string, compose func(io.Writer)) {
+		writeHeaded(w, fmt.Sprintf("%s in packet mode (%s)", subject, o.tableSettings()), compose)
+	}
+	table("The whole recording", func(w io.Writer) { writeDirections(w, p) })
 	if res.isTypical() {
 		writeModes(w, res, o)
 	}
 	writeBill(w, p)
-	if o.layout == full {
-		writeBreakdown(w, p)
+	table("The purpose of the bytes", func(w io.Writer) { writeBreakdown(w, p) })
+	table("TLS records", func(w io.Writer) {
 		up, down := p.Directions.Up.TLS, p.Directions.Down.TLS
 		view.WriteTLS(w, down.Suites, view.TLSRow{Name: "up", TLSReport: up}, view.TLSRow{Name: "down", TLSReport: down}) // Both directions see every hello.
-		writeKinds(w, p)
-		writeTopics(w, p, o.events)
-	}
-	writeReplayedGuests(w, p, o)
+	})
+	table("Message types", func(w io.Writer) { writeKinds(w, p) })
+	table("Topics", func(w io.Writer) { writeTopics(w, p, o.events) })
+	table("Guests", func(w io.Writer) { writeReplayedGuests(w, p, o.events) })
 	if len(p.Compare) > 0 {
-		writeAlternatives(w, p, o.layout)
+		table("Alternatives to sheaf", func(w io.Writer) { writeAlternatives(w, p) })
 	}
-	if o.layout == full {
-		writeCounters(w, p)
-	}
-	writeHints(w, p)
-	if res.hasVerdict() {
-		fmt.Fprintf(w, "\n  The tables show a new tunnel with the %s profile, so the verdict can differ.\n", cmp.Or(o.gateway.Profile, "default"))
-	}
-	if o.layout == brief {
-		fmt.Fprintln(w, "\n  --verbose adds the breakdowns by purpose, message type and topic.")
-	}
+	writeCounters(w, p)
 }
 
 // writeCounters writes what the overhead consists of, and how the frames were made.
@@ -119,7 +116,7 @@ func writeOverview(w io.Writer, res result) {
 }
 
 // writeDirections writes what went in and what would cross the link.
-func writeDirections(w io.Writer, p *replay.Report, l layout) {
+func writeDirections(w io.Writer, p *replay.Report) {
 	t := display.NewTable("", "\tpackets", "\tmessages", "\twithout sheaf", "\tframes", "\tin frames", "\tlink packets", "\twith sheaf", "\tper message", "\tratio")
 	row := func(name string, c *replay.Counts, packets, messages uint64) {
 		t.Add(name, display.Number(packets), display.Number(messages), display.Size(float64(c.BytesIn)), display.Number(c.Frames),
@@ -130,7 +127,7 @@ func writeDirections(w io.Writer, p *replay.Report, l layout) {
 	row("to the broker", &up.Counts, up.Packets, up.EventMessages)
 	row("from the broker", &down.Counts, down.Packets, down.EventMessages)
 	row("both", &p.Counts, up.Packets+down.Packets, up.EventMessages+down.EventMessages)
-	l.writeTable(w, t, "in frames", "frames", "link packets", "per message", "messages")
+	t.Write(w)
 }
 
 // writeBreakdown divides the bytes by purpose. It has no ratios, because transport overhead is a
@@ -214,7 +211,7 @@ func amounts(r *replay.Row) []string {
 }
 
 // writeAlternatives compares sheaf with other compression methods.
-func writeAlternatives(w io.Writer, p *replay.Report, l layout) {
+func writeAlternatives(w io.Writer, p *replay.Report) {
 	messages := p.Directions.Up.EventMessages + p.Directions.Down.EventMessages
 	t := display.NewTable("compared with", "\tbefore overhead", "\tlink packets", "\tlink bytes", "\tper message", "\tratio", "\tsheaf needs")
 	row := func(name string, bytes, packets, wire uint64) {
@@ -225,7 +222,21 @@ func writeAlternatives(w io.Writer, p *replay.Report, l layout) {
 	for _, v := range p.Compare {
 		row(strings.Replace(v.Name, "-", " ", 1), v.Bytes, v.CarrierPackets, v.BytesWire)
 	}
-	l.writeTable(w, t, "before overhead", "link packets", "per message")
+	t.Write(w)
+}
+
+// writeBriefHints writes what follows the verdict in the brief layout.
+func writeBriefHints(w io.Writer, res result, o *options) {
+	if res.hasVerdict() && res.Verdict.isEncrypted { // The verdict has said what to do about TLS.
+		writeSecrets(w, res.Secrets)
+		writeCaptureHints(w, res.Report)
+	} else {
+		if note := portNote(res.Report, o); note != "" {
+			fmt.Fprintf(w, "\n  %s\n", note)
+		}
+		writeHints(w, res.Report)
+	}
+	fmt.Fprintln(w, "\n--verbose adds tables by mode, message type and topic.")
 }
 
 // writeHints suggests how to improve the savings or the capture.

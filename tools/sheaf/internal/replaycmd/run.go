@@ -32,6 +32,8 @@ type runner struct {
 	stdout, stderr io.Writer
 	// framesOnly is set by a Player, which needs no forecast, and whose output a progress bar would disturb.
 	framesOnly bool
+	// forecastStage names the forecast that is being made.
+	forecastStage stage
 }
 
 func newRunner(o *options, files []string) (*runner, error) {
@@ -128,7 +130,7 @@ func (r *runner) run(files []string) error {
 		}
 	}
 	if !r.opts.json && !r.opts.check && len(files) > 1 {
-		r.opts.layout.write(out, total.write)
+		r.opts.layout.write(out, func(w io.Writer) { total.write(w, r.opts.layout) })
 	}
 	if _, err := out.WriteTo(r.stdout); err != nil {
 		return fmt.Errorf("writing the summary: %w", err)
@@ -376,10 +378,14 @@ func (s *summary) exitCode() error {
 	return nil
 }
 
-func (s *summary) write(w io.Writer) {
-	fmt.Fprintf(w, "\n%s: %s of %s packets came out identical; %s without sheaf, %s with sheaf, %s\n",
-		display.Count(uint64(s.files), "file"), display.Number(s.identical), display.Number(s.replayed),
-		display.Size(float64(s.bytesIn)), display.Size(float64(s.bytesWire)), display.Ratio(float64(s.bytesIn), float64(s.bytesWire)))
+// write writes the totals. Their bytes are those of the tables, so the brief layout leaves them out.
+func (s *summary) write(w io.Writer, l layout) {
+	fmt.Fprintf(w, "\n%s: %s of %s packets came out identical", display.Count(uint64(s.files), "file"), display.Number(s.identical), display.Number(s.replayed))
+	if l == full {
+		in, link := float64(s.bytesIn), float64(s.bytesWire)
+		fmt.Fprintf(w, "; %s without sheaf, %s with sheaf, %s", display.Size(in), display.Size(link), display.Ratio(in, link))
+	}
+	fmt.Fprintln(w)
 	if s.unusable > 0 {
 		fmt.Fprintf(w, "%s could not be used\n", display.Count(uint64(s.unusable), "file"))
 	}

@@ -99,25 +99,41 @@ func modesNote(p *replay.Report, o *options) string {
 
 // splitNote explains why split mode was not predicted, or only for a part of the traffic. It may be empty.
 func splitNote(p *replay.Report, o *options) string {
-	if p.SplitOmitted {
+	switch {
+	case p.SplitOmitted:
 		return "This capture is large, so the table of modes is shown only with --split."
-	}
-	if table := o.gateway.Split; table != nil && len(table.Servers) > 0 {
-		if len(p.Split) > 0 {
-			return ""
-		}
+	case len(p.Split) > 0:
+		return portNote(p, o)
+	case o.listsServers():
 		return "Split mode is not predicted, because no connection goes to a server that the [split] table lists."
 	}
-	note := ""
-	if len(p.Split) == 0 {
-		note = "Split mode is not predicted, because no TCP connection goes to the port of a known protocol."
+	const note = "Split mode is not predicted, because no TCP connection goes to the port of a known protocol."
+	if advice := portAdvice(p, o); advice != "" {
+		return note + "\n  " + advice
 	}
-	port, share := p.Unsplit.Port, float64(p.Unsplit.Bytes)/float64(max(p.BytesIn, 1))
-	if share < minUncovered {
-		return note
+	return note
+}
+
+// listsServers reports whether split mode covers only the servers of a [split] table.
+func (o *options) listsServers() bool {
+	return o.gateway.Split != nil && len(o.gateway.Split.Servers) > 0
+}
+
+// portNote names a busy port that split mode does not cover, followed by the result of portAdvice. It may be empty.
+func portNote(p *replay.Report, o *options) string {
+	advice := portAdvice(p, o)
+	if advice == "" {
+		return ""
 	}
-	note = cmp.Or(note, fmt.Sprintf("Split mode leaves the traffic of port %d to packet mode.", port))
-	return fmt.Sprintf("%s\n  If a broker listens on port %d, add --protocol %s@%[2]d, and the same to the gateways' protocols.", note, port, likelyProtocol(p))
+	return fmt.Sprintf("Split mode leaves the traffic of port %d to packet mode.\n  %s", p.Unsplit.Port, advice)
+}
+
+// portAdvice says how to make split mode cover a busy port. It may be empty.
+func portAdvice(p *replay.Report, o *options) string {
+	if o.listsServers() || float64(p.Unsplit.Bytes) < minUncovered*float64(max(p.BytesIn, 1)) {
+		return ""
+	}
+	return fmt.Sprintf("If a broker listens on port %d, add --protocol %s@%[1]d, and the same to the gateways' protocols.", p.Unsplit.Port, likelyProtocol(p))
 }
 
 // likelyProtocol returns the capture's only recognised protocol, or else a placeholder.
@@ -149,12 +165,14 @@ func writeModes(w io.Writer, res result, o *options) {
 		t.Add(m.name, m.window, m.confirmWindow, display.Number(m.CarrierPackets), display.Size(link),
 			display.Average(link, messages), month, display.Ratio(float64(p.BytesIn), link))
 	}
+	heading := fmt.Sprintf("The whole recording in each mode (%s)", o.tableSettings())
 	if v := res.Verdict; res.hasVerdict() {
+		heading += ", and the verdict " + o.settingsLabel()
 		m := v.mode()
 		t.Add(m.name, m.window, m.confirmWindow, "-", "-", "-", display.Size(float64(v.With)), ratio(v.Usage), "verdict")
 	}
 	if len(t.Rows) > 0 {
-		o.layout.writeTable(w, t, "link packets", "with sheaf", "per message")
+		writeHeaded(w, heading, t.Write)
 	}
 	if note := modesNote(p, o); note != "" {
 		fmt.Fprintf(w, "\n  %s\n", note)

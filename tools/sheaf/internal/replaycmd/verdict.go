@@ -5,6 +5,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"text/tabwriter"
 	"time"
 
 	"sheaf/engine/bill"
@@ -43,6 +44,7 @@ type verdict struct {
 	isEncrypted bool                // isEncrypted is set if the broker's TLS was not decrypted.
 	isUnrouted  bool                // isUnrouted is set if no router would forward most of the traffic.
 	windows     replay.SplitWindows // windows applies if the Fleet uses split mode.
+	remedy      *remedy             // remedy is nil unless a delay would save more.
 }
 
 func newVerdict(fleet *forecast.Fleet, res result, cfg *forecast.Config, tariff bill.Tariff) *verdict {
@@ -146,19 +148,22 @@ func writeVerdict(w io.Writer, res result, o *options) {
 	if o.sites != "" { // A budget is for one site, so writeSites compares with it.
 		format = view.Priced
 	}
-	tariff, with := o.gateway.Tariff(), o.settingsLabel()+":"
-	const adopted = "adopted with the certificate:"
-	width := len(with)
-	if v.hasRange() {
-		width = max(width, len(adopted))
+	tariff := o.gateway.Tariff()
+	saving := func(bytes uint64) string {
+		return fmt.Sprintf("%s (%s)", format(bytes, tariff), display.Ratio(float64(v.Without), float64(bytes)))
 	}
-	row := func(label, figures string) { fmt.Fprintf(w, "  %s %-*s  %s\n", scope, width, label, figures) }
 	fmt.Fprintf(w, "\nVerdict: %s\n", v.answer())
-	row("without sheaf:", format(v.Without, tariff))
-	row(with, fmt.Sprintf("%s (%s)", format(v.With, tariff), ratio(v.Usage)))
-	if v.hasRange() {
-		row(adopted, formatRange(v.Usage, tariff))
+	bills := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	row := func(label, figures string) { fmt.Fprintf(bills, "  %s %s:\t%s\n", scope, label, figures) }
+	row("without sheaf", format(v.Without, tariff))
+	row(o.settingsLabel(), saving(v.With))
+	switch {
+	case v.hasRange():
+		row("adopted with the certificate", formatRange(v.Usage, tariff))
+	case v.remedy != nil:
+		row(v.remedy.label(), saving(v.remedy.bytes)+", "+v.remedy.delay())
 	}
+	bills.Flush()
 	writeAdvice(w, res, o)
 }
 
@@ -179,7 +184,7 @@ func writeAdvice(w io.Writer, res result, o *options) {
 	if res.hasCautions {
 		fmt.Fprintln(w, "  The log is reliable. Check the notes about it at the top of this report.")
 	}
-	fmt.Fprintln(w, nextStep(res, o))
+	fmt.Fprintln(w, nextStep(res.Verdict, o))
 }
 
 func (v *verdict) answer() string {
@@ -193,6 +198,8 @@ func (v *verdict) answer() string {
 		return "sheaf would help."
 	case helpsAt(v.WithCertificate.Low):
 		return "sheaf would help if you adopt the broker with its certificate, and if the messages compress."
+	case v.remedy != nil:
+		return "sheaf would help if messages may be late."
 	case v.isEncrypted && !v.hasRange():
 		return "sheaf would not help much unless it decrypts TLS."
 	case v.With > v.Without:
@@ -214,47 +221,17 @@ func (o *options) settingsLabel() string {
 	return "after init --metered"
 }
 
-// nextStep says what to do about a result that has a verdict.
-func nextStep(res result, o *options) string {
-	if o.path != "" {
-		return `Next: "sudo sheaf set" shows and changes the settings; see docs/lower-the-bill.md.`
-	}
-	offer := windowOffer(res)
+// nextStep says what to do about a verdict.
+func nextStep(v *verdict, o *options) string {
 	switch {
-	case res.Verdict.Helps || res.Verdict.isEncrypted:
-		return setupAdvice(res.Verdict.broker) + offer
-	case offer != "":
-		return "Next: compare the longer windows in the table of modes." + offer
+	case o.path != "":
+		return `Next: "sudo sheaf set" shows and changes the settings; see docs/lower-the-bill.md.`
+	case v.remedy != nil:
+		return setupAdvice(v.broker) + "\n" + v.remedy.step()
+	case v.Helps || v.isEncrypted:
+		return setupAdvice(v.broker)
 	}
 	return "Next: docs/guarantees.md describes the traffic that gains little, and why."
-}
-
-// windowOffer returns the lines that offer the shortest window that gives the saving, each after a line break.
-// If sheaf helps already, the window must improve on split mode without one. A window is passed over if a longer one
-// that clients tolerate improves on it in turn.
-func windowOffer(res result) string {
-	if len(res.Split) == 0 {
-		return ""
-	}
-	before := res.BytesIn
-	if res.Verdict.Helps {
-		before = min(before, res.Split[0].BytesWire)
-	}
-	i := slices.IndexFunc(res.Split, func(s replay.SplitReport) bool {
-		isOutdone := slices.ContainsFunc(res.Split, func(longer replay.SplitReport) bool {
-			return longer.Window > s.Window && longer.Window <= tolerableWindow && helps(forecast.Usage{Without: s.BytesWire, With: longer.BytesWire})
-		})
-		return s.Window >= time.Second && !isOutdone && helps(forecast.Usage{Without: before, With: s.BytesWire})
-	})
-	if i < 0 {
-		return ""
-	}
-	seconds := res.Split[i].Window / time.Second
-	if res.Split[i].Window > tolerableWindow {
-		return fmt.Sprintf("\nIf messages may be %d s late, store and forward saves more; see docs/store-and-forward.md.", seconds)
-	}
-	return fmt.Sprintf("\nIf clients can wait %d s for each acknowledgement, this saves more (see docs/lower-the-bill.md):\n"+
-		"  sudo sheaf set split.window=%[1]ds split.confirm_window=%[1]ds", seconds)
 }
 
 // writeSites writes the most expensive sites, the median one and the fleet. v may be nil.
@@ -280,7 +257,7 @@ func writeSites(w io.Writer, v *verdict, o *options) {
 	}
 	row("median", v.MedianSite.Name, v.MedianSite.Usage)
 	row("fleet", display.Count(uint64(len(v.Sites)), "site"), v.Usage)
-	o.layout.writeTable(w, t, "ratio")
+	writeHeaded(w, "The sites "+o.settingsLabel(), t.Write)
 
 	var worse, overBudget uint64
 	for _, s := range v.Sites {
