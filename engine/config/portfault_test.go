@@ -65,3 +65,14 @@ func hasCaller(t *testing.T, l *net.UnixListener) (found bool) {
 	}
 	return found
 }
+
+func TestUnknownUserIsTolerated(t *testing.T) {
+	dir := t.TempDir()
+	_, faults := InspectPorts(&Config{VM: &VM{Ports: []VMPort{
+		{Name: "a", At: "stream:" + dir + "/a", User: "root"},
+		{Name: "b", At: "stream:" + dir + "/b", User: "absent-user"},
+	}}})
+	if len(faults) != 1 || faults[0].Port != "b" || !faults[0].Tolerated {
+		t.Errorf("got %v", faults)
+	}
+}

@@ -19,6 +19,7 @@ type VMPort struct {
 	MAC     string   `toml:"mac" json:"mac,omitempty"`                  // MAC is learned if empty.
 	Address Prefixes `toml:"address" json:"address,omitempty,omitzero"` // Address is leased if empty.
 	CID     uint32   `toml:"cid" json:"cid,omitempty"`                  // CID is the guest's vsock context ID.
+	User    string   `toml:"user" json:"user,omitempty"`                // User runs the hypervisor, and may connect to the socket.
 }
 
 // These are the kinds of port.
@@ -36,6 +37,8 @@ var PortKinds = []string{KindVhostUser, KindStream, KindDgram, KindPasst, KindVs
 const (
 	// A port's name is also its guest's host name (RFC 1035 section 2.3.4).
 	maxPortName = 63
+	// Linux limits a login name to this length (LOGIN_NAME_MAX, less the terminating zero).
+	maxUserName = 255
 	// CIDs 0 and 1 are reserved, 2 is the host, and the highest is a wildcard (virtio 1.2
 	// section 5.10.4).
 	minCID, maxCID = 3, 1<<32 - 2
@@ -73,7 +76,7 @@ func (p *VMPort) HardwareAddr() net.HardwareAddr {
 
 // Same reports whether two ports have the same configuration.
 func (p *VMPort) Same(q *VMPort) bool {
-	return p.Name == q.Name && p.At == q.At && p.Dial == q.Dial && p.MAC == q.MAC && p.CID == q.CID && slices.Equal(p.Address, q.Address)
+	return p.Name == q.Name && p.At == q.At && p.Dial == q.Dial && p.MAC == q.MAC && p.CID == q.CID && p.User == q.User && slices.Equal(p.Address, q.Address)
 }
 
 // resolve resolves a relative socket path against dir.
@@ -99,6 +102,10 @@ func (p *VMPort) check() error {
 		return fmt.Errorf("at = %q: the path has %d bytes, but a socket path is limited to %d: choose a shorter one", p.At, len(path), MaxSocketPath)
 	case p.Dial && (kind == KindDgram || kind == KindPasst):
 		return fmt.Errorf("dial applies only to %s, %s and %s: for %s the gateway creates the socket; remove it", KindVhostUser, KindStream, KindVsock, kind)
+	case p.Dial && p.User != "":
+		return errors.New("user applies only to a socket that the gateway creates, and with dial the hypervisor creates it: remove one of the two")
+	case len(p.User) > maxUserName || strings.ContainsAny(p.User, ": \t\n"):
+		return fmt.Errorf("user = %q: expected the name or number of one user, for example libvirt-qemu", p.User)
 	}
 	if kind == KindVsock {
 		switch {

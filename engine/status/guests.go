@@ -25,6 +25,8 @@ type Port struct {
 	At   string `json:"at"`
 	Kind string `json:"kind"`
 	Dial bool   `json:"dial,omitempty"`
+	// User is the hypervisor's user, if the port names one.
+	User string `json:"user,omitempty"`
 	// From is "configuration", "directory" or "command".
 	From string `json:"from"`
 	// MAC is empty until the address is known.

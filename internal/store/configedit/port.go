@@ -24,6 +24,7 @@ import (
 // invalid instead of losing its fixed addresses.
 type portTable struct {
 	Name    string   `toml:"name,omitempty"`
+	User    string   `toml:"user,omitempty"`
 	Dial    bool     `toml:"dial,omitempty"`
 	MAC     string   `toml:"mac,omitempty"`
 	Address []string `toml:"address,omitempty"`
@@ -33,7 +34,7 @@ type portTable struct {
 
 // marshalPort returns a port as TOML. It includes the name if named is true.
 func marshalPort(p *config.VMPort, named bool) (string, error) {
-	t := portTable{At: p.At, Dial: p.Dial, MAC: p.MAC, CID: p.CID}
+	t := portTable{At: p.At, User: p.User, Dial: p.Dial, MAC: p.MAC, CID: p.CID}
 	if named {
 		t.Name = p.Name
 	}
@@ -44,8 +45,8 @@ func marshalPort(p *config.VMPort, named bool) (string, error) {
 	return string(b), err
 }
 
-// AddPort writes a port to a port directory or a configuration file. It does nothing if an
-// identical port exists.
+// AddPort writes a port to a port directory or a configuration file. If the port is there
+// already, it only gets the user that it lacks.
 func AddPort(path string, p *config.VMPort) error {
 	if isDirectory(path) {
 		return savePortFile(filepath.Join(path, p.Name+".toml"), p)
@@ -55,8 +56,8 @@ func AddPort(path string, p *config.VMPort) error {
 		return err
 	}
 	if i := portIndex(cfg, p.Name); i >= 0 {
-		if cfg.VM.Ports[i].Same(p) {
-			return nil
+		if isSameButForUser(cfg.VM.Ports[i], p) {
+			return SetPortUser(path, p.Name, p.User)
 		}
 		return fmt.Errorf("%w: %s has a different [[vm.port]] %q: change it by hand", config.ErrConfig, path, p.Name)
 	}
@@ -72,6 +73,77 @@ func AddPort(path string, p *config.VMPort) error {
 		return fmt.Errorf("%w: %s: could not add [[vm.port]] %q; do it by hand", config.ErrConfig, path, p.Name)
 	}
 	return Replace(path, []byte(text))
+}
+
+func isSameButForUser(have config.VMPort, p *config.VMPort) bool {
+	have.User = p.User
+	return have.Same(p)
+}
+
+// SetPortUser adds the user key to a port in a port directory or a configuration file, and changes no other line.
+// It does nothing if the user is empty, or if the port has that user already.
+func SetPortUser(path, name, user string) error {
+	if user == "" {
+		return nil
+	}
+	line, err := toml.Marshal(map[string]string{"user": user})
+	if err != nil {
+		return err
+	}
+	edit := tableWithLine
+	if isDirectory(path) {
+		path = filepath.Join(path, name+".toml")
+		edit = portFileWithLine
+	}
+	old, text, err := edit(path, name, string(line))
+	switch {
+	case err != nil, old == user:
+		return err
+	case text == "":
+		return fmt.Errorf("%w: %s: could not give port %q the key user = %q; do it by hand", config.ErrConfig, path, name, user)
+	}
+	return Replace(path, []byte(text))
+}
+
+// tableWithLine returns the user of a [[vm.port]], and the configuration with a further line in that table. The text
+// is empty if the line does not fit there.
+func tableWithLine(path, name, line string) (user, text string, err error) {
+	b, cfg, err := readPorts(path)
+	if err != nil {
+		return "", "", err
+	}
+	i := portIndex(cfg, name)
+	if i < 0 {
+		return "", "", fmt.Errorf("%w: %s has no [[vm.port]] %q", config.ErrConfig, path, name)
+	}
+	user = cfg.VM.Ports[i].User
+	from, _, ok := findPortTable(string(b), i)
+	if !ok {
+		return user, "", nil
+	}
+	header, rest, _ := strings.Cut(string(b[from:]), "\n")
+	text = string(b[:from]) + header + "\n" + line + rest
+	if _, err := config.Parse([]byte(text)); err != nil {
+		return user, "", nil
+	}
+	return user, text, nil
+}
+
+// portFileWithLine is like tableWithLine for a port's own file.
+func portFileWithLine(path, _, line string) (user, text string, err error) {
+	p, err := config.LoadPort(path)
+	if err != nil {
+		return "", "", err
+	}
+	b, err := usertext.ReadFile(path, config.MaxPortFileSize)
+	if err != nil {
+		return "", "", err
+	}
+	text = line + string(b)
+	if p.Dial || len(text) > config.MaxPortFileSize || toml.Unmarshal([]byte(text), new(map[string]any)) != nil {
+		return p.User, "", nil
+	}
+	return p.User, text, nil
 }
 
 // RemovePort removes a port from a port directory or a configuration file, if it is present.
@@ -129,8 +201,8 @@ func portIndex(cfg *config.Config, name string) int {
 func savePortFile(path string, p *config.VMPort) error {
 	have, err := config.LoadPort(path)
 	switch {
-	case err == nil && have.Same(p):
-		return nil
+	case err == nil && isSameButForUser(have, p):
+		return SetPortUser(filepath.Dir(path), p.Name, p.User)
 	case !errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("%s already exists and describes a different port: change it by hand", path)
 	}
@@ -169,9 +241,8 @@ func removePortFile(path string) error {
 	return durable.Remove(path)
 }
 
-// withoutPort removes the i-th [[vm.port]] from the text and reports whether it was found.
-// Comments after its last key are kept, because they belong to the next table.
-func withoutPort(text string, i int) (string, bool) {
+// findPortTable returns where the lines of the i-th [[vm.port]] and of the next table begin.
+func findPortTable(text string, i int) (from, to int, ok bool) {
 	var p unstable.Parser
 	p.Reset([]byte(text))
 	from, to, n := -1, len(text), 0
@@ -194,7 +265,14 @@ func withoutPort(text string, i int) (string, bool) {
 			n++
 		}
 	}
-	if from < 0 {
+	return from, to, from >= 0
+}
+
+// withoutPort removes the i-th [[vm.port]] from the text and reports whether it was found.
+// Comments after its last key are kept, because they belong to the next table.
+func withoutPort(text string, i int) (string, bool) {
+	from, to, ok := findPortTable(text, i)
+	if !ok {
 		return "", false
 	}
 	lines := strings.SplitAfter(text[from:to], "\n")

@@ -88,3 +88,36 @@ func TestRemovePortSparesOtherFiles(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestSavedPortGetsItsUser(t *testing.T) {
+	path := guestsConfig(t)
+	folder := t.TempDir()
+	file := filepath.Join(folder, "m2.toml")
+	before := readText(t, path)
+	plain := config.VMPort{Name: "m2", At: "vhost-user:/run/m2"}
+	admitting := plain
+	admitting.User = "qemu"
+	for _, place := range []string{path, folder} {
+		for _, p := range []config.VMPort{plain, admitting, admitting, plain} {
+			if err := AddPort(place, &p); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := SetPortUser(place, "m2", "root"); err == nil || !strings.Contains(err.Error(), "do it by hand") {
+			t.Errorf("a second user: %v", err)
+		}
+		if SetPortUser(place, "m9", "root") == nil {
+			t.Error("a port that is not saved has got a user")
+		}
+	}
+	if err := SetPortUser(path, "m1", "107"); err != nil {
+		t.Fatal(err)
+	}
+	want := strings.Replace(before, "[[vm.port]]\n", "[[vm.port]]\nuser = '107'\n", 1) + "\n[[vm.port]]\nuser = 'qemu'\nname = 'm2'\nat = 'vhost-user:/run/m2'\n"
+	if got := readText(t, path); got != want {
+		t.Errorf("got:\n%s", got)
+	}
+	if p, err := config.LoadPort(file); err != nil || !p.Same(&admitting) || !IsSavedPort(file) {
+		t.Errorf("got %v from:\n%s", err, readText(t, file))
+	}
+}

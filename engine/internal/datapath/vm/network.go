@@ -124,8 +124,14 @@ func (n *Network) Reload(ports []config.VMPort) error {
 // commands have made them.
 func (n *Network) Refresh(ports []config.VMPort) error { return n.ports.refresh(ports) }
 
-// AddPort adds a port until the next reload. Adding an identical port again does nothing.
-func (n *Network) AddPort(p config.VMPort) error { return n.ports.put(&p, fromCommand) }
+// AddPort adds a port until the next reload. Adding an identical port again does nothing. If p has only a
+// name and a user, the existing port of that name gets the user.
+func (n *Network) AddPort(p config.VMPort) error {
+	if p.User != "" && p.Same(&config.VMPort{Name: p.Name, User: p.User}) {
+		return n.ports.setUser(p.Name, p.User)
+	}
+	return n.ports.put(&p, fromCommand)
+}
 
 // DelPort removes a port. A configured port returns at the next reload, or when its file changes.
 func (n *Network) DelPort(name string) error { return n.ports.remove(name, fromCommand) }

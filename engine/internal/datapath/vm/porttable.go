@@ -1,6 +1,7 @@
 package vm
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -37,6 +38,13 @@ type port struct {
 	backend backend
 }
 
+// satisfies reports whether the port is the one that a command asks for.
+func (p *port) satisfies(want *config.VMPort) bool {
+	asked := *want
+	asked.User = cmp.Or(want.User, p.User)
+	return p.Same(&asked)
+}
+
 // portTable holds the open ports.
 type portTable struct {
 	opener opener
@@ -66,7 +74,7 @@ func newPortTable(reserved *config.PortSet, o opener) *portTable {
 }
 
 // put adds or changes a port. The configuration and the directory may take over a port that a
-// command added, but not each other's ports. A command never changes an existing port.
+// command added, but not each other's ports. A command never changes an existing port, and need not repeat its user.
 func (t *portTable) put(want *config.VMPort, from origin) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -76,7 +84,7 @@ func (t *portTable) put(want *config.VMPort, from origin) error {
 		return fmt.Errorf("%w %q: the gateway is shutting down", ErrPort, want.Name)
 	case old == nil:
 		return t.plug(want, from)
-	case from == fromCommand && old.Same(want):
+	case from == fromCommand && old.satisfies(want):
 		return nil
 	case from == fromCommand:
 		return fmt.Errorf("%w %q already exists at %s; remove it first", ErrPort, want.Name, old.At)
@@ -84,9 +92,42 @@ func (t *portTable) put(want *config.VMPort, from origin) error {
 		return fmt.Errorf("%w %q is already defined in the %s", ErrPort, want.Name, old.from)
 	case old.Same(want):
 		old.from = from
+		t.tryGrant(want) // The cause of an earlier failure may be gone.
 		return nil
 	}
 	return t.replace(old, want, from)
+}
+
+// setUser gives an open port its hypervisor's user, without disconnecting the guest.
+func (t *portTable) setUser(name, user string) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p := t.byName[name]
+	switch {
+	case p == nil:
+		return fmt.Errorf("%w %q does not exist", ErrPort, name)
+	case p.Dial:
+		return fmt.Errorf("%w %q dials its hypervisor, so it has no user", ErrPort, name)
+	case p.User != "" && p.User != user:
+		return fmt.Errorf("%w %q already has the user %s; remove it first", ErrPort, name, p.User)
+	}
+	changed := p.VMPort
+	changed.User = user
+	if err := grantAccess(&changed); err != nil {
+		return fmt.Errorf("%w %q: %w", ErrPort, name, err)
+	}
+	p.User = user
+	return nil
+}
+
+// tryGrant gives a port's user access. A failure is only logged, because it must not keep the gateway from starting.
+func (t *portTable) tryGrant(p *config.VMPort) {
+	if p.User == "" {
+		return
+	}
+	if err := grantAccess(p); err != nil {
+		t.opener.Log.Warn("the hypervisor's user cannot connect to a VM port", "port", p.Name, "user", p.User, "err", err)
+	}
 }
 
 // replace swaps one port for another, and restores the old one on failure. The caller holds mu.
@@ -184,6 +225,7 @@ func (t *portTable) plug(want *config.VMPort, from origin) error {
 		t.reserved.Remove(want)
 		return fmt.Errorf("%w %q: %w", ErrPort, want.Name, err)
 	}
+	t.tryGrant(want)
 	t.byName[want.Name] = &port{VMPort: *want, from: from, backend: b}
 	t.indexVsock()
 	t.opener.Log.Info("VM port added", "port", want.Name, "at", want.At, "by", string(from))
@@ -234,7 +276,7 @@ func (t *portTable) status() []status.Port {
 	for _, p := range t.sorted() {
 		total := t.totals.with(p.Name, p.backend.status())
 		s := status.Port{
-			Name: p.Name, At: p.At, Kind: p.Kind(), Dial: p.Dial, From: string(p.from),
+			Name: p.Name, At: p.At, Kind: p.Kind(), Dial: p.Dial, User: p.User, From: string(p.from),
 			CID: p.CID, Addresses: p.Addresses(), Link: total.Status,
 		}
 		if s.Kind == config.KindVsock {
