@@ -66,13 +66,17 @@ func isRoutineDrop(why string) bool { return why == engine.LossGroup || why == e
 // needsAttention reports whether a port's drops of one reason deserve a warning. Every guest is absent while it
 // starts or pauses, and many send frames that are not IP, such as those of LLDP.
 func needsAttention(p *engine.PortStatus, why string) bool {
-	switch {
-	case isRoutineDrop(why), why == "no guest", why == "unresolved", why == "foreign":
-		return false
-	case strings.HasPrefix(why, "spoofed") && p.Refusal != "": // The refusal has its own warning.
+	if isRoutineDrop(why) || !slices.Contains(p.RecentLosses, why) {
 		return false
 	}
-	return slices.Contains(p.RecentLosses, why)
+	rest := *p
+	rest.Link.Dropped = 0
+	rest.Counters.Unresolved = 0
+	rest.Counters.Foreign = 0
+	if p.Refusal != "" { // The refusal has its own warning.
+		rest.Counters.Spoofed = engine.PortStatus{}.Counters.Spoofed
+	}
+	return rest.Losses()[why] > 0
 }
 
 // PortState describes the state of a port in one word.
