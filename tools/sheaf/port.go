@@ -13,11 +13,15 @@ import (
 	"sheaf/engine"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/machine"
 	"sheaf/tools/sheaf/internal/view"
 )
 
 // newPort returns the subcommand that changes the guests' ports of a running gateway.
-func newPort() *cobra.Command {
+func newPort() *cobra.Command { return newPortOn(machine.Machine{}) }
+
+// newPortOn is newPort for a host whose files say how libvirt runs.
+func newPortOn(host machine.Machine) *cobra.Command {
 	var gateway cli.Gateway
 	cmd := &cobra.Command{
 		Use:   "port",
@@ -34,7 +38,7 @@ names.`,
 		RunE: cli.NeedSubcommand("list, add or remove"),
 	}
 	gateway.AddFlags(cmd.PersistentFlags())
-	cmd.AddCommand(newPortList(&gateway), newPortAdd(&gateway), newPortRemove(&gateway))
+	cmd.AddCommand(newPortList(&gateway), newPortAdd(&gateway, host), newPortRemove(&gateway))
 	return cmd
 }
 

@@ -19,11 +19,13 @@ import (
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/hypervisor"
+	"sheaf/tools/sheaf/internal/machine"
 )
 
 // portAddCommand implements "sheaf port add".
 type portAddCommand struct {
 	gateway   *cli.Gateway
+	host      machine.Machine
 	dial      bool
 	mac       string
 	addresses []string
@@ -32,16 +34,17 @@ type portAddCommand struct {
 	libvirt   bool
 }
 
-func newPortAdd(gateway *cli.Gateway) *cobra.Command {
-	c := portAddCommand{gateway: gateway}
+func newPortAdd(gateway *cli.Gateway, host machine.Machine) *cobra.Command {
+	c := portAddCommand{gateway: gateway, host: host}
 	cmd := &cobra.Command{
 		Use: "add NAME [KIND[:PATH]]", Short: "Add a VM port",
 		Long: `Add a port. Without --save, it lasts until the gateway stops, or until you reload it.
 KIND is one of these, and the first is the default:
 ` + strings.Join(engine.PortKinds, ", ") + `.
 
-PATH is a Unix socket that the gateway creates, accessible only to its own user. The
-socket exists when the command returns. Reusing a name continues that port's counters.
+PATH is a Unix socket that the gateway creates, accessible only to its own user. With
+--libvirt, the user that runs libvirt's QEMU gets access too. The socket exists when the
+command returns. Reusing a name continues that port's counters.
 
 Without PATH, the command chooses a socket beside the control socket, and a unique MAC
 address or context ID. Its standard output is then only the arguments for the QEMU on
@@ -54,7 +57,7 @@ this host. With only the NAME of an existing port, it prints that port's argumen
 	f := cmd.Flags()
 	f.SortFlags = false
 	c.save.addTo(f, "also write the port to the gateway's configuration, or to the file or port directory `PATH`")
-	f.BoolVar(&c.libvirt, "libvirt", false, "print libvirt's XML instead of QEMU's arguments")
+	f.BoolVar(&c.libvirt, "libvirt", false, "print libvirt's XML instead of QEMU's arguments, and admit libvirt's user")
 	f.BoolVar(&c.dial, "dial", false, "connect to a hypervisor that listens at PATH")
 	f.StringVar(&c.mac, "mac", "", "the only source `MAC` that the guest may use (default: chosen, or with PATH learned from the guest)")
 	f.StringSliceVar(&c.addresses, "address", nil, "the guest's IP address `ADDR`; repeat for IPv6 (default: leased by the gateway)")
@@ -132,39 +135,44 @@ func (c *portAddCommand) add(cmd *cobra.Command, client *engine.Client, p *engin
 	if err := client.AddPort(cmd.Context(), *p); err != nil || len(places) == 0 {
 		return err
 	}
-	if err := engine.SavePort(placeOf(p.Name, places), p); err != nil {
+	return explainUnsaved(engine.SavePort(placeOf(p.Name, places), p))
+}
+
+func explainUnsaved(err error) error {
+	if err != nil {
 		return fmt.Errorf("the port is in use, but was not saved: %w", err)
 	}
 	return nil
 }
 
+// A portRequest is a port that the command has completed.
+type portRequest struct {
+	engine.VMPort
+	// old is the running gateway's port of the same name, if there is one.
+	old *engine.PortStatus
+	// isOnlyNamed is set if there is such a port, and the user has given nothing but its name.
+	isOnlyNamed bool
+	control     string // control is the absolute path of the control socket.
+}
+
 // addAndDescribe completes and adds a port, and prints what its hypervisor needs.
 func (c *portAddCommand) addAndDescribe(cmd *cobra.Command, client *engine.Client, p engine.VMPort) error {
-	s, err := client.SelectStatus(cmd.Context(), engine.Selection{OmitUnusedLanes: true})
+	r, err := c.complete(cmd, client, p)
 	if err != nil {
 		return err
 	}
-	if s.Guests == nil {
-		return errors.New(`the running gateway has no [vm] table; at a site, add one with "sheaf join --vm", and restart the gateway`)
+	add := c.addForQEMU
+	if c.libvirt {
+		add = c.addForLibvirt
 	}
-	hasOnlyName := p.Same(&engine.VMPort{Name: p.Name}) && c.save.path == ""
-	exists := inheritPort(&p, s.Guests.Ports)
-	if err := c.complete(&p, &s); err != nil {
-		return err
-	}
-	settings, err := c.describe(cmd, &p)
+	settings, err := add(cmd, client, r)
 	if err != nil {
 		return err
 	}
-	if !exists || !hasOnlyName {
-		if err := c.add(cmd, client, &p); err != nil {
-			return err
-		}
-	}
-	if exists {
-		cmd.PrintErrln("kept", portTitle(&p))
+	if r.old != nil {
+		cmd.PrintErrln("kept", portTitle(&r.VMPort))
 	} else {
-		cmd.PrintErrln("added", portTitle(&p))
+		cmd.PrintErrln("added", portTitle(&r.VMPort))
 	}
 	for _, note := range settings.Notes {
 		cmd.PrintErrln(note)
@@ -173,45 +181,55 @@ func (c *portAddCommand) addAndDescribe(cmd *cobra.Command, client *engine.Clien
 	return err
 }
 
-func (c *portAddCommand) describe(cmd *cobra.Command, p *engine.VMPort) (hypervisor.Settings, error) {
-	if c.libvirt {
-		return hypervisor.Libvirt(p)
+func (c *portAddCommand) addForQEMU(cmd *cobra.Command, client *engine.Client, r *portRequest) (hypervisor.Settings, error) {
+	settings := hypervisor.FindQEMU(cmd.Context()).Arguments(&r.VMPort)
+	if r.isOnlyNamed && c.save.path == "" {
+		return settings, nil
 	}
-	return hypervisor.FindQEMU(cmd.Context()).Arguments(p), nil
-}
-
-// inheritPort fills in p from the existing port of its name, so that a command can be repeated. It reports whether
-// there is such a port.
-func inheritPort(p *engine.VMPort, ports []engine.PortStatus) bool {
-	i := slices.IndexFunc(ports, func(old engine.PortStatus) bool { return old.Name == p.Name })
-	if i < 0 {
-		return false
-	}
-	old := &ports[i]
-	if p.At == "" || p.At == old.Kind {
-		p.At = old.At
-	}
-	p.Dial = p.Dial || old.Dial
-	p.MAC = cmp.Or(p.MAC, old.MAC)
-	p.CID = cmp.Or(p.CID, old.CID)
-	return true
+	return settings, c.add(cmd, client, &r.VMPort)
 }
 
 // complete chooses what the user has left open.
-func (c *portAddCommand) complete(p *engine.VMPort, s *engine.Status) error {
-	if !hasPath(p.At) {
-		control, err := filepath.Abs(c.gateway.ControlPath())
-		if err != nil {
-			return err
-		}
-		p.At = cmp.Or(p.At, engine.KindVhostUser) + ":" + portSocket(control, p.Name)
+func (c *portAddCommand) complete(cmd *cobra.Command, client *engine.Client, p engine.VMPort) (*portRequest, error) {
+	s, err := client.SelectStatus(cmd.Context(), engine.Selection{OmitUnusedLanes: true})
+	if err != nil {
+		return nil, err
 	}
-	if p.Kind() == engine.KindVsock {
-		p.CID = cmp.Or(p.CID, freeCID(s.Guests.Ports))
+	if s.Guests == nil {
+		return nil, errors.New(`the running gateway has no [vm] table; at a site, add one with "sheaf join --vm", and restart the gateway`)
+	}
+	r := &portRequest{VMPort: p}
+	r.control, err = filepath.Abs(c.gateway.ControlPath())
+	if err != nil {
+		return nil, err
+	}
+	if i := slices.IndexFunc(s.Guests.Ports, func(old engine.PortStatus) bool { return old.Name == p.Name }); i >= 0 {
+		r.inherit(&s.Guests.Ports[i])
+	}
+	if !hasPath(r.At) {
+		r.At = cmp.Or(r.At, engine.KindVhostUser) + ":" + portSocket(r.control, r.Name)
+	}
+	if r.Kind() == engine.KindVsock {
+		r.CID = cmp.Or(r.CID, freeCID(s.Guests.Ports))
 	} else {
-		p.MAC = cmp.Or(p.MAC, freeMAC(s.Fingerprint, p.Name, s.Guests.Ports))
+		r.MAC = cmp.Or(r.MAC, freeMAC(s.Fingerprint, r.Name, s.Guests.Ports))
 	}
-	return nil
+	return r, nil
+}
+
+// inherit fills in the request from the existing port of its name, so that a command can be repeated.
+func (r *portRequest) inherit(old *engine.PortStatus) {
+	r.old = old
+	r.isOnlyNamed = r.Same(&engine.VMPort{Name: r.Name})
+	if r.At == "" || r.At == old.Kind {
+		r.At = old.At
+	}
+	r.Dial = r.Dial || old.Dial
+	r.MAC = cmp.Or(r.MAC, old.MAC)
+	r.CID = cmp.Or(r.CID, old.CID)
+	if !r.Dial {
+		r.User = old.User
+	}
 }
 
 // portSocket returns a path beside the control socket, where the gateway can write even in the service's sandbox. In a

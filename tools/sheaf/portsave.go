@@ -55,8 +55,8 @@ func (s *saveFlag) places(gateway *cli.Gateway) ([]string, error) {
 	return []string{s.path}, nil
 }
 
-// configuredPlaces returns a gateway's configuration file, and its port directory if that exists.
-func configuredPlaces(gateway *cli.Gateway) ([]string, error) {
+// ownConfiguration reads the configuration of a running gateway.
+func ownConfiguration(gateway *cli.Gateway) (*engine.Config, error) {
 	path := gateway.ConfigPath()
 	cfg, err := cli.LoadConfig(path)
 	if err != nil {
@@ -66,13 +66,36 @@ func configuredPlaces(gateway *cli.Gateway) ([]string, error) {
 	if err != nil || !isSameSocket(control, gateway.ControlPath()) {
 		return nil, fmt.Errorf("--save: %s is not the configuration of the gateway at %s; name that with -c FILE", path, gateway.ControlPath())
 	}
-	places := []string{path}
+	return cfg, nil
+}
+
+// configuredPlaces returns a gateway's configuration file, and its port directory if that exists.
+func configuredPlaces(gateway *cli.Gateway) ([]string, error) {
+	cfg, err := ownConfiguration(gateway)
+	if err != nil {
+		return nil, err
+	}
+	places := []string{gateway.ConfigPath()}
 	if cfg.VM != nil {
 		if _, err := os.Stat(cfg.VM.Directory); err == nil {
 			places = append(places, cfg.VM.Directory)
 		}
 	}
 	return places, nil
+}
+
+// savedPort returns the definition of a port that returns when the gateway restarts, or nil.
+func savedPort(gateway *cli.Gateway, p *engine.VMPort) *engine.VMPort {
+	cfg, err := ownConfiguration(gateway)
+	if err != nil {
+		return nil
+	}
+	ports, _ := engine.InspectPorts(cfg) // A port with an invalid file does not return.
+	i := slices.IndexFunc(ports, func(saved engine.VMPort) bool { return saved.Name == p.Name && saved.At == p.At })
+	if i < 0 {
+		return nil
+	}
+	return &ports[i]
 }
 
 func isSameSocket(a, b string) bool {

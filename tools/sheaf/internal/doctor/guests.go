@@ -1,13 +1,17 @@
 package doctor
 
 import (
+	"fmt"
 	"slices"
-	"strings"
 
 	"sheaf/engine"
+	"sheaf/internal/base/acl"
 	"sheaf/internal/base/advice"
 	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/hypervisor"
 )
+
+const hypervisorManual = "see docs/vm.md for the hypervisor settings"
 
 // checkGuests checks the ports of the [vm] table and their guests.
 func (d *doctor) checkGuests() {
@@ -43,10 +47,11 @@ func (d *doctor) checkGuests() {
 	for _, fault := range d.running.Guests.Faults {
 		d.fail(subjectGuests, plain("correct the file; the gateway reloads it automatically"), "%s", fault)
 	}
+	hypervisors := hypervisor.FindProcesses(d.host.Machine)
 	there := map[string]bool{}
 	for i := range d.running.Guests.Ports {
 		there[d.running.Guests.Ports[i].Name] = true
-		d.checkGuest(&d.running.Guests.Ports[i])
+		d.checkGuest(&d.running.Guests.Ports[i], hypervisors)
 	}
 	for i := range ports {
 		if !there[ports[i].Name] {
@@ -56,25 +61,18 @@ func (d *doctor) checkGuests() {
 }
 
 // checkGuest checks a port of the running gateway.
-func (d *doctor) checkGuest(p *engine.PortStatus) {
-	const manual = `see docs/vm.md for the hypervisor settings`
+func (d *doctor) checkGuest(p *engine.PortStatus, hypervisors hypervisor.Processes) {
 	c := &p.Counters
 	switch {
 	case p.Link.Fault != "":
-		d.fail(subjectGuests, plain("correct the hypervisor's options for this port; "+manual), "%s: the guest was disconnected: %s", p.Name, p.Link.Fault)
+		d.fail(subjectGuests, plain("correct the hypervisor's options for this port; "+hypervisorManual), "%s: the guest was disconnected: %s", p.Name, p.Link.Fault)
 		return
 	case p.Link.Idle:
-		d.warn(subjectGuests, plain("resume the guest if it is paused; otherwise check that its memory is shared (share=on) and that it has the virtio driver; "+manual),
+		d.warn(subjectGuests, plain("resume the guest if it is paused; otherwise check that its memory is shared (share=on) and that it has the virtio driver; "+hypervisorManual),
 			"%s: the hypervisor is connected, but the guest's device is not running", p.Name)
 		return
-	case !p.Link.Up && p.Link.Connects == 0 && p.Dial:
-		d.warn(subjectGuests, plain("start the hypervisor and check that it listens on this socket; "+manual), "%s: nothing is listening at %s", p.Name, p.At)
-		return
-	case !p.Link.Up && p.Link.Connects == 0:
-		d.warn(subjectGuests, plain("start the hypervisor with this socket; "+manual), "%s: no hypervisor has connected to %s", p.Name, p.At)
-		return
 	case !p.Link.Up:
-		d.warn(subjectGuests, plain("start the guest if it should be running"), "%s: the guest has disconnected", p.Name)
+		d.checkAbsentGuest(p, hypervisors)
 		return
 	case p.Refusal != "":
 		d.warn(subjectGuests, plain("give each guest its own MAC address and use DHCP in it, or change the port's mac and address or the size of the guests' network"), "%s: %s", p.Name, p.Refusal)
@@ -83,11 +81,106 @@ func (d *doctor) checkGuest(p *engine.PortStatus) {
 		d.warn(subjectGuests, plain("check that the guest's NIC is up; the gateway provides DHCP"), "%s: the guest is connected but has sent nothing", p.Name)
 		return
 	}
-	isSpoofing := func(why string) bool { return strings.HasPrefix(why, "spoofed") }
-	if n := p.Spoofed(); slices.ContainsFunc(p.RecentLosses, isSpoofing) {
+	if isSpoofing(p) {
 		d.warn(subjectGuests, plain("use DHCP in the guest, or set the port's address and mac to match it; otherwise the guest may be spoofing"),
-			"%s: %s refused: the source address is not the guest's", p.Name, display.Count(n, "packet"))
+			"%s: %s refused: the source address is not the guest's", p.Name, display.Count(p.Spoofed(), "packet"))
 		return
 	}
-	d.ok(subjectGuests, "%s is up, %s", p.Name, strings.TrimSuffix("with "+display.List(p.Addresses), "with "))
+	if len(p.Addresses) == 0 {
+		d.ok(subjectGuests, "%s is up", p.Name)
+		return
+	}
+	d.ok(subjectGuests, "%s is up, with %s", p.Name, display.List(p.Addresses))
+}
+
+// isSpoofing reports whether a guest has recently sent from an address that is not its own.
+func isSpoofing(p *engine.PortStatus) bool {
+	var only engine.PortStatus
+	only.Counters.Spoofed = p.Counters.Spoofed
+	spoofed := only.Losses()
+	return slices.ContainsFunc(p.RecentLosses, func(why string) bool { return spoofed[why] > 0 })
+}
+
+// checkAbsentGuest checks a port to which no hypervisor is connected. Doctor cannot see every process, so it never
+// concludes that the hypervisor has stopped.
+func (d *doctor) checkAbsentGuest(p *engine.PortStatus, hypervisors hypervisor.Processes) {
+	socket := (&engine.VMPort{At: p.At}).Path()
+	process := hypervisors.Using(socket)
+	switch {
+	case p.Dial && d.reportDeniedGateway(p.Name, socket):
+	case !p.Dial && d.reportDeniedHypervisor(p, socket, process):
+	case process != nil:
+		d.warn(subjectGuests, plain("check that it reconnects, that only one side listens, and that AppArmor or SELinux permits the socket; "+hypervisorManual),
+			"%s: the hypervisor is running as process %d, but is not connected to %s", p.Name, process.ID, p.At)
+	case p.Link.Connects > 0:
+		d.warn(subjectGuests, plain("if the guest should be running, check its hypervisor's log"), "%s: the guest has disconnected", p.Name)
+	case p.Dial:
+		d.warn(subjectGuests, plain("check that a hypervisor is running and listens on this socket; "+hypervisorManual), "%s: nothing is listening at %s", p.Name, p.At)
+	default:
+		d.warn(subjectGuests, plain("check that a hypervisor is running with this socket, as a user that the port admits; "+hypervisorManual),
+			"%s: no hypervisor has connected to %s", p.Name, p.At)
+	}
+}
+
+// reportDeniedGateway reports a socket of a hypervisor that the gateway may not connect to, and returns true if it has.
+func (d *doctor) reportDeniedGateway(port, socket string) bool {
+	gateway := acl.User{UID: d.account.UID, Groups: append([]int{d.account.GID}, d.account.Groups...)}
+	obstacles, _ := acl.FindObstacles(socket, gateway) // Without a socket, nothing is listening.
+	if !obstacles.Socket && len(obstacles.Directories) == 0 {
+		return false
+	}
+	d.fail(subjectGuests, plain("remove the port and add it again without --dial, or give the gateway access as docs/vm.md describes"),
+		"%s: the gateway's user, %s, has no permission for the hypervisor's socket %s", port, gateway.Name(), socket)
+	return true
+}
+
+// reportDeniedHypervisor reports a socket that the hypervisor may not connect to, and returns true if it has. If no process
+// is known, it judges the user that the port names.
+func (d *doctor) reportDeniedHypervisor(p *engine.PortStatus, socket string, process *hypervisor.Process) bool {
+	user, err := acl.LookUp(p.User)
+	isPortsUser := err == nil
+	who := "the hypervisor's user"
+	switch {
+	case process == nil && !isPortsUser, process != nil && process.IsPrivileged:
+		return false
+	case process != nil:
+		isPortsUser = isPortsUser && user.UID == process.User.UID
+		user = process.User
+		who = fmt.Sprintf("the hypervisor is running as process %d, but its user", process.ID)
+	}
+	obstacles, _ := acl.FindObstacles(socket, user) // The caller reports a port without a known obstacle.
+	var fix remedy
+	denied := socket
+	switch {
+	case obstacles.Socket && p.Kind == engine.KindVhostUser && (isPortsUser || p.User == "") && d.isLibvirtUser(user):
+		fix = fixf("give the port that user: %s", libvirtCommand(p))
+	case obstacles.Socket && isPortsUser:
+		fix = fixf("if the gateway's log names a cause, remove it; then run: %s", advice.Here("sheaf reload"))
+	case obstacles.Socket:
+		fix = fixf("save the port with user = %q in its definition; then run: %s", user.Name(), advice.Here("sheaf reload"))
+	case len(obstacles.Directories) > 0:
+		fix = fixf("let that user enter the directories above the socket: %s", hypervisor.AllowEntry(user.Name(), obstacles.Directories))
+		denied = obstacles.Directories[0]
+	default:
+		return false
+	}
+	say := d.warn
+	if process != nil {
+		say = d.fail
+	}
+	say(subjectGuests, fix, "%s: %s, %s, has no permission for %s", p.Name, who, user.Name(), denied)
+	return true
+}
+
+func (d *doctor) isLibvirtUser(user acl.User) bool {
+	libvirt, err := acl.LookUp(hypervisor.LibvirtUser(d.host.Machine))
+	return err == nil && libvirt.UID == user.UID
+}
+
+// libvirtCommand returns the command that admits libvirt's user to a port. It saves no port that may be temporary.
+func libvirtCommand(p *engine.PortStatus) advice.Command {
+	if p.From == "command" {
+		return advice.Here("sudo sheaf port add --libvirt", p.Name)
+	}
+	return advice.Here("sudo sheaf port add --save --libvirt", p.Name)
 }

@@ -44,6 +44,10 @@ func (q QEMU) isBefore(major, minor int) bool {
 	return q != QEMU{} && (q.major < major || q.major == major && q.minor < minor)
 }
 
+// needsNoVectors reports whether a vhost-user NIC must do without MSI-X, which crashes 7.2 without KVM. The first release
+// that is known to work is 10.0.
+func (q QEMU) needsNoVectors() bool { return q.isBefore(10, 0) }
+
 // Arguments returns QEMU's arguments for a port, as one line for a shell. A port for a NIC must have a MAC address.
 func (q QEMU) Arguments(p *config.VMPort) Settings {
 	id := "sheaf-" + p.Name                         // An ID must begin with a letter.
@@ -58,7 +62,7 @@ func (q QEMU) Arguments(p *config.VMPort) Settings {
 	switch p.Kind() {
 	case config.KindVhostUser:
 		args = append(vhostUser, "-netdev", "vhost-user,id="+id+",chardev="+id)
-		if q.isBefore(10, 0) { // Without KVM, MSI-X crashes 7.2. The first release that is known to work is 10.0.
+		if q.needsNoVectors() {
 			device += ",vectors=0"
 		}
 	case config.KindVsock:

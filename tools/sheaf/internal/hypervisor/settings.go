@@ -1,4 +1,5 @@
 // Package hypervisor writes the settings with which QEMU or libvirt attaches a guest to a gateway's port.
+// It also finds the hypervisors that are running, and their users.
 package hypervisor
 
 // Settings is what a hypervisor needs for one port.

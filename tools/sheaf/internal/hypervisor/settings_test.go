@@ -2,10 +2,13 @@ package hypervisor
 
 import (
 	"encoding/xml"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"sheaf/engine/config"
+	"sheaf/tools/sheaf/internal/machine"
 )
 
 const mac = "52:54:00:00:00:01"
@@ -52,7 +55,7 @@ func FuzzParseVersion(f *testing.F) {
 func TestLibvirt(t *testing.T) {
 	const path = `/a'/><b &"`
 	for dial, mode := range map[bool]string{false: "client", true: "server"} {
-		s, err := Libvirt(&config.VMPort{At: "vhost-user:" + path, Dial: dial, MAC: "52-54-00-00-00-01"})
+		s, err := QEMU{}.LibvirtElements(&config.VMPort{At: "vhost-user:" + path, Dial: dial, MAC: "52-54-00-00-00-01"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -65,6 +68,59 @@ func TestLibvirt(t *testing.T) {
 		err = xml.Unmarshal([]byte("<domain>"+s.Text+"</domain>"), &domain)
 		if err != nil || domain.Source.Path != path || domain.Source.Mode != mode || !strings.Contains(s.Text, mac) {
 			t.Errorf("got %+v and %v from:\n%s", domain, err, s.Text)
+		}
+	}
+}
+
+func TestLibvirtTurnsVectorsOffLikeQEMU(t *testing.T) {
+	p := &config.VMPort{Name: "m.1", At: "vhost-user:/s", MAC: mac}
+	for _, q := range []QEMU{{}, {7, 2}, {9, 2}, {10, 0}} {
+		s, err := q.LibvirtElements(p)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var domain struct {
+			Alias struct {
+				Name string `xml:"name,attr"`
+			} `xml:"devices>interface>alias"`
+			Override struct {
+				Alias string `xml:"alias,attr"`
+			} `xml:"override>device"`
+		}
+		err = xml.Unmarshal([]byte("<domain>"+s.Text+"</domain>"), &domain)
+		isOff := strings.HasPrefix(domain.Alias.Name, "ua-") && strings.Contains(s.Text, "name='vectors'")
+		if err != nil || domain.Alias.Name != domain.Override.Alias || isOff != strings.Contains(q.Arguments(p).Text, "vectors=0") {
+			t.Errorf("%v: got %+v and %v from:\n%s", q, domain, err, s.Text)
+		}
+	}
+}
+
+// machineWith returns a machine that has only the given files.
+func machineWith(t *testing.T, files map[string]string) machine.Machine {
+	m := machine.Machine{Root: t.TempDir()}
+	for path, text := range files {
+		if err := os.MkdirAll(filepath.Dir(m.File(path)), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(m.File(path), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return m
+}
+
+func TestLibvirtUser(t *testing.T) {
+	standard := LibvirtUser(machineWith(t, nil))
+	const line = "user = 'vm'\n"
+	for text, want := range map[string]string{
+		"#user = \"root\"\nswtpm_user = \"tss\"\n":            standard,
+		"#  user = \"qemu\"\n\n user=\"guests\" # Changed.\n": "guests",
+		"user = \"+107\"": "107",
+		line + strings.Repeat("#", maxLibvirtConfig-len(line)):   "vm",
+		line + strings.Repeat("#", maxLibvirtConfig-len(line)+1): standard,
+	} {
+		if got := LibvirtUser(machineWith(t, map[string]string{libvirtConfig: text})); got != want {
+			t.Errorf("%.60q: got %q, want %q", text, got, want)
 		}
 	}
 }

@@ -1,0 +1,79 @@
+package doctor
+
+import (
+	"bytes"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"sheaf/engine"
+	"sheaf/internal/base/acl"
+	"sheaf/internal/base/system"
+	"sheaf/netstack/link"
+	"sheaf/tools/sheaf/internal/clitest"
+	"sheaf/tools/sheaf/internal/hypervisor"
+)
+
+func TestWhyAHypervisorIsNotConnected(t *testing.T) {
+	const qemuUID, serviceUID = 61001, 61002
+	dir, err := os.MkdirTemp("/tmp", "sheaf-doctor") // Other users cannot enter the parent of t.TempDir.
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	socket := filepath.Join(dir, "s")
+	var l net.Listener
+	if l, err = link.Listen(socket); err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	h := localHost()
+	h.Root = t.TempDir()
+	write := func(path, text string) {
+		if err := os.MkdirAll(filepath.Dir(h.File(path)), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		clitest.WriteText(t, h.File(path), text)
+	}
+	grant := func(path string, how uint16) {
+		if err := acl.Grant(path, qemuUID, how); err != nil {
+			t.Fatal(err)
+		}
+	}
+	want := func(p engine.PortStatus, parts ...string) {
+		t.Helper()
+		var out bytes.Buffer
+		d := &doctor{host: h, out: &out}
+		d.account.UID = serviceUID
+		d.account.GID = serviceUID
+		p.Name = "m1"
+		p.Kind = engine.KindVhostUser
+		p.At = p.Kind + ":" + socket
+		d.checkGuest(&p, hypervisor.FindProcesses(h.Machine))
+		got := strings.ReplaceAll(out.String(), dir, "DIR")
+		clitest.WantWords(t, got, parts...)
+		if strings.Contains(got, "start the") {
+			t.Errorf("doctor says to start something:\n%s", got)
+		}
+	}
+	want(engine.PortStatus{}, "warn", "no hypervisor has connected")
+	want(engine.PortStatus{User: "61001"}, "warn", "the hypervisor's user, 61001, has no permission for DIR/s", "the gateway's log")
+	want(engine.PortStatus{Dial: true}, "FAIL", "the gateway's user, 61002, has no permission for the hypervisor's socket")
+
+	write("/proc/7/cmdline", "qemu-system-x86_64\x00-chardev\x00socket,path="+socket+"\x00")
+	write("/proc/7/status", "Uid: 0 0 0 61001\nGid: 0 0 0 61001\nCapEff: 0\n")
+	want(engine.PortStatus{}, "FAIL", "running as process 7, but its user, 61001, has no permission for DIR/s", `user = "61001"`)
+	write("/etc/libvirt/qemu.conf", `user = "+61001"`)
+	want(engine.PortStatus{Link: link.Status{Connects: 1}}, "FAIL", "sheaf port add --save --libvirt m1")
+	want(engine.PortStatus{From: "command"}, "FAIL", "sheaf port add --libvirt m1")
+	want(engine.PortStatus{User: "61003"}, "FAIL", `user = "61001"`)
+	grant(socket, system.Write)
+	want(engine.PortStatus{}, "FAIL", "has no permission for DIR fix:", "setfacl -m u:61001:x DIR")
+	grant(dir, system.Search)
+	want(engine.PortStatus{}, "warn", "running as process 7, but is not connected")
+
+	write("/proc/7/status", "Uid: 0 0 0 61003\nGid: 0 0 0 61003\nCapEff: 2\n")
+	want(engine.PortStatus{}, "warn", "running as process 7, but is not connected")
+}
