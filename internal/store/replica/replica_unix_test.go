@@ -274,3 +274,15 @@ func FuzzNote(f *testing.F) {
 		}
 	})
 }
+
+// Opening a named pipe would wait for a writer.
+func TestNamedPipeInPlaceOfADirectory(t *testing.T) {
+	parent := Dir(t.TempDir())
+	pipe := parent.path(heartbeatDir)
+	must(t, syscall.Mkfifo(pipe, 0o600))
+	Revalidate(pipe)
+	for _, dir := range []Dir{parent, Dir(pipe)} {
+		_, err := dir.list(heartbeatDir)
+		want(t, "the listing fails with ENOTDIR", errors.Is(err, syscall.ENOTDIR), true)
+	}
+}
