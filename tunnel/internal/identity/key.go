@@ -61,8 +61,8 @@ func LoadKey(path string) (Key, error) {
 	if err := secretfile.Check(path, info); err != nil {
 		return Key{}, fmt.Errorf("%w: %w", ErrPermissions, err)
 	}
-	if err := checkOwner(path, info); err != nil {
-		return Key{}, err
+	if err := secretfile.CheckOwner(path, info); err != nil {
+		return Key{}, fmt.Errorf("%w: %w", ErrOwner, err)
 	}
 	b, err := io.ReadAll(io.LimitReader(f, maxKeyFile+1))
 	if err != nil {
