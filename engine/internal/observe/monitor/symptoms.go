@@ -21,6 +21,7 @@ type Symptoms struct {
 	key       tunnel.Fingerprint // The instances have used this key.
 	instances [][8]byte          // The current instance is last.
 	remote    string             // remote is the address of the current instance.
+	isDialed  bool               // isDialed means that this gateway has connected to the current instance.
 	clones    []string
 	clonedAt  time.Duration
 
@@ -64,11 +65,13 @@ func (s *Symptoms) RejectedSince(start time.Duration, to netip.AddrPort) bool {
 // Hello records which process instance of the peer connected, and from where. A restarted process never
 // returns, so an earlier instance that does has a clone. Hello then returns the addresses of both,
 // unless clones were seen recently.
-func (s *Symptoms) Hello(now time.Duration, instance [8]byte, remote string) (clones []string) {
+//
+// Two instances that this gateway has dialed are replicas behind one endpoint, which share their key by design.
+func (s *Symptoms) Hello(now time.Duration, instance [8]byte, remote string, isDialed bool) (clones []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if at := slices.Index(s.instances, instance); at >= 0 {
-		if at < len(s.instances)-1 {
+		if areReplicas := isDialed && s.isDialed; at < len(s.instances)-1 && !areReplicas {
 			both := []string{min(s.remote, remote), max(s.remote, remote)}
 			if s.clones == nil || now-s.clonedAt >= status.Recent {
 				clones = both
@@ -79,7 +82,9 @@ func (s *Symptoms) Hello(now time.Duration, instance [8]byte, remote string) (cl
 	} else if len(s.instances) == maxInstances {
 		s.instances = slices.Delete(s.instances, 0, 1)
 	}
-	s.instances, s.remote = append(s.instances, instance), remote
+	s.instances = append(s.instances, instance)
+	s.remote = remote
+	s.isDialed = isDialed
 	return clones
 }
 
