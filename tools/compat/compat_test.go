@@ -39,6 +39,10 @@ type release struct {
 	wire11 bool
 	// wire12 marks a release that stores the proofs of client certificates, and the origins of the bridge's retained messages.
 	wire12 bool
+	// wire13 marks a release from 0.9.0 on.
+	wire13 bool
+	// replicates marks a release with replicas, stored leases of guests, and a control socket that needs no root.
+	replicates bool
 }
 
 var releases = []release{
@@ -52,7 +56,8 @@ var releases = []release{
 	{commit: "da02fac1", version: "0.6.0", enrols: true, wire7: true, wire8: true, wire9: true, wire10: true, wire11: true},
 	{commit: "ed8dd47a", version: "0.7.0", enrols: true, wire7: true, wire8: true, wire9: true, wire10: true, wire11: true, wire12: true},
 	{commit: "947bef49", version: "0.8.0", enrols: true, wire7: true, wire8: true, wire9: true, wire10: true, wire11: true, wire12: true},
-	{commit: "3fa27bd4", version: "0.9.0", enrols: true, wire7: true, wire8: true, wire9: true, wire10: true, wire11: true, wire12: true},
+	{commit: "3fa27bd4", version: "0.9.0", enrols: true, wire7: true, wire8: true, wire9: true, wire10: true, wire11: true, wire12: true, wire13: true},
+	{commit: "440e4b96", version: "0.10.0", enrols: true, wire7: true, wire8: true, wire9: true, wire10: true, wire11: true, wire12: true, wire13: true, replicates: true},
 }
 
 // A package manager upgrades only to a higher version.
@@ -84,6 +89,7 @@ var checks = []check{
 	{"refusal", checkRefusal}, {"set", checkSet}, {"identities", checkIdentities}, {"note", checkJoinNote},
 	{"stop", checkStop}, {"strict", checkStrictIdentities}, {"tls-site", checkTLSSite}, {"bridge", checkBridge},
 	{"facts", checkJoinFacts}, {"relay", checkBridgeRelay}, {"retained", checkRetained}, {"proofs", checkProofs},
+	{"logs", checkLogs}, {"init", checkInit}, {"leases", checkLeases}, {"replicas", checkReplicas}, {"rootless", checkRootless},
 }
 
 // A report collects the result of a check.

@@ -58,7 +58,7 @@ func compareConfigs(t *testing.T, old, next *build) (breaks []string) {
 		text = boundPort.ReplaceAllStringFunc(text, func(line string) string { return withFreePort(t, line) })
 		must(t, os.WriteFile(config, []byte(text), 0o600))
 		args := []string{"up", "--check", "--config", config}
-		if _, err := old.sheaf(args...); err != nil {
+		if _, err := old.sheaf(args...); err != nil && !old.lacksOnlyPermission(err) {
 			return err
 		}
 		if _, err := next.sheaf(args...); err != nil {
@@ -84,6 +84,12 @@ func compareConfigs(t *testing.T, old, next *build) (breaks []string) {
 		}
 	}
 	return breaks
+}
+
+// lacksOnlyPermission reports whether "up --check" has failed for a valid file. Release 0.10.0 fails for a missing
+// permission, if it finds no other fault.
+func (b *build) lacksOnlyPermission(err error) bool {
+	return b.version == "0.10.0" && strings.Contains(err.Error(), "this user cannot start the gateway")
 }
 
 // withFreePort replaces the port at the end of a quoted address.

@@ -47,6 +47,17 @@
 //	retained  the origins of the bridge's retained messages, across an upgrade and a rollback (this needs user namespaces)
 //	proofs    the proofs of client certificates, across both
 //
+// These checks apply to releases from 0.9.0:
+//
+//	logs  the verdict and "replay --check" for a log with records that are not messages
+//	init  the files that "init -c" creates in /etc/sheaf (this needs user namespaces)
+//
+// These checks apply to releases from 0.10.0:
+//
+//	leases    the stored addresses of guests, across an upgrade and a rollback
+//	replicas  the heartbeats, arrivals and requests to reload of mixed replicas
+//	rootless  an ordinary user's gateway with the default control socket, and the other build's commands
+//
 // Adoption needs a router, so the upgrade tests in e2e check it, together with signed handshakes and client certificates.
 //
 // Separate tests check that split mode and site settings do not disturb a release that has neither.

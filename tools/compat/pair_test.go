@@ -112,6 +112,9 @@ type gateway struct {
 
 // status holds the fields of "sheaf status --json" that the checks read.
 type status struct {
+	Listen        string
+	OtherReplicas int `json:"other_replicas"`
+
 	Peers []struct {
 		Up    bool
 		Error string
@@ -144,10 +147,15 @@ type settings struct{ State, ID, Why string }
 
 // start runs the "hub" or the "site" and waits until it answers on its control socket.
 func (p *pair) start(t *testing.T, b *build, role string) *gateway {
-	g := &gateway{build: b, control: p.path(role + ".sock"), exited: make(chan struct{})}
+	return p.startAt(t, b, role, p.path(role+".sock"))
+}
+
+// startAt is start for a gateway with the given control socket.
+func (p *pair) startAt(t *testing.T, b *build, role, control string) *gateway {
+	g := &gateway{build: b, control: control, exited: make(chan struct{})}
 	ctx, cancel := context.WithCancel(t.Context())
 	g.stop = func() { cancel(); <-g.exited }
-	command := slices.Concat(p.launcher, []string{b.program, "up", "--config", p.path(role + ".toml")})
+	command := slices.Concat(p.launcher, b.commandLine("up", "--config", p.path(role+".toml")))
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 	cmd.Stderr, cmd.WaitDelay = &g.log, hangGuard
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
