@@ -8,6 +8,7 @@ import (
 	"math"
 	"net/http"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -114,6 +115,8 @@ func addHTTP(t *testing.T, facts set, p *pair, basic bool) {
 	}
 }
 
+var digit = regexp.MustCompile(`\d`)
+
 // addMetrics adds the type, label names and label values of sheaf's own metrics.
 func addMetrics(t *testing.T, facts set, text []byte) {
 	parser := expfmt.NewTextParser(model.UTF8Validation)
@@ -127,7 +130,11 @@ func addMetrics(t *testing.T, facts set, text []byte) {
 			var labels []string
 			for _, l := range series.Label {
 				labels = append(labels, l.GetName())
-				facts[fmt.Sprintf("%s{%s=%q}", name, l.GetName(), l.GetValue())] = true
+				value := l.GetValue()
+				if name == "sheaf_bill_end_timestamp_seconds" { // Its labels are times, so only their form can be compared.
+					value = digit.ReplaceAllString(value, "0")
+				}
+				facts[fmt.Sprintf("%s{%s=%q}", name, l.GetName(), value)] = true
 			}
 			facts[fmt.Sprint(name, " ", family.GetType(), " ", labels)] = true
 		}
