@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 func (p *pair) open(port uint16) *Stream {
@@ -42,6 +43,34 @@ func TestOutcomeReachesTheOpener(t *testing.T) {
 		if full := p.site.CanOpen(p.now, keyOf(2)) == ErrFull; full != (want == NoRoom) {
 			t.Errorf("after %v, the peer counts as full: %v", want, full)
 		}
+	}
+}
+
+// A client waits for both frames with its TCP handshake. Without any wait, each client of a storm would cost two frames.
+func TestAskingAndAcceptingWaitOnlyBriefly(t *testing.T) {
+	for burst, want := range map[time.Duration]time.Duration{ms: ms, 2 * ms: 2 * ms, 3 * ms: 2 * ms, 25 * ms: 2 * ms} {
+		p := newPair(t)
+		p.site.SetBurst(burst)
+		p.hub.SetBurst(burst)
+		wantOneFrame := func(e *end, act func(client uint16)) {
+			t.Helper()
+			began := p.now
+			act(0)
+			p.now += want / 2
+			act(1)
+			if wait := e.Deadline() - began; wait != want {
+				t.Errorf("with a burst of %v, the frame waits for %v, want %v", burst, wait, want)
+			}
+			if f := p.pass(e); len(f.segments) != 2 {
+				t.Errorf("with a burst of %v, the frame has %d segments, want 2", burst, len(f.segments))
+			}
+		}
+		wantOneFrame(p.site, func(client uint16) {
+			if _, err := p.site.Ask(p.now, keyOf(1+client)); err != nil {
+				t.Fatal(err)
+			}
+		})
+		wantOneFrame(p.hub, func(client uint16) { p.hub.accepted[client].Connect(p.now, Delivery{burst, Reply}) })
 	}
 }
 
