@@ -257,6 +257,20 @@ func TestEvictedTopicIsCountedAgain(t *testing.T) {
 	}
 }
 
+func TestRetransmissionDoesNotHideAnEvictedTopic(t *testing.T) {
+	a := account{stats: &Stats{}, byEvent: true}
+	key, rest := EventKey{Protocol: 1, Event: "a"}, &EventStats{}
+	a.event(spanIn(5, 77, 0, "a")).mergedInto = rest
+	delete(a.stats.Messages, key)
+	clear(a.stats.parts)
+	if a.event(spanIn(5, 77, 0, "")) != rest {
+		t.Error("the retransmission is not counted in the rest")
+	}
+	if got := a.event(spanIn(5, 77, 0, "a")); got != a.stats.Messages[key] {
+		t.Error("the next message is not counted under its topic")
+	}
+}
+
 // The parts add up to the bytes of the frames and of the packets, for any traffic.
 func TestPartsComeToTheWhole(t *testing.T) {
 	p := newPair(t, Config{})

@@ -5,9 +5,11 @@ import (
 	"slices"
 	"testing"
 
+	"sheaf/engine/aggregate/codec"
 	"sheaf/engine/aggregate/codec/codectest"
 	"sheaf/engine/aggregate/seal"
 	"sheaf/engine/aggregate/seal/sealtest"
+	"sheaf/internal/base/frametrace"
 )
 
 // A message counts once under its topic, wherever TLS records or TCP segments split it.
@@ -40,6 +42,44 @@ func TestSplitTopicIsCounted(t *testing.T) {
 			if want := "map[plant/7:1 plant/line-0:4 plant/line-1:4 plant/line-2:4]"; fmt.Sprint(got) != want {
 				t.Fatalf("%+v: counted %v, want %s", split, got, want)
 			}
+		}
+	}
+}
+
+// The second record looks like a PUBLISH, whose topic is the password.
+func TestResentRecordOfALoginIsNoTopic(t *testing.T) {
+	l, conns := fanout(t, seal.AES128GCM13, 1)
+	conns[0].Data(sealtest.Client, []byte("\x10\x31\x00\x04MQTT\x04\xc2\x00\x3c\x00\x05meter\x00\x08sensor"))
+	l.pass(0, conns[0].Segments(false, false))
+	conns[0].Data(sealtest.Client, []byte("02\x00\x14made-up-word-of-mine"))
+	second := conns[0].Segments(false, false)
+	l.pass(0, second)
+	l.pass(0, second)
+	l.settle(l.time)
+	merger, publishes := &l.ends[sealtest.Client].Merger, 0
+	for key := range merger.Stats().Messages {
+		if key.Event != "" {
+			t.Errorf("%q is listed as a topic", key.Event)
+		}
+		if merger.cfg.Registry.MessageName(key.Protocol, key.Name) == "PUBLISH" {
+			publishes++
+		}
+	}
+	if publishes != 1 {
+		t.Errorf("%d rows count a PUBLISH, so the resent record was not taken for one", publishes)
+	}
+}
+
+// Whoever prints a trace needs the topic to hide the bodies that hold credentials.
+func TestTraceHasTheTopicOfAResentMessage(t *testing.T) {
+	const topic = "$CONTROL/dynamic-security/v1"
+	m := newMerger(t, Config{})
+	m.trace = &mergeTrace{frame: new(frametrace.Frame), topics: map[*codec.Span]topicNames{}}
+	for i := range 2 {
+		add(t, m, 0, segment{Flags: 0x18, Payload: codectest.Publish(topic, "a password", 0)}.Packet())
+		m.Flush(nil, 0, FlushEnd)
+		if got := m.trace.frame.Advice[i][0].Topic; got != topic {
+			t.Errorf("transmission %d has the topic %q", i+1, got)
 		}
 	}
 }

@@ -20,7 +20,7 @@ type traceObserver interface {
 // trace makes both directions of a new Lane fill in the observer's record. The table may be nil.
 func (l *Lane) trace(o traceObserver, table *seal.Table) {
 	f, x := o.Trace(), &l.Expander
-	l.Merger.trace = &mergeTrace{frame: f, otherTopics: map[*codec.Span]string{}}
+	l.Merger.trace = &mergeTrace{frame: f, topics: map[*codec.Span]topicNames{}}
 	x.trace = f
 	x.decoder.Trace(f)
 	x.decoder.OnArrival = func(a *codec.Arrival) {
@@ -38,16 +38,18 @@ func (l *Lane) trace(o traceObserver, table *seal.Table) {
 // A mergeTrace fills in the Merger's part of a frame's record.
 type mergeTrace struct {
 	frame *frametrace.Frame
-	// otherTopics has the second names of the pending spans. A field in codec.Span would cost every gateway memory.
-	otherTopics map[*codec.Span]string
+	// topics has the names of the pending spans. A codec.Span lacks the second name, which would cost every gateway
+	// memory, and has no name if its bytes were rescanned.
+	topics map[*codec.Span]topicNames
 }
+
+// topicNames holds the Event and the OtherEvent of a parsers.Span.
+type topicNames struct{ name, other string }
 
 // group takes a new group, and the spans that it was made from.
 func (t *mergeTrace) group(g *codec.Group, spans []parsers.Span) {
 	for i := range spans {
-		if other := spans[i].OtherEvent; len(other) > 0 {
-			t.otherTopics[&g.Spans[i]] = string(other)
-		}
+		t.topics[&g.Spans[i]] = topicNames{string(spans[i].Event), string(spans[i].OtherEvent)}
 	}
 }
 
@@ -59,9 +61,9 @@ func (t *mergeTrace) advice(groups []codec.Group) {
 		for k := range spans {
 			s := &spans[k]
 			advice[k] = frametrace.Advice{
-				Protocol: uint8(s.Protocol), Name: s.Name, Topic: string(s.Event), Key: s.Key,
+				Protocol: uint8(s.Protocol), Name: s.Name, Topic: t.topics[s].name, Key: s.Key,
 				Continued: s.At > 0, Encrypted: s.Encrypted, Header: min(s.Split, len(s.Body)),
-				OtherTopic: t.otherTopics[s],
+				OtherTopic: t.topics[s].other,
 				Identifies: s.Front.Identifies(s.At),
 				HeaderBits: groups[i].Cost.Topics / float64(len(spans)),
 			}
@@ -71,7 +73,7 @@ func (t *mergeTrace) advice(groups []codec.Group) {
 		}
 		t.frame.Advice = append(t.frame.Advice, advice)
 	}
-	clear(t.otherTopics)
+	clear(t.topics)
 }
 
 // traceSizes records how the bytes b of a decoded frame are divided.

@@ -144,6 +144,9 @@ func (s *Scanner) scanRange(a *codec.Arrival, f *flow, spans *[]parsers.Span, fr
 			*spans = append((*spans)[:0], parsers.OpaqueSpan(len(b)))
 		case f == &s.shared && stream.Protocol() != parsers.Opaque:
 			*spans = stream.RescanInner(b, (*spans)[:0])
+			for i := range *spans { // These bytes are new, and the flows that share a parser have no other source of names.
+				(*spans)[i].Rescanned = false
+			}
 		case a.Group.Opened:
 			*spans = stream.ScanInner(s.registry, &seg.Key, b, (*spans)[:0])
 		default:

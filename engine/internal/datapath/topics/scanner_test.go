@@ -235,6 +235,65 @@ func TestManyTopics(t *testing.T) {
 }
 
 // withAlias returns an MQTT 5 PUBLISH that sets or uses a topic alias.
+// sentAndReceived returns the messages of each named topic, as the sender and the receiver of a lane have counted them.
+func sentAndReceived(site, hub *end) (sent, received map[string]uint64) {
+	byName := func(all map[aggregate.EventKey]*aggregate.EventStats) map[string]uint64 {
+		counts := map[string]uint64{}
+		for key, stats := range all {
+			if key.Event != "" {
+				counts[key.Event] += stats.Messages
+			}
+		}
+		return counts
+	}
+	all, _ := hub.counter.Snapshot()
+	return byName(site.Merger.Stats().Messages), byName(all)
+}
+
+// The digit at the end of the user name looks like the start of a PUBLISH, whose topic is the password.
+func TestResentPieceOfALoginIsNoTopic(t *testing.T) {
+	for _, password := range []string{"made-up-word-of-mine", strings.Repeat("made-up-", 6)} {
+		body := "\x00\x04MQTT\x04\xc2\x00\x3c\x00\x05meter\x00\x08sensor02\x00" + string(rune(len(password))) + password
+		login := append([]byte{0x10, byte(len(body))}, body...)
+		site, hub := newEnd(t, aggregate.Config{}), newEnd(t, aggregate.Config{})
+		for cut := 1; cut < len(login); cut++ {
+			c := newClient(cut)
+			first, second := c.write(login[:cut]), c.write(login[cut:])
+			site.send(t, hub, first, second, second)
+		}
+		if sent, received := sentAndReceived(site, hub); len(sent)+len(received) > 0 {
+			t.Errorf("the sender lists %v, and the receiver %v", sent, received)
+		}
+	}
+}
+
+func TestLateAndResentMessagesKeepTheirTopics(t *testing.T) {
+	site, hub := newEnd(t, aggregate.Config{}), newEnd(t, aggregate.Config{})
+	c := newClient(0)
+	publish := func(topic string) []byte { return c.write(codectest.Publish(topic, "21.5", 0)) }
+	first, late, other := publish("plant/other"), publish("plant/late"), publish("plant/other")
+	for _, packet := range [][]byte{first, other, late, publish("plant/late"), publish("plant/late"), other} {
+		site.send(t, hub, packet)
+	}
+	// The sender has counted the late message before it knew the name.
+	const want = "map[plant/late:2 plant/other:3] map[plant/late:3 plant/other:3]"
+	if got := fmt.Sprint(sentAndReceived(site, hub)); got != want {
+		t.Errorf("the sender and the receiver list %s, want %s", got, want)
+	}
+}
+
+func TestFlowThatSharesAParserNamesItsTopic(t *testing.T) {
+	const flows = 3000
+	site, hub := newEnd(t, aggregate.Config{Compression: -1}), newEnd(t, aggregate.Config{})
+	for i := range flows {
+		site.send(t, hub, newClient(i).write(codectest.Publish("plant/all", "21.5", 0)))
+	}
+	site.send(t, hub, newClient(flows).write(codectest.Publish("plant/last", "21.5", 0)))
+	if got := hub.publishes(); got["plant/last"].Messages != 1 || hub.scanner.shared.outer.Protocol() == parsers.Opaque {
+		t.Errorf("the receiver lists %v, or no flow has shared a parser", got)
+	}
+}
+
 func withAlias(topic string, alias int) []byte {
 	return codectest.Publish(topic, string([]byte{3, 0x23, 0, byte(alias), '1'}), 0)
 }
