@@ -47,6 +47,17 @@ func TestWaysAfterAFaultOfTheHosts(t *testing.T) {
 	}
 }
 
+// The hub starts without the key that the broker still presents. The broker's reload disconnects nobody.
+func TestWaysAfterALateReloadOfTheBroker(t *testing.T) {
+	newSimulator(t).runWays(t, &adoptionCase{
+		Split: true, Broker: brokerSpec{TLS: tlsEndsAtSite}, Devices: []deviceSpec{steadyPublisher, steadySubscriber},
+		Faults: []incident{
+			{Kind: hubRenewsFirst, At: firstSession + 20*sec, Length: 2 * minute},
+			{Kind: hubRestarts, At: firstSession + 30*sec, Length: sec},
+		},
+	}, decryptedAtSite, decryptedAtSite)
+}
+
 // With exact replay, which CI runs, each case lasts into its third day. That takes a minute.
 func TestWaysOfDevicesThatNeedTrials(t *testing.T) {
 	skipIfShort(t)

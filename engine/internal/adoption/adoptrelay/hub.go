@@ -253,6 +253,8 @@ func (h *Hub) Run(ctx context.Context, listener Listener) {
 	if netstack.HasStack {
 		h.proofs.Sweep()
 	}
+	var rechecks sync.WaitGroup
+	defer rechecks.Wait()
 	polls := time.Tick(tlsterm.PollInterval) // A look-up or a new entry must not postpone the next poll.
 	var lookups <-chan time.Time
 	for isDue := func(string) bool { return true }; ctx.Err() == nil; {
@@ -261,15 +263,15 @@ func (h *Hub) Run(ctx context.Context, listener Listener) {
 			lookups = time.After(hostnames.Interval)
 		}
 		isDue = h.names.IsNew
-		if h.await(ctx, polls, lookups) {
+		if h.await(ctx, polls, lookups, &rechecks) {
 			lookups, isDue = nil, func(string) bool { return true }
 		}
 	}
 }
 
 // await polls the certificates until ctx ends, the entries change or the look-ups are due. It reports true in the last
-// case.
-func (h *Hub) await(ctx context.Context, polls, lookups <-chan time.Time) (due bool) {
+// case. The handshakes that it starts run in the group rechecks.
+func (h *Hub) await(ctx context.Context, polls, lookups <-chan time.Time, rechecks *sync.WaitGroup) (due bool) {
 	for {
 		var poll <-chan time.Time
 		if !h.isEmpty() {
@@ -283,6 +285,7 @@ func (h *Hub) await(ctx context.Context, polls, lookups <-chan time.Time) (due b
 			for _, s := range h.standIns() {
 				s.Poll()
 				s.EndDetours()
+				s.Recheck(ctx, rechecks)
 			}
 			h.proofs.Save()
 		case <-lookups:

@@ -194,6 +194,9 @@ func (h *Hub) interceptFor(client, server netip.AddrPort, asker tlsterm.Asker) *
 		t.standIn.Prepare(i, &tlsterm.Device{
 			Address: client.Addr(), Dialled: server.Addr(), Site: &g.tls, Proofs: proved, Asker: asker,
 			CheckSigning: func(leaf *x509.Certificate) error { return g.site.checkSigning(g.target.Load(), leaf) },
+			DialServer: func(ctx context.Context) (net.Conn, error) {
+				return h.cfg.Network.Dial(ctx, g.target.Load().backend.String())
+			},
 		})
 	}
 	return i

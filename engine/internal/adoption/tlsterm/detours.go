@@ -27,6 +27,8 @@ type detour struct {
 	// isOver reports whether the reason may have ended.
 	isOver func() bool
 	reset  func()
+	// recheck is nil unless the reason is a certificate whose key the hub lacks.
+	recheck *recheck
 
 	// testedAt is when isOver last reported false, and isForced is set if the operator has said that the broker has changed.
 	// The lock of detours guards both.
@@ -68,6 +70,18 @@ func (s *detours) remove(d *detour) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.all, d)
+}
+
+// findRecheck returns the first recheck of a detour that take accepts, or nil.
+func (s *detours) findRecheck(take func(*recheck) bool) *recheck {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for d := range s.all {
+		if d.recheck != nil && take(d.recheck) {
+			return d.recheck
+		}
+	}
+	return nil
 }
 
 // resetSome resets connections that are due, each once, and returns their number.

@@ -19,7 +19,7 @@ import (
 	"sheaf/netstack"
 )
 
-// PollInterval is how often [StandIn.Poll] and [StandIn.EndDetours] should be called.
+// PollInterval is how often [StandIn.Poll], [StandIn.EndDetours] and [StandIn.Recheck] should be called.
 const PollInterval = 2 * time.Second
 
 // faultTime is how long the status reports that the broker's answer has kept a connection encrypted.
@@ -143,6 +143,7 @@ func (s *StandIn) use(pair *brokercert.Pair) {
 	s.pair, s.pairs = pair, append(s.pairs[max(0, len(s.pairs)+1-maxPairs):], pair)
 	s.present(pair.Certificate)
 	s.renew()
+	s.profiles.shortenPause()
 	s.log.Info("read the certificate of an adopted server", "server", s.server, "certificate_until", pair.Leaf.NotAfter, "copy", pair.IsCopy)
 }
 
@@ -225,8 +226,11 @@ func (s *StandIn) encryptedBecause() error {
 	switch last := s.profiles.lastObstacle(); {
 	case s.pair != nil && time.Now().After(s.pair.Leaf.NotAfter):
 		return fmt.Errorf("connections stay encrypted, because the hub's certificate expired on %s", s.pair.Leaf.NotAfter.UTC().Format(time.DateTime))
-	case time.Since(last.at) < faultTime:
+	case time.Since(last.at) >= faultTime:
+		return nil
+	case last.unknownLeaf() != nil:
+		return fmt.Errorf("connections stay encrypted, because %w; %s", last.why, cureByReload)
+	default:
 		return fmt.Errorf("connections stay encrypted, because %w", last.why)
 	}
-	return nil
 }
