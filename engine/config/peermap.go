@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"sheaf/engine/internal/datapath/prefixmap"
+	"sheaf/internal/base/cidr"
 )
 
 // PeerMap parses a peer's map key. It returns nil if the peer has none.
@@ -43,5 +44,5 @@ func (p *Peer) addMapping(m *prefixmap.Map, key string) error {
 
 // allows reports whether one of the peer's subnets contains all of inner.
 func (p *Peer) allows(inner netip.Prefix) bool {
-	return slices.ContainsFunc(p.Allowed, func(a Prefix) bool { return a.Bits() <= inner.Bits() && a.Contains(inner.Addr()) })
+	return slices.ContainsFunc(p.Allowed, func(a Prefix) bool { return cidr.Covers(a.Prefix, inner) })
 }

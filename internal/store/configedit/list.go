@@ -168,3 +168,12 @@ func listAt(value *unstable.Node) (a list, ok bool) {
 	}
 	return a, len(a.items) > 0
 }
+
+// List formats validated values as a TOML array of strings.
+func List[T any](values []T) string {
+	quoted := make([]string, len(values))
+	for i, v := range values {
+		quoted[i] = strconv.Quote(fmt.Sprint(v))
+	}
+	return "[" + strings.Join(quoted, ", ") + "]"
+}

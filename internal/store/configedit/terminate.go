@@ -5,8 +5,9 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
+
+	"sheaf/internal/base/cidr"
 )
 
 // Terminated lists the servers to which a hub in userspace mode connects for its sites.
@@ -17,7 +18,7 @@ type Terminated struct {
 
 // AddPrefix adds a prefix in place of those inside it, because they may not overlap. It reports whether the prefix was missing.
 func (t *Terminated) AddPrefix(p netip.Prefix) bool {
-	if slices.ContainsFunc(t.Prefixes, func(have netip.Prefix) bool { return have.Overlaps(p) && have.Bits() <= p.Bits() }) {
+	if cidr.AnyCovers(t.Prefixes, p) {
 		return false
 	}
 	t.Prefixes = append(slices.DeleteFunc(t.Prefixes, p.Overlaps), p)
@@ -39,14 +40,11 @@ func (t *Terminated) AddOwnPort(server netip.AddrPort) bool {
 
 // Values returns the TOML values for the keys prefixes and map of [terminate].
 func (t *Terminated) Values() (prefixes, targets string) {
-	var list, pairs []string
-	for _, p := range t.Prefixes {
-		list = append(list, strconv.Quote(p.String()))
-	}
+	var pairs []string
 	for _, from := range slices.Sorted(maps.Keys(t.Map)) {
 		pairs = append(pairs, fmt.Sprintf("%q = %q", from, t.Map[from]))
 	}
-	return "[" + strings.Join(list, ", ") + "]", "{" + strings.Join(pairs, ", ") + "}"
+	return List(t.Prefixes), "{" + strings.Join(pairs, ", ") + "}"
 }
 
 // Apply writes the servers into the text of a configuration.

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"sheaf/engine/config"
+	"sheaf/internal/base/cidr"
 )
 
 // Access derives what a site may reach and what it routes to the hub. The reach keys of the fleet's and
@@ -81,7 +82,7 @@ func (a Access) extendRoutes(routes []netip.Prefix) (_ []netip.Prefix, err error
 	routes = slices.Clone(routes)
 	for _, destination := range a.added() {
 		switch route := RouteTo(destination); {
-		case isCovered(route, routes), slices.Contains(a.ownLANs, route):
+		case cidr.AnyCovers(routes, route), slices.Contains(a.ownLANs, route):
 		case a.containsEndpoint(route):
 			err = fmt.Errorf("reach: a route to %s would include the address at which sites dial a hub: use the hub's tunnel address or a narrower prefix", destination)
 		case len(routes) >= config.MaxEnrolPrefixes:
@@ -101,7 +102,7 @@ func (a Access) sentRoutes() []netip.Prefix {
 	for _, destination := range a.added() {
 		route := RouteTo(destination)
 		isServed := slices.ContainsFunc(routes, func(wide netip.Prefix) bool { return a.canStandFor(wide, route) })
-		isUsable := isCovered(route, routes) && !slices.Contains(a.ownLANs, route) && !a.containsEndpoint(route)
+		isUsable := cidr.AnyCovers(routes, route) && !slices.Contains(a.ownLANs, route) && !a.containsEndpoint(route)
 		if !isServed && isUsable && len(routes) < config.MaxEnrolPrefixes {
 			routes = append(routes, route)
 		}
@@ -111,7 +112,7 @@ func (a Access) sentRoutes() []netip.Prefix {
 
 // canStandFor reports whether a site that has been sent the wide route gains nothing from the narrow one.
 func (a Access) canStandFor(wide, narrow netip.Prefix) bool {
-	if !isCovered(narrow, []netip.Prefix{wide}) {
+	if !cidr.Covers(wide, narrow) {
 		return false
 	}
 	// A site has accepted these routes when it joined.
@@ -140,7 +141,7 @@ func (a Access) SendsRoutes() bool { return len(a.routesKey()) > 0 || a.addsRout
 
 // LostRoutes returns the routes of an earlier access that this one no longer covers.
 func (a Access) LostRoutes(earlier Access) []netip.Prefix {
-	return slices.DeleteFunc(earlier.Routes(), func(p netip.Prefix) bool { return isCovered(p, a.Routes()) })
+	return slices.DeleteFunc(earlier.Routes(), func(p netip.Prefix) bool { return cidr.AnyCovers(a.Routes(), p) })
 }
 
 // NewDestinations returns the added destinations that an earlier access lacked.

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"sheaf/engine/config"
+	"sheaf/internal/base/cidr"
 )
 
 func TestReachIsAddedAndTakenBack(t *testing.T) {
@@ -108,7 +109,7 @@ func TestRoutesInsideAWideOneTakeOnlySpareRoom(t *testing.T) {
 		}
 	}
 	h.must(h.change(fleet, "reach+=10.5.0.0/24"))
-	if routes := h.open(fleet).Access().sentRoutes(); len(routes) != config.MaxEnrolPrefixes || !isCovered(parsePrefix("10.5.0.0/24"), routes) {
+	if routes := h.open(fleet).Access().sentRoutes(); len(routes) != config.MaxEnrolPrefixes || !cidr.AnyCovers(routes, parsePrefix("10.5.0.0/24")) {
 		t.Errorf("routes %v", routes)
 	}
 }

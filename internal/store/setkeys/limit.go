@@ -11,6 +11,7 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
+	"sheaf/internal/base/cidr"
 	"sheaf/internal/core/binding"
 	"sheaf/internal/store/sitekeys"
 )
@@ -83,7 +84,7 @@ func windowLimits(all []status.Setting, heartbeat time.Duration, keys []string) 
 // unroutedDestinations returns the added destinations for which the hub cannot give a site a route.
 func unroutedDestinations(a Access) []string {
 	routes := a.Routes()
-	return slices.DeleteFunc(a.added(), func(destination string) bool { return isCovered(RouteTo(destination), routes) })
+	return slices.DeleteFunc(a.added(), func(destination string) bool { return cidr.AnyCovers(routes, RouteTo(destination)) })
 }
 
 // siteGateways returns the added destinations that are on a site's gateway.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"sheaf/engine/config"
+	"sheaf/internal/base/cidr"
 	"sheaf/internal/store/configedit"
 )
 
@@ -21,7 +22,7 @@ func (f *File) Subnets() []Subnet {
 	all := f.mappings()
 	for _, p := range config.List(f.peer.Allowed) {
 		isMapped := slices.ContainsFunc(all, func(s Subnet) bool { return s.AtHub == p })
-		isTunnelAddress := f.cfg.Enrol != nil && p.IsSingleIP() && isCovered(p, config.List(f.cfg.Enrol.Pool))
+		isTunnelAddress := f.cfg.Enrol != nil && p.IsSingleIP() && cidr.AnyCovers(config.List(f.cfg.Enrol.Pool), p)
 		if !isMapped && !isTunnelAddress {
 			all = append(all, Subnet{p, p})
 		}
@@ -97,9 +98,4 @@ func parsePrefix(text string) netip.Prefix {
 		return netip.Prefix{}
 	}
 	return p.Prefix
-}
-
-// isCovered reports whether p lies within one of the prefixes.
-func isCovered(p netip.Prefix, by []netip.Prefix) bool {
-	return slices.ContainsFunc(by, func(outer netip.Prefix) bool { return outer.Bits() <= p.Bits() && outer.Contains(p.Addr()) })
 }

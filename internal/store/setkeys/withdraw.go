@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"sheaf/engine/config"
+	"sheaf/internal/base/cidr"
 )
 
 // This file lets reach-= withdraw the destinations that sites were created with. Init writes those into [enrol], and
@@ -102,14 +103,14 @@ func (f *File) narrowRoutes(routes []netip.Prefix) (narrowed []netip.Prefix, isC
 	permitted = f.remaining(union(nil, permitted))
 	for _, route := range routes {
 		isWithdrawn := slices.ContainsFunc(f.withdrawn, func(item string) bool { return RouteTo(item) == route })
-		isNeeded := slices.ContainsFunc(permitted, func(item string) bool { return item == "local" || isCovered(route, []netip.Prefix{RouteTo(item)}) })
-		if !isWithdrawn || isNeeded || isCovered(route, config.List(f.cfg.Enrol.Pool)) {
+		isNeeded := slices.ContainsFunc(permitted, func(item string) bool { return item == "local" || cidr.Covers(RouteTo(item), route) })
+		if !isWithdrawn || isNeeded || cidr.AnyCovers(config.List(f.cfg.Enrol.Pool), route) {
 			narrowed = append(narrowed, route)
 			continue
 		}
 		isChanged = true
 		for _, item := range permitted {
-			if inner := RouteTo(item); route.Overlaps(inner) && !slices.Contains(routes, inner) && !isCovered(inner, narrowed) {
+			if inner := RouteTo(item); route.Overlaps(inner) && !slices.Contains(routes, inner) && !cidr.AnyCovers(narrowed, inner) {
 				narrowed = append(narrowed, inner)
 			}
 		}

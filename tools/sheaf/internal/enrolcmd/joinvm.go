@@ -5,11 +5,10 @@ import (
 	"io"
 	"net/netip"
 	"slices"
-	"strconv"
-	"strings"
 
 	"sheaf/engine"
 	"sheaf/engine/config"
+	"sheaf/internal/base/cidr"
 	"sheaf/internal/base/durable"
 	"sheaf/internal/base/usertext"
 	"sheaf/internal/store/configedit"
@@ -33,7 +32,7 @@ func (c *joinCommand) withoutGuests(subnets []netip.Prefix) []netip.Prefix {
 	if err != nil || cfg.VM == nil {
 		return subnets
 	}
-	return slices.DeleteFunc(slices.Clone(subnets), func(p netip.Prefix) bool { return isWithin(p, config.GuestNetworks(cfg.VM)) })
+	return slices.DeleteFunc(slices.Clone(subnets), func(p netip.Prefix) bool { return cidr.AnyCovers(config.GuestNetworks(cfg.VM), p) })
 }
 
 // addGuests applies --vm to the configuration of a site that has joined. It returns the [vm] table, or nil without the flag.
@@ -94,12 +93,12 @@ func (c *joinCommand) withGuests(text string, g *engine.Grant) (string, error) {
 	}
 	networks, err := c.vm.choose(g, c.attached(), current)
 	if err == nil && !slices.Equal(networks, current) {
-		text, err = configedit.Set(text, "vm", "address", tomlList(routerAddresses(networks)))
+		text, err = configedit.Set(text, "vm", "address", configedit.List(routerAddresses(networks)))
 	}
 	if err != nil || configedit.Has(text, "vm.dns") {
 		return text, err
 	}
-	return configedit.Set(text, "vm", "dns", tomlList(c.host.Resolvers()))
+	return configedit.Set(text, "vm", "dns", configedit.List(c.host.Resolvers()))
 }
 
 // routerAddresses returns the gateway's address in each of the guests' networks.
@@ -112,14 +111,6 @@ func routerAddresses(networks []netip.Prefix) (addresses []netip.Prefix) {
 		addresses = append(addresses, netip.PrefixFrom(n.Masked().Addr().Next(), bits))
 	}
 	return addresses
-}
-
-func tomlList[T fmt.Stringer](values []T) string {
-	var quoted []string
-	for _, v := range values {
-		quoted = append(quoted, strconv.Quote(v.String()))
-	}
-	return "[" + strings.Join(quoted, ", ") + "]"
 }
 
 // explainGuests shows what --vm has chosen, and the next step.

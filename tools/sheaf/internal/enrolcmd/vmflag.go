@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"sheaf/engine"
+	"sheaf/internal/base/cidr"
 	"sheaf/netstack"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
@@ -56,7 +57,7 @@ func (v *vmFlag) takeNetworks(args []string) (others []string) {
 // choose returns the guests' networks. It never takes a network to which the host is attached, because the devices
 // there would lose the tunnel. It keeps the current networks if the hub knows one of them.
 func (v *vmFlag) choose(g *engine.Grant, attached, current []netip.Prefix) ([]netip.Prefix, error) {
-	isGranted := func(p netip.Prefix) bool { return isWithin(p, g.Subnets) }
+	isGranted := func(p netip.Prefix) bool { return cidr.AnyCovers(g.Subnets, p) }
 	isAttached := func(p netip.Prefix) bool { return slices.ContainsFunc(attached, p.Overlaps) }
 	addSubnet := "run on the hub: sudo sheaf peer add-subnet " + display.ShellQuote(g.Name)
 	for _, p := range v.named {
@@ -81,9 +82,4 @@ func (v *vmFlag) choose(g *engine.Grant, attached, current []netip.Prefix) ([]ne
 		return nil, fmt.Errorf("each of %s could be the guests' network; name it, as in --vm=%v", display.List(free), free[0])
 	}
 	return free, nil
-}
-
-// isWithin reports whether one of the networks contains all of p.
-func isWithin(p netip.Prefix, networks []netip.Prefix) bool {
-	return slices.ContainsFunc(networks, func(n netip.Prefix) bool { return n.Bits() <= p.Bits() && n.Contains(p.Addr()) })
 }

@@ -10,6 +10,7 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/config"
 	"sheaf/internal/base/boundedfile"
+	"sheaf/internal/base/cidr"
 	"sheaf/internal/store/configedit"
 	"sheaf/internal/store/setkeys"
 )
@@ -50,7 +51,7 @@ func (c *command) terminatedWith(added []string) (servers configedit.Terminated,
 		route := setkeys.RouteTo(destination)
 		server, _ := netip.ParseAddrPort(destination) // A prefix leaves it zero.
 		isOwn := slices.ContainsFunc(pools, func(p netip.Prefix) bool { return p.Addr().Next() == server.Addr() })
-		isAtSite := slices.ContainsFunc(atSites, func(p netip.Prefix) bool { return p.Overlaps(route) && p.Bits() <= route.Bits() })
+		isAtSite := cidr.AnyCovers(atSites, route)
 		if isAtSite && !isOwn || c.hasTableFor(server) {
 			continue
 		}
