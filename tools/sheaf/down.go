@@ -33,6 +33,7 @@ configuration, sites, bills and other state. It then prints the commands that
 undo what you have pasted, such as firewall rules and a broker's listener.
 
 Your own files, symbolic links, and files that another configuration uses stay.
+So does a key or CA file that init or join has not written.
 If a purge fails, fix the cause and repeat it. A hub's files stay while another
 replica is running, so run the command on each replica. The sites' files stay if
 the fleet has another named hub, or if you have moved peers_dir elsewhere.`,

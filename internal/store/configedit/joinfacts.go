@@ -31,9 +31,11 @@ type JoinFacts struct {
 type storedJoinFacts struct {
 	Version int `json:"version"`
 	JoinFacts
+	Written Written `json:"written,omitzero"`
 }
 
-// JoinFactsPath returns the file with the facts for a configuration file.
+// JoinFactsPath returns the file with the facts for a configuration file. A hub's file has the same name as a site's, so
+// that sheaf 0.10.0 can purge it.
 func JoinFactsPath(configFile string) string {
 	return strings.TrimSuffix(configFile, filepath.Ext(configFile)) + ".join"
 }
@@ -41,35 +43,44 @@ func JoinFactsPath(configFile string) string {
 // ReadJoinFacts returns the stored facts of a configuration file, or else those in its comments. They are zero if join
 // has not written the configuration. If the stored file is unusable, the comments' facts are returned with the error.
 func ReadJoinFacts(configFile string) (JoinFacts, error) {
+	stored, err := readStored(configFile)
+	return stored.JoinFacts, err
+}
+
+func readStored(configFile string) (storedJoinFacts, error) {
 	path := JoinFactsPath(configFile)
-	stored, err := boundedfile.Read(path, config.MaxFileSize)
+	b, err := boundedfile.Read(path, config.MaxFileSize)
 	if err == nil {
-		var facts JoinFacts
-		if facts, err = parseJoinFacts(stored); err == nil {
-			return facts, nil
+		var stored storedJoinFacts
+		if stored, err = parseJoinFacts(b); err == nil {
+			return stored, nil
 		}
 		err = fmt.Errorf("%s: %w", path, err)
 	} else if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}
 	text, _ := usertext.ReadFile(configFile, config.MaxFileSize) // Whoever loads the configuration reports that error.
-	return parseComments(string(text)), err
+	return storedJoinFacts{JoinFacts: parseComments(string(text))}, err
 }
 
-func parseJoinFacts(b []byte) (JoinFacts, error) {
-	var stored storedJoinFacts
+func parseJoinFacts(b []byte) (stored storedJoinFacts, _ error) {
 	if err := json.Unmarshal(b, &stored); err != nil {
-		return JoinFacts{}, fmt.Errorf(`the file is damaged (%w); delete it, and run "sheaf join" again`, err)
+		return storedJoinFacts{}, fmt.Errorf(`the file is damaged (%w); delete it, and at a site run "sheaf join" again`, err)
 	}
 	if stored.Version != joinFactsVersion {
-		return JoinFacts{}, fmt.Errorf("this release of sheaf cannot read format %d", stored.Version)
+		return storedJoinFacts{}, fmt.Errorf("this release of sheaf cannot read format %d", stored.Version)
 	}
-	return stored.JoinFacts, nil
+	return stored, nil
 }
 
 // Store writes the facts beside a configuration file, unless they are there already. They hold no secret.
 func (f JoinFacts) Store(configFile string) error {
-	text, _ := json.MarshalIndent(storedJoinFacts{joinFactsVersion, f}, "", "\t") // This type cannot fail.
+	return storedJoinFacts{JoinFacts: f, Written: ReadWritten(configFile)}.store(configFile)
+}
+
+func (s storedJoinFacts) store(configFile string) error {
+	s.Version = joinFactsVersion
+	text, _ := json.MarshalIndent(s, "", "\t") // This type cannot fail.
 	text = append(text, '\n')
 	path := JoinFactsPath(configFile)
 	if old, _ := boundedfile.Read(path, config.MaxFileSize); string(old) == string(text) {
@@ -77,6 +88,9 @@ func (f JoinFacts) Store(configFile string) error {
 	}
 	return durable.Replace(path, text, durable.Public)
 }
+
+// KeyID returns the part of a fingerprint that [JoinFacts] has as its Key.
+func KeyID(fingerprint string) string { return fmt.Sprintf("%.15s", fingerprint) }
 
 // Invited returns Note, or the zero value.
 func (f JoinFacts) Invited() JoinNote {

@@ -47,7 +47,7 @@ func FuzzJoinFacts(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		parseComments(text)
 		facts, err := parseJoinFacts([]byte(text))
-		if err != nil && facts != (JoinFacts{}) {
+		if err != nil && facts.JoinFacts != (JoinFacts{}) {
 			t.Errorf("got %+v with %v", facts, err)
 		}
 	})

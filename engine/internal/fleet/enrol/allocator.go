@@ -8,6 +8,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/host/tabledir"
+	"sheaf/internal/base/cidr"
 )
 
 // quarantine is how long a released prefix is kept from other sites. Until then, brokers may still
@@ -30,13 +31,13 @@ func (al allocator) assign(e *Entry, req *request) (a Assignment, err error) {
 	for _, pool := range config.List(al.cfg.Enrol.Pool) {
 		avoid := slices.Concat(al.reserved(pool), hostPrefixes(req.Addresses))
 		for _, lan := range req.LANs {
-			if pool.Overlaps(lan) && !covers(lan, pool) {
+			if pool.Overlaps(lan) && !cidr.Covers(lan, pool) {
 				avoid = append(avoid, lan.Masked())
 			}
 		}
 		p, ok := al.choose(a.Name, pool, pool.Addr().BitLen(), func(match func(tenure) bool) []netip.Prefix {
 			// A peer's prefix that covers the whole pool is a route, and the pool is more specific.
-			return append(slices.DeleteFunc(al.leaseLog.overlapping(pool, match), func(p netip.Prefix) bool { return covers(p, pool) }), avoid...)
+			return append(slices.DeleteFunc(al.leaseLog.overlapping(pool, match), func(p netip.Prefix) bool { return cidr.Covers(p, pool) }), avoid...)
 		})
 		if !ok {
 			return a, refusef("no tunnel address is left in the pool %v%s", pool, al.explainQuarantine(pool))
@@ -125,8 +126,8 @@ func (al allocator) name(e *Entry, suffix string) (string, error) {
 // this and other hubs. Hubs have the pool's first host addresses, one each, unless the routes
 // name them.
 func (al allocator) reserved(pool netip.Prefix) []netip.Prefix {
-	all := slices.DeleteFunc(config.List(al.cfg.Enrol.Routes), func(route netip.Prefix) bool { return covers(route, pool) })
-	all = append(all, hostPrefix(pool.Addr()), hostPrefix(lastAddr(pool)))
+	all := slices.DeleteFunc(config.List(al.cfg.Enrol.Routes), func(route netip.Prefix) bool { return cidr.Covers(route, pool) })
+	all = append(all, hostPrefix(pool.Addr()), hostPrefix(cidr.Last(pool)))
 	if hubs := len(al.cfg.Enrol.Hubs); hubs > 0 {
 		for a, n := pool.Addr().Next(), 0; n <= hubs && pool.Contains(a); a, n = a.Next(), n+1 {
 			all = append(all, hostPrefix(a))

@@ -1,15 +1,18 @@
 package enrol
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"sheaf/internal/base/durable"
 	"sheaf/internal/base/statedir"
 	"sheaf/internal/base/system"
+	"sheaf/internal/store/configedit"
 	"sheaf/tunnel"
 )
 
@@ -19,6 +22,7 @@ const keyName = "key"
 // A configDir is the directory of a gateway's configuration file and key.
 type configDir struct {
 	*os.Root
+	file   string // file is the path of the configuration.
 	layout layout
 }
 
@@ -32,7 +36,7 @@ func openConfigDir(file string) (configDir, error) {
 		root.Close()
 		return configDir{}, fmt.Errorf("writing to %s: %w", root.Name(), err)
 	}
-	return configDir{root, layoutOf(file)}, nil
+	return configDir{root, file, layoutOf(file)}, nil
 }
 
 // ensureKey loads the key, and creates it first if there is none.
@@ -45,13 +49,30 @@ func (d configDir) ensureKey() (tunnel.Key, error) {
 	if key, err = tunnel.GenerateKey(); err != nil {
 		return key, err
 	}
-	if err := key.Save(path); err != nil && !errors.Is(err, fs.ErrExist) {
+	err = d.create(func() error { return key.Save(path) }, d.layout.key())
+	if err != nil && !errors.Is(err, fs.ErrExist) {
 		return key, err
 	}
 	return tunnel.LoadKey(path) // A concurrent command may have been faster.
 }
 
 // writeConfig creates the configuration file. It holds no secret, and the service must read it.
-func (d configDir) writeConfig(path string, text []byte) error {
-	return durable.CreateIn(d.Root, filepath.Base(path), text, durable.Public)
+func (d configDir) writeConfig(text []byte) error { return d.createPublic(filepath.Base(d.file), text) }
+
+func (d configDir) createPublic(name string, text []byte) error {
+	return d.create(func() error { return durable.CreateIn(d.Root, name, text, durable.Public) }, name)
+}
+
+// create calls write, and records those of the named files that it has created. A purge deletes only these.
+func (d configDir) create(write func() error, names ...string) error {
+	defer durable.LockDir(context.Background(), d.file)() // Replicas may start at once.
+	var paths []string
+	for _, name := range names {
+		paths = append(paths, filepath.Join(filepath.Dir(d.file), name))
+	}
+	paths = slices.DeleteFunc(paths, exists)
+	if err := write(); err != nil || len(paths) == 0 {
+		return err
+	}
+	return configedit.RecordWritten(filepath.Clean(d.file), paths...)
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"sheaf/internal/base/boundedfile"
+	"sheaf/internal/base/cidr"
 	"sheaf/internal/base/durable"
 	"sheaf/internal/base/statedir"
 	"sheaf/tunnel"
@@ -234,7 +235,7 @@ func (l *leaseLog) overlapping(within netip.Prefix, match func(tenure) bool) (al
 	}
 	for name, f := range l.files {
 		for _, p := range f.prefixes {
-			if f.guessed && covers(within, p) && match(tenure{Peer: name}) {
+			if f.guessed && cidr.Covers(within, p) && match(tenure{Peer: name}) {
 				all = append(all, p)
 			}
 		}

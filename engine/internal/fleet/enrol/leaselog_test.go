@@ -16,6 +16,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/host/tabledir"
+	"sheaf/internal/base/cidr"
 	"sheaf/tunnel"
 )
 
@@ -211,7 +212,7 @@ func TestFirstFree(t *testing.T) {
 		want := netip.PrefixFrom(pool.Addr(), 26+r.IntN(7))
 		got, ok := firstFree(pool, want.Bits(), taken)
 		for want.IsValid() && slices.ContainsFunc(taken, want.Overlaps) {
-			want = netip.PrefixFrom(lastAddr(want).Next(), want.Bits())
+			want = netip.PrefixFrom(cidr.Last(want).Next(), want.Bits())
 		}
 		if ok != want.IsValid() || ok && got != want {
 			t.Fatalf("beside %v: got %v, want %v", taken, got, want)

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+
+	"sheaf/internal/base/cidr"
 )
 
 func hostPrefix(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, a.BitLen()) }
@@ -17,11 +19,6 @@ func hostPrefixes(all []netip.Addr) (out []netip.Prefix) {
 
 func contains(all []netip.Prefix, a netip.Addr) bool {
 	return slices.ContainsFunc(all, func(p netip.Prefix) bool { return p.Contains(a) })
-}
-
-// covers reports whether inner lies within outer.
-func covers(outer, inner netip.Prefix) bool {
-	return outer.Bits() <= inner.Bits() && outer.Contains(inner.Addr())
 }
 
 // isDefaultRoute reports whether a prefix is a default route or one of its halves. A peer that has
@@ -46,14 +43,6 @@ func checkNoLoop(routes []netip.Prefix, endpoint string) error {
 	return nil
 }
 
-func lastAddr(p netip.Prefix) netip.Addr {
-	b := p.Addr().As16()
-	for i := range p.Addr().BitLen() - p.Bits() {
-		b[len(b)-1-i/8] |= 1 << (i % 8)
-	}
-	return netip.AddrFrom16(b).Unmap()
-}
-
 // firstFree returns the lowest prefix of a length in a pool that overlaps none of the taken ones.
 // It sorts taken.
 func firstFree(pool netip.Prefix, bits int, taken []netip.Prefix) (netip.Prefix, bool) {
@@ -62,7 +51,7 @@ func firstFree(pool netip.Prefix, bits int, taken []netip.Prefix) (netip.Prefix,
 	for _, t := range taken {
 		if t.Overlaps(p) {
 			both := netip.PrefixFrom(p.Addr(), min(bits, t.Bits()))
-			p = netip.PrefixFrom(lastAddr(both).Next(), bits)
+			p = netip.PrefixFrom(cidr.Last(both).Next(), bits)
 		}
 	}
 	return p, pool.Contains(p.Addr())

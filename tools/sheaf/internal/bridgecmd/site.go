@@ -22,6 +22,7 @@ import (
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/doctor"
 	"sheaf/tools/sheaf/internal/hostsetup"
+	"sheaf/tools/sheaf/internal/machine"
 	"sheaf/tools/sheaf/internal/mosquitto"
 )
 
@@ -50,7 +51,7 @@ func loadSite(ctx context.Context, path string) (*site, error) {
 	if err != nil {
 		return nil, err
 	}
-	if cfg.Enrol != nil {
+	if machine.EnrolsSites(cfg) {
 		return nil, fmt.Errorf("%s is the configuration of a hub; run this command at the site whose messages are to be stored", path)
 	}
 	facts, err := configedit.ReadJoinFacts(path)

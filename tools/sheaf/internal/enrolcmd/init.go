@@ -165,6 +165,9 @@ func (c *initCommand) create(cmd *cobra.Command, args []string) error {
 	}
 	w := cmd.OutOrStdout()
 	c.reportConfig(w, created)
+	if !created && !c.up {
+		fmt.Fprintf(w, "To start again, first remove this hub with \"%s\".\n", c.host.Command("down --purge", c.config))
+	}
 	c.describe(w, &o)
 	if c.up {
 		return nil

@@ -1,11 +1,13 @@
 package enrolcmd
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"strings"
 	"testing"
 
+	"sheaf/engine"
 	"sheaf/tools/sheaf/internal/hostsetup"
 )
 
@@ -28,6 +30,17 @@ func TestUnreachableHubNamesTheProxy(t *testing.T) {
 		})
 		if !strings.HasPrefix(fix, want) || !strings.Contains(fix, "cannot connect through a proxy") || strings.Contains(fix, "secret") {
 			t.Errorf("with %q: %s", variable, fix)
+		}
+	}
+}
+
+func TestFirstUnansweredAttemptNamesTheFirewall(t *testing.T) {
+	var out strings.Builder
+	retrying := reportRetries(&out)
+	for i, err := range []error{errors.New("the hub is busy"), engine.ErrHubUnreachable, engine.ErrHubUnreachable} {
+		retrying(err)
+		if got := strings.Count(out.String(), "firewall"); got != min(i, 1) {
+			t.Errorf("after %v:\n%s", err, &out)
 		}
 	}
 }

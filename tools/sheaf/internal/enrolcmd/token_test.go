@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"sheaf/engine"
+	"sheaf/internal/store/configedit"
 	"sheaf/netstack/porttest"
 	"sheaf/tools/sheaf/internal/clitest"
 )
@@ -42,6 +43,12 @@ peer = [{name = "hub", fingerprint = "`+token.Hub.String()+`", endpoint = "`+tok
 		if out := site.sheaf("join --up --timeout 10ms --forward :1883", 0, "the gateway runs"); strings.Contains(out, "Joining") {
 			t.Errorf("the site joined again:\n%s", out)
 		}
+	}
+	facts, err := configedit.ReadJoinFacts(site.DefaultConfig())
+	clitest.Must(t, err, facts.Store(site.DefaultConfig()))
+	site.dropComments()
+	if out := site.sheaf("join --up --timeout 10ms --forward :1883", 0, "the gateway runs"); strings.Contains(out, "Joining") {
+		t.Errorf("without comments, the site joined again:\n%s", out)
 	}
 	site.sheaf("join --up --forward 1884=10.99.0.1:1883", 0, `the [[forward]] table with from = "tcp:127.0.0.1:1884"`)
 	t.Setenv(tokenVariable, used[:80])

@@ -34,10 +34,11 @@ const (
 
 // A Gateway is a valid configuration, from which the paths of its files follow.
 type Gateway struct {
-	File   string // File is an absolute path.
-	Config *config.Config
-	Peers  []config.Peer
-	Facts  configedit.JoinFacts
+	File    string // File is an absolute path.
+	Config  *config.Config
+	Peers   []config.Peer
+	Facts   configedit.JoinFacts
+	written configedit.Written
 	// Fingerprint is zero if reading the key has failed with KeyErr.
 	Fingerprint tunnel.Fingerprint
 	KeyErr      error
@@ -64,6 +65,7 @@ func LoadGateway(file string, load func(string) (*config.Config, error)) (*Gatew
 	inEffect, _ := engine.WithHubSettings(cfg)
 	g.Peers, _ = engine.InspectPeers(inEffect)
 	g.Facts, _ = configedit.ReadJoinFacts(file)
+	g.written = configedit.ReadWritten(file)
 	key, err := tunnel.LoadKey(cfg.Key)
 	g.KeyErr = err
 	if err == nil {
@@ -71,6 +73,12 @@ func LoadGateway(file string, load func(string) (*config.Config, error)) (*Gatew
 	}
 	return g, nil
 }
+
+// IsHub reports whether other gateways can dial a gateway.
+func IsHub(cfg *config.Config) bool { return cfg.Listen != "" }
+
+// EnrolsSites reports whether a gateway is a hub that sites can join with a token.
+func EnrolsSites(cfg *config.Config) bool { return cfg.Enrol != nil }
 
 // Files holds the places at which sheaf writes for a gateway. They need not exist, and may be empty.
 type Files struct {
@@ -93,17 +101,22 @@ func (g *Gateway) Files() *Files {
 	g.addCertificates(p)
 	g.addSockets(p)
 	p.State = append(p.State, g.Config.BridgePath(), g.File+".previous")
+	hasUsualName := g.Config.Key == g.Beside("key") || g.Config.Key == g.Beside(g.name()+".key")
+	isOwnKey := g.KeyErr == nil && g.wrote(g.Config.Key, hasUsualName && g.isGenerated())
 	// A key in another directory may belong to a configuration that cannot be found from here.
-	if keys := []string{g.Config.Key + ".next", g.Config.Key}; isBelow(g.Config.Key, filepath.Dir(g.File)) && g.KeyErr == nil {
+	if keys := []string{g.Config.Key + ".next", g.Config.Key}; isOwnKey && isBelow(g.Config.Key, filepath.Dir(g.File)) {
 		p.Last = keys
 	} else {
 		p.Foreign = append(p.Foreign, keys...)
 	}
-	p.Last = append(p.Last, configedit.JoinFactsPath(g.File))
 	if g.isGenerated() {
 		p.Last = append(p.Last, g.File)
 	} else {
 		p.Foreign = append(p.Foreign, g.File)
+	}
+	// A symbolic link stays, and without its record it would pass for an earlier release's configuration.
+	if _, err := os.Readlink(g.File); err != nil || !g.written.Config {
+		p.Last = append(p.Last, configedit.JoinFactsPath(g.File))
 	}
 	// Any other directory may have been there before.
 	ownNames := []string{"sheaf", g.name() + ".state", controlpath.Name(g.File), fmt.Sprint("sheaf-", os.Geteuid())}
@@ -118,9 +131,15 @@ func (g *Gateway) Files() *Files {
 	return p
 }
 
-// isGenerated reports whether init or join has written the configuration. Init leaves no other sign than its comment.
+// isGenerated reports whether init or join has written the configuration. Up to 0.10.0, init left no other sign than its comment.
 func (g *Gateway) isGenerated() bool {
-	return g.Facts.Name != "" || strings.Contains(siblings.Text(g.File), `# Written by "sheaf `)
+	return g.written.Config || g.Facts.Name != "" || strings.Contains(siblings.Text(g.File), `# Written by "sheaf `)
+}
+
+// wrote reports whether sheaf has written a key or certificate. A release up to 0.10.0 has kept no record, so the guess
+// decides for its gateways.
+func (g *Gateway) wrote(path string, guess bool) bool {
+	return g.written.Has(path) || guess && !g.written.Config
 }
 
 func (g *Gateway) name() string {
@@ -249,7 +268,7 @@ func (g *Gateway) addCertificates(p *Files) {
 	p.addDir(string(brokercert.CopiesFor(g.File)), `.+_\d+(\.client-ca)?\.pem`)
 	for _, u := range g.Config.Upstreams {
 		isInitsCopy := u.CA == g.Beside("broker-ca.crt") || u.CA == g.Beside(g.name()+".broker-ca.crt")
-		if isInitsCopy && g.isGenerated() {
+		if isInitsCopy && g.wrote(u.CA, g.isGenerated()) {
 			p.State = append(p.State, u.CA)
 		}
 	}
@@ -257,10 +276,10 @@ func (g *Gateway) addCertificates(p *Files) {
 		return
 	}
 	// Join keeps a certificate that the user has put there.
-	if isFromSiteCA(g.Beside(siteChain)) {
-		p.State = append(p.State, g.Beside("tls-server.key"), g.Beside(siteChain))
+	if chain := g.Beside(siteChain); g.wrote(chain, isFromSiteCA(chain)) {
+		p.State = append(p.State, g.Beside("tls-server.key"), chain)
 	}
-	if ca := g.Beside("tls-ca.crt"); isFromSiteCA(ca) {
+	if ca := g.Beside("tls-ca.crt"); g.wrote(ca, isFromSiteCA(ca)) {
 		p.State = append(p.State, ca)
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/hostsetup"
+	"sheaf/tools/sheaf/internal/machine"
 )
 
 func newAddSubnet(gateway *cli.Gateway) *cobra.Command {
@@ -91,7 +92,7 @@ func runSubnetEdit(gateway *cli.Gateway, edit func(*subnetEdit) error) func(*cob
 		if e.cfg, e.client, err = open(gateway); err != nil {
 			return err
 		}
-		if e.cfg.Listen == "" {
+		if !machine.IsHub(e.cfg) {
 			return errors.New("this gateway does not listen, so it has no sites: run the command on the hub")
 		}
 		if e.file, err = setkeys.Open(gateway.ConfigPath(), e.cfg, setkeys.Scope{Site: e.site}); err != nil {

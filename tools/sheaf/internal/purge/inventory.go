@@ -41,7 +41,8 @@ func newInventory(p *machine.Files, others machine.Neighbours) *inventory {
 	v.dirs = v.choose(p.Dirs, fs.ModeDir)
 	slices.Sort(v.dirs)
 	slices.Reverse(v.dirs)
-	rest := p.Foreign
+	v.choose(p.Foreign, fs.ModeType) // No file has that type, so this only notes why each stays.
+	var rest []string
 	for _, dir := range v.dirs {
 		rest = append(rest, machine.Matching(dir, `[^.].*`)...)
 	}

@@ -1,7 +1,7 @@
 // Package purge implements "sheaf down --purge", which removes one gateway from its host.
 //
-// No command records what it has written, so the package derives the files from the configuration. That also works on
-// a host that an earlier release has set up. A purge takes these steps, each of which can be repeated:
+// The files follow from the configuration, and from the record of the keys and certificates that init or join has written.
+// A purge takes these steps, each of which can be repeated:
 //
 //  1. It removes the bridge, which needs the tunnel to end its session at the central broker.
 //  2. It disables the service, stops the gateway, and removes the unreachable routes.
@@ -106,14 +106,14 @@ func (p *plan) prepare(ctx context.Context, planBridge BridgePlanner, file strin
 	if err != nil && len(p.disable) == 0 {
 		return err
 	}
-	if g.Config.Enrol == nil {
+	if !machine.EnrolsSites(g.Config) {
 		isClaimed := p.others.Any(func(o *machine.Gateway) bool { return machine.Exists(o.Config.BridgePath()) })
 		p.bridge, err = planBridge(p.cmd, p.host, g.File, isClaimed)
 		if err != nil {
 			return err
 		}
 	}
-	if p.removesBridge() || g.Config.Enrol == nil && g.File == p.host.DefaultConfig() {
+	if p.removesBridge() || !machine.EnrolsSites(g.Config) && g.File == p.host.DefaultConfig() {
 		p.remains = p.host.FindBridgeRemains(ctx, p.removesBridge())
 	}
 	p.undo = p.host.PlanUndo(ctx, p.former())
@@ -170,7 +170,7 @@ func (p *plan) describe() {
 
 func (p *plan) warnOfLosses() {
 	g := p.gateway
-	if g.Config.Listen != "" && len(g.Peers) > 0 {
+	if machine.IsHub(g.Config) && len(g.Peers) > 0 {
 		p.warnf("this hub has %s, which cannot connect to it again unless you have a backup", display.Count(uint64(len(g.Peers)), "site"))
 	}
 	if g.Config.TUN != nil && g.KeyErr != nil {

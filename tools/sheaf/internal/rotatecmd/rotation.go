@@ -13,11 +13,13 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/config"
 	"sheaf/engine/status"
+	"sheaf/internal/store/configedit"
 	"sheaf/internal/store/replica"
 	"sheaf/internal/store/setkeys"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/hostsetup"
+	"sheaf/tools/sheaf/internal/machine"
 	"sheaf/tunnel"
 )
 
@@ -47,7 +49,7 @@ func open(path string, host *hostsetup.Host, out io.Writer) (_ *rotation, err er
 	if r.cfg, err = cli.LoadConfig(r.path); err != nil {
 		return nil, err
 	}
-	if r.cfg.Listen == "" {
+	if !machine.IsHub(r.cfg) {
 		return nil, fmt.Errorf("this gateway does not listen, so it is no hub: for the steps at a site, run: sheaf keygen --next %s", display.ShellQuote(r.cfg.Key))
 	}
 	r.client = engine.NewClient(config.ControlPath(r.cfg))
@@ -124,8 +126,12 @@ func (r *rotation) addKey(agree consent) error {
 	} else if err := next.Save(file.nextPath()); err != nil {
 		return err
 	}
+	isOwn := configedit.ReadWritten(r.path).Has(r.cfg.Key)
 	if err := file.promoteNext(); err != nil {
 		return err
+	}
+	if isOwn {
+		_ = configedit.RecordWritten(r.path, r.cfg.Key) // Without the record, a purge only keeps the key.
 	}
 	r.key, err = tunnel.LoadKey(r.cfg.Key)
 	return err
