@@ -39,9 +39,6 @@ func parseComments(text string) (f JoinFacts) {
 	return f
 }
 
-// IsWrittenByJoin reports whether a configuration has the comment that says so.
-func IsWrittenByJoin(text string) bool { return originNote().MatchString(text) }
-
 // Comments returns the facts as comments, without the last line ending.
 func (f JoinFacts) Comments() string {
 	return f.originComment() + "\n" + f.nameComment() + "\n" + f.Invited().String()

@@ -64,8 +64,7 @@ func (o *JoinOptions) readEarlier() (*siteConfig, error) {
 // load parses the configuration, finds the token's hub in it, and tries the edits.
 func (c *siteConfig) load(o *JoinOptions, keyPath string) (err error) {
 	switch {
-	// The stored facts may belong to a file that the operator has replaced, so they do not suffice for another token.
-	case c.facts.Invitation == "", !c.repeated && !configedit.IsWrittenByJoin(c.text):
+	case c.facts.Invitation == "":
 		return errors.New("join did not write it")
 	case c.facts.Invitation == o.Token.ID() && !c.repeated:
 		return errors.New("it was written for this token with another key")

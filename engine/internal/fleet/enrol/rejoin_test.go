@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"sheaf/engine/config"
+	"sheaf/internal/store/configedit"
 	"sheaf/tunnel"
 )
 
@@ -139,7 +140,6 @@ func TestRejoinLeavesOtherFilesAlone(t *testing.T) {
 	}
 	s.peers = nil
 	for want, pairs := range map[string][]string{
-		"join did not write it":   {"# Written", "#"},
 		"it is invalid":           {"[tun]", "[tun"},
 		"does not use the key":    {`"key"`, `"other"`},
 		"it is for another hub":   {s.Token.Hub.String(), keyOf(7), s.Token.Endpoint, "gw2.example.net:4747"},
@@ -153,6 +153,14 @@ func TestRejoinLeavesOtherFilesAlone(t *testing.T) {
 			t.Errorf("%s: the file or the hub has changed", want)
 		}
 	}
+	must(t, os.WriteFile(s.Config, []byte(text), 0o644))
+	s.edit("# Written", "#")
+	facts := configedit.JoinFactsPath(s.Config)
+	must(t, os.Rename(facts, facts+".away"))
+	_, _, err = Join(t.Context(), s.JoinOptions)
+	wantError(t, err, "join did not write it")
+	must(t, os.Rename(facts+".away", facts))
+	s.join()
 }
 
 func TestJoinAtAnotherEndpoint(t *testing.T) {
