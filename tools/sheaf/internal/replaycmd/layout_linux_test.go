@@ -1,6 +1,7 @@
 package replaycmd
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -42,6 +43,10 @@ func TestReadmeExample(t *testing.T) {
 
 func TestTerminalGetsTheBriefReport(t *testing.T) {
 	log := strings.ReplaceAll(sensorLog(1, 10, 1), "plant-1", strings.Repeat("long-name-", 9))
+	var large string
+	for i := range 3 {
+		large += fmt.Sprintf(`{"t":%d,"topic":"a","payload":%q}`, 1790000000+i, strings.Repeat("0", 50_000))
+	}
 	publish := exchange{"192.0.2.2:1999", []byte(clitest.MQTTPublish("plant/7")), nil}
 	for _, c := range []struct {
 		input, flags, want string
@@ -52,6 +57,7 @@ func TestTerminalGetsTheBriefReport(t *testing.T) {
 		{log, captured("telemetry-40.pcap.gz"), "2 files: ", 50},
 		{clitest.ReadText(t, wakers), "", "store and forward", 20},
 		{adoptCapture(t, "5x10s"), "", "with the certificate", 25},
+		{large, "", "--split also tries longer windows", 26},
 		{exchangeCapture(t, publish), "", "add --protocol mqtt@1999", 22},
 	} {
 		flags := strings.Fields(c.flags)
