@@ -189,6 +189,9 @@ func (r *siteRig) wantWays(want string) {
 		if isExplained := c.Why != "" && c.Cure != ""; isExplained == (c.Way == status.WayAtSite) {
 			r.t.Errorf("the count is %+v", c)
 		}
+		if strings.Contains(c.Cure, "sheaf set --reconnect") && c.Commands == nil {
+			r.t.Errorf("the cure does not list its command: %+v", c)
+		}
 	}
 	if strings.Join(got, ", ") != want {
 		r.t.Errorf("the ways are %q, want %q", got, want)
