@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"slices"
 
+	"sheaf/engine/status"
+	"sheaf/internal/base/advice"
 	"sheaf/tools/sheaf/internal/machine"
 )
 
@@ -61,6 +63,10 @@ func (d *doctor) checkLANs() {
 		default:
 			d.skip(subjectLAN, "%v was not checked: this host has no address there, and no route of its own for it", lan)
 		}
+	}
+	hasLAN := func(p status.Peer) bool { return len(p.Allowed) > len(p.Addresses) }
+	if d.cfg.Enrol != nil && d.hasPeerUp() && len(d.clients()) == 0 && !slices.ContainsFunc(d.running.Peers, hasLAN) {
+		d.skip(subjectLAN, `the hub knows no LAN of its sites, so only their gateways can connect; "%s" adds one`, advice.Here("sheaf peer add-subnet NAME PREFIX"))
 	}
 }
 

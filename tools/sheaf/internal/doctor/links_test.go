@@ -83,3 +83,20 @@ func TestOutageIsExplainedFromTheBottomUp(t *testing.T) {
 		}
 	}
 }
+
+func TestIdleHubMentionsThatItsSitesHaveNoLAN(t *testing.T) {
+	gateway := []netip.Addr{netip.MustParseAddr("10.99.0.2")}
+	for name, site := range map[string]status.Peer{
+		"no LAN":   {Up: true, Allowed: []string{"10.99.0.2/32"}, Addresses: gateway},
+		"a LAN":    {Up: true, Allowed: []string{"10.99.0.2/32", "10.128.0.0/24"}, Addresses: gateway},
+		"a client": {Up: true, Allowed: []string{"10.99.0.2/32"}, Addresses: gateway, Reached: &status.Client{Address: gateway[0]}},
+	} {
+		var out strings.Builder
+		d := &doctor{out: &out, host: newFakeHost(t).host, net: new(machine.Network), cfg: &engine.Config{Enrol: new(engine.Enrol)}}
+		d.running = &engine.Status{Peers: []status.Peer{site}}
+		d.checkLANs()
+		if strings.Contains(out.String(), "add-subnet") != (name == "no LAN") {
+			t.Errorf("%s: %q", name, &out)
+		}
+	}
+}
