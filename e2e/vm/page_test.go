@@ -52,6 +52,7 @@ func TestStockGuestsFollowThePage(t *testing.T) {
 	l.site.WantOutput("sysctl -n net.ipv4.ip_forward", "^0\n")
 	l.site.WantOutput("sheaf doctor", "no problems found.*exit 0")
 	l.follow(l.site, l.nextBlock("the site"))
+	l.follow(l.site, l.nextBlock("the site"))
 
 	l.subscribe(brokerName, "command", 1)
 	l.checkRefresh()
