@@ -124,5 +124,6 @@ func Run(t *testing.T, root *cobra.Command, stdin io.Reader, args ...string) Res
 	if s := out.String() + errs.String(); strings.Contains(s, "goroutine ") || strings.Contains(s, "panic: ") {
 		t.Errorf("sheaf %q prints a stack trace:\n%s", args, s)
 	}
+	WantSameGateway(t, args, out.String()+errs.String())
 	return Result{code, out.String(), errs.String()}
 }
