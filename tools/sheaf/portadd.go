@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -14,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"sheaf/engine"
+	"sheaf/internal/base/advice"
 	"sheaf/internal/base/controlpath"
 	"sheaf/internal/base/usertext"
 	"sheaf/tools/sheaf/internal/cli"
@@ -196,7 +196,7 @@ func (c *portAddCommand) complete(cmd *cobra.Command, client *engine.Client, p e
 		return nil, err
 	}
 	if s.Guests == nil {
-		return nil, errors.New(`the running gateway has no [vm] table; at a site, add one with "sheaf join --vm", and restart the gateway`)
+		return nil, advice.Errorf(`the running gateway has no [vm] table; at a site, add one with "%s", and restart the gateway`, advice.Here("sheaf join --vm"))
 	}
 	r := &portRequest{VMPort: p}
 	r.control, err = filepath.Abs(c.gateway.ControlPath())

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"sheaf/engine"
+	"sheaf/internal/base/advice"
 	"sheaf/internal/store/configedit"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
@@ -149,7 +150,7 @@ configuration. The subnet's packets are refused for a day; see "sheaf route refu
 			}
 			switch {
 			case r.Peer == "":
-				return fmt.Errorf("there is no route for %v; see \"sheaf route list\"", p)
+				return advice.Errorf(`there is no route for %v; see "%s"`, p, advice.Here("sheaf route list"))
 			case len(args) == 2 && args[1] != r.Peer:
 				return fmt.Errorf("%v is routed to %s, not to %s", p, display.Escape(r.Peer), display.Escape(args[1]))
 			}

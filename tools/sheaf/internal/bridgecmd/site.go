@@ -15,6 +15,7 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/config"
 	"sheaf/engine/status"
+	"sheaf/internal/base/advice"
 	"sheaf/internal/base/brokeraddr"
 	"sheaf/internal/store/bridgerecord"
 	"sheaf/internal/store/configedit"
@@ -237,7 +238,7 @@ func (s *site) onlyBroker(hasCertificate bool) (string, error) {
 	slices.SortFunc(all, netip.AddrPort.Compare)
 	all = slices.Compact(all)
 	if len(all) == 0 {
-		return "", errors.New("the hub has named no broker; give its address, as in: sheaf bridge 10.2.0.10:1883")
+		return "", advice.Errorf("the hub has named no broker; give its address, as in: %s", advice.Here("sheaf bridge 10.2.0.10:1883"))
 	}
 	usable := slices.DeleteFunc(slices.Clone(all), func(b netip.AddrPort) bool { return otherPorts[b.Port()] != "" })
 	if len(usable) == 0 {
@@ -249,7 +250,7 @@ func (s *site) onlyBroker(hasCertificate bool) (string, error) {
 		usable = usable[:1]
 	}
 	if len(usable) > 1 {
-		return "", fmt.Errorf("this site can reach several brokers (%s); name one, as in: sheaf bridge %s", display.List(usable), display.ShellQuote(usable[0].String()))
+		return "", advice.Errorf("this site can reach several brokers (%s); name one, as in: %s", display.List(usable), advice.Here("sheaf bridge", usable[0].String()))
 	}
 	return usable[0].String(), nil
 }

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"sheaf/engine"
+	"sheaf/internal/base/advice"
 	"sheaf/tools/sheaf/internal/cli"
-	"sheaf/tools/sheaf/internal/display"
 )
 
 // explainIdentities says who can use the certificates that the hub presents to the broker for this site.
@@ -17,14 +17,13 @@ func (c *joinCommand) explainIdentities(w io.Writer, g *engine.Grant) {
 		return // The path check reports it.
 	}
 	hasTLS := slices.ContainsFunc(cfg.TLS, func(t engine.TLS) bool { return cfg.SiteTLSBackend(&t).IsValid() })
-	note := identityNote(g, hasTLS)
-	fmt.Fprint(w, c.host.Shell(c.config).Adapt(note))
+	fmt.Fprint(w, identityNote(g, hasTLS, c.host.Shell(c.config)))
 }
 
 // identityNote promises only what the hub has confirmed. The site terminates its devices' TLS if hasTLS is set.
-func identityNote(g *engine.Grant, hasTLS bool) string {
+func identityNote(g *engine.Grant, hasTLS bool, shell advice.Shell) string {
 	const anyClient = "every client that can send through this site's tunnel, including a guest behind this host's NAT"
-	setStrict := "sudo sheaf set --site " + display.ShellQuote(g.Name) + " strict_identities="
+	setStrict := shell.Line(advice.On("the hub", "sudo sheaf set --site", g.Name)) + " strict_identities="
 	switch use := g.IdentityUse; {
 	case use.IsStrict() && hasTLS:
 		return "The hub presents a device's certificate to the broker only if that device has presented it here.\n" +

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"sheaf/engine"
+	"sheaf/internal/base/advice"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 
@@ -25,7 +26,7 @@ func TestJoinPromisesOnlyWhatTheHubConfirms(t *testing.T) {
 	} {
 		var g engine.Grant
 		clitest.Must(t, json.Unmarshal([]byte(`{"name":"plant","identity_use":"`+test.use+`"}`), &g))
-		if got := identityNote(&g, test.hasTLS); !regexp.MustCompile("(?s)" + test.want).MatchString(got) {
+		if got := identityNote(&g, test.hasTLS, advice.Shell{}); !regexp.MustCompile("(?s)" + test.want).MatchString(got) {
 			t.Errorf("%+v: %s", test, got)
 		}
 	}

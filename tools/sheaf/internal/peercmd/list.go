@@ -190,7 +190,7 @@ func writeTable(w io.Writer, t *display.Table, list *engine.PeerList, shell advi
 		}
 	}
 	if total == 0 {
-		fmt.Fprintln(w, shell.Adapt(`The gateway has no peers. Add one with "sheaf invite NAME" or "sheaf peer add NAME".`))
+		fmt.Fprintf(w, "The gateway has no peers. Add one with \"%s\" or \"%s\".\n", shell.Here("sheaf invite NAME"), shell.Here("sheaf peer add NAME"))
 		return
 	}
 	fmt.Fprintf(w, "  %s: %s", display.Count(uint64(total), "peer"), strings.Join(states, ", "))
