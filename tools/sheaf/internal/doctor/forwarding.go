@@ -8,6 +8,7 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/config"
 	"sheaf/internal/base/advice"
+	"sheaf/internal/base/cidr"
 	"sheaf/internal/store/setkeys"
 	"sheaf/tools/sheaf/internal/hostsetup"
 	"sheaf/tools/sheaf/internal/machine"
@@ -122,7 +123,7 @@ func (d *doctor) isMultihomed() bool {
 
 // isGatewayAddress reports whether p is an address of this host, or lies in the tunnel's own subnet.
 func (d *doctor) isGatewayAddress(p netip.Prefix) bool {
-	inTunnel := slices.ContainsFunc(d.tunnelAddresses(), func(t engine.Prefix) bool { return t.Contains(p.Addr()) && t.Bits() <= p.Bits() })
+	inTunnel := slices.ContainsFunc(d.tunnelAddresses(), func(t engine.Prefix) bool { return cidr.Covers(t.Prefix, p) })
 	own := slices.ContainsFunc(d.ownAddresses(), func(a machine.Entry) bool { return a.Prefix.Addr() == p.Addr() })
 	return inTunnel || own && p.IsSingleIP()
 }

@@ -11,6 +11,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/internal/base/advice"
+	"sheaf/internal/base/cidr"
 	"sheaf/netstack"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/machine"
@@ -164,7 +165,7 @@ func (d *doctor) fallbackRoutes() iter.Seq2[netip.Prefix, machine.Entry] {
 	return func(yield func(netip.Prefix, machine.Entry) bool) {
 		for i := range d.cfg.Peers {
 			for _, a := range d.cfg.Peers[i].Allowed {
-				inside := func(t engine.Prefix) bool { return covers(t.Prefix, a.Prefix) }
+				inside := func(t engine.Prefix) bool { return cidr.Covers(t.Prefix, a.Prefix) }
 				if d.cfg.TUN.Plain() && !slices.ContainsFunc(d.cfg.TUN.Address, inside) && !yield(a.Prefix, d.fallbackRoute(a.Prefix)) {
 					return
 				}
@@ -177,16 +178,11 @@ func (d *doctor) fallbackRoutes() iter.Seq2[netip.Prefix, machine.Entry] {
 func (d *doctor) fallbackRoute(p netip.Prefix) (best machine.Entry) {
 	for _, r := range d.net.Routes {
 		own := r.IsFallback || r.Interface != "" && r.Interface == d.runningInterface()
-		if !own && covers(r.Prefix, p) && cmp.Or(r.Prefix.Bits()-best.Prefix.Bits(), best.Metric-r.Metric) > 0 {
+		if !own && cidr.Covers(r.Prefix, p) && cmp.Or(r.Prefix.Bits()-best.Prefix.Bits(), best.Metric-r.Metric) > 0 {
 			best = r
 		}
 	}
 	return best
-}
-
-// covers reports whether all of inner is in outer.
-func covers(outer, inner netip.Prefix) bool {
-	return outer.Bits() <= inner.Bits() && outer.Contains(inner.Addr())
 }
 
 // checkFallbackRoutes checks that each peer subnet has a route to fall back to.

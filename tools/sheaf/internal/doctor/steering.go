@@ -8,6 +8,7 @@ import (
 
 	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
+	"sheaf/internal/base/cidr"
 	"sheaf/internal/base/containernet"
 	"sheaf/internal/waycount"
 	"sheaf/tools/sheaf/internal/firewall"
@@ -77,7 +78,7 @@ func (d *doctor) steeredLANs(s *status.Steering) []netip.Prefix {
 
 // hasOnlyGuests reports whether a prefix lies in the running gateway's guest networks, whose packets pass no firewall.
 func (d *doctor) hasOnlyGuests(p netip.Prefix) bool {
-	covers := func(network netip.Prefix) bool { return network.Contains(p.Addr()) && network.Bits() <= p.Bits() }
+	covers := func(network netip.Prefix) bool { return cidr.Covers(network, p) }
 	return d.running.Guests != nil && slices.ContainsFunc(d.running.Guests.Networks, covers)
 }
 
