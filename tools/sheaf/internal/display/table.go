@@ -3,7 +3,6 @@ package display
 import (
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 )
 
@@ -40,26 +39,6 @@ func (t *Table) AddColumn(heading string, cell func(row int) string) {
 
 // columnGap separates the columns, and indents the table.
 const columnGap = "  "
-
-// Abridge removes as many of the dispensable columns as necessary to fit a width, in the given order. They must
-// follow the keys.
-func (t *Table) Abridge(width int, dispensable ...string) {
-	for _, name := range dispensable {
-		i := slices.IndexFunc(t.heading, func(h string) bool { return strings.TrimPrefix(h, "\t") == name })
-		if i >= 0 && len(columnGap)+t.measure().width() > width {
-			t.removeColumn(i)
-		}
-	}
-}
-
-func (t *Table) removeColumn(i int) {
-	t.heading = slices.Delete(slices.Clone(t.heading), i, i+1)
-	for k, row := range t.Rows {
-		if i < len(row) {
-			t.Rows[k] = slices.Delete(row, i, i+1)
-		}
-	}
-}
 
 // Write writes the table, indented and with an empty line before it. It fits the [Width] of w.
 func (t *Table) Write(w io.Writer) {

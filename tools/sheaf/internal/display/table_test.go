@@ -27,21 +27,3 @@ func TestTableColumns(t *testing.T) {
 		t.Errorf("got\n%s", got)
 	}
 }
-
-func TestAbridge(t *testing.T) {
-	for width, want := range map[int]string{
-		29: "\n  name           a   b  count\n  plant-7-pump  10  20     30\n  (1 more)\n",
-		28: "\n  name           a  count\n  plant-7-pump  10     30\n  (1 more)\n",
-		18: "\n  name       count\n  plant-7-p     30\n  ump\n  (1 more)\n",
-	} {
-		table := NewTable("name", "\ta", "\tb", "\tcount")
-		table.Add("plant-7-pump", "10", "20", "30")
-		table.Add("(1 more)")
-		table.Abridge(width, "b", "a")
-		got := NewBuffer(width)
-		table.Write(got)
-		if got.String() != want {
-			t.Errorf("in %d columns: got %q, want %q", width, got, want)
-		}
-	}
-}
