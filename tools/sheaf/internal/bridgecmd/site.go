@@ -278,7 +278,7 @@ func (s *site) servedBridge(ctx context.Context) (*status.Bridge, error) {
 // bridgeCheck returns the check for the bridge that is installed now.
 func (s *site) bridgeCheck(host *hostsetup.Host, plan *hostsetup.BridgePlan) doctor.BridgeCheck {
 	record, _ := bridgerecord.Read(s.cfg.BridgePath()) // The command replaces one that it cannot read.
-	return doctor.BridgeCheck{Host: host, Gateway: s.gateway, File: plan.File, Record: record}
+	return doctor.BridgeCheck{Host: host, Shell: host.Shell(s.cfg.File()), Gateway: s.gateway, File: plan.File, Record: record}
 }
 
 // storeFacts moves what an earlier join has left only in comments to its file.
