@@ -173,6 +173,14 @@ func TestVerdictIsForAnAdoptedBroker(t *testing.T) {
 	wantNear(t, "the adopted broker", advised.With, routed.With*135/100, 0.05)
 }
 
+// A budget that a routed site has met in a job's check stays met.
+func TestBudgetCheckIsForARoutedBroker(t *testing.T) {
+	budget := fmt.Sprint(verdictOf(t, clitest.ReadText(t, wakers)).With*85/100, "B/month")
+	if got := clitest.Run(t, New(), nil, "--check", "--budget", budget, wakers); got.Code != 0 {
+		t.Errorf("%+v", got)
+	}
+}
+
 func TestReplayUsesTheSettingsFromTheHub(t *testing.T) {
 	state := filepath.Join(t.TempDir(), "state")
 	const settings = `{"version":1,"split":{"enabled":true,"window":"3s","confirm_window":"2s"}}`
