@@ -5,6 +5,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -49,6 +50,9 @@ func TestCommandsInFixesParse(t *testing.T) {
 				}
 				for _, pattern := range []*regexp.Regexp{quotedCommand, finalCommand} {
 					for _, m := range pattern.FindAllStringSubmatch(text, -1) {
+						if strings.HasPrefix(m[1], "X") { // The caller of a helper names the subcommand.
+							continue
+						}
 						commands++
 						if err := parseCommand(m[1], pattern == quotedCommand); err != nil {
 							t.Errorf("%s: sheaf %s: %v", path, m[1], err)
@@ -95,7 +99,7 @@ func parseCommand(line string, isMention bool) error {
 func textsIn(t *testing.T, path string) (texts []string) {
 	file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
 	clitest.Must(t, err)
-	values := textValues{"thenRunHere": "\n"}
+	values := textValues{}
 	ast.Inspect(file, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.ValueSpec:
@@ -134,15 +138,27 @@ func (v textValues) of(e ast.Expr) string {
 			return v.of(e.X) + v.of(e.Y)
 		}
 	case *ast.CallExpr:
-		switch f, ok := e.Fun.(*ast.SelectorExpr); {
-		case !ok || len(e.Args) != 1:
-		case f.Sel.Name == "asRoot":
-			return "sudo " + v.of(e.Args[0])
-		case f.Sel.Name == "ShellQuote":
-			return v.of(e.Args[0])
-		case f.Sel.Name == "command" && v.of(e.Args[0]) != "X":
-			return "sudo sheaf " + v.of(e.Args[0])
-		}
+		return v.ofCall(e)
+	}
+	return "X"
+}
+
+// ofCall returns the command that a call makes, or the word that it quotes.
+func (v textValues) ofCall(e *ast.CallExpr) string {
+	var words []string
+	for _, arg := range e.Args {
+		words = append(words, v.of(arg))
+	}
+	name := types.ExprString(e.Fun)
+	switch name[strings.LastIndex(name, ".")+1:] {
+	case "asRoot":
+		return "sudo " + strings.Join(words, " && sudo ")
+	case "ShellQuote", "Here":
+		return strings.Join(words, " ")
+	case "On":
+		return strings.Join(words[1:], " ")
+	case "command", "onHub":
+		return "sudo sheaf " + strings.Join(words, " ")
 	}
 	return "X"
 }
