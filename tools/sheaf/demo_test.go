@@ -13,7 +13,7 @@ func TestDemoStartsItsProgram(t *testing.T) {
 	if got := sheaf(t, nil, "demo"); got.Code != 2 || !strings.Contains(got.Stderr, "install the full sheaf package") {
 		t.Errorf("without the program: %+v", got)
 	}
-	program := filepath.Join(dir, demoProgram)
+	program := filepath.Join(dir, "sheaf-demo")
 	if err := os.WriteFile(program, []byte("#!/bin/sh\necho \"$@\" >\"$0.args\"\nexit 1\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}

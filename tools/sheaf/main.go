@@ -1,6 +1,5 @@
-// Sheaf is a tunnel that reduces the bandwidth of pub-sub traffic on slow or metered links. Each
-// subcommand is defined in a file named after it, here or in a package below internal.
-// --help lists the commands, and describes each.
+// Sheaf is a tunnel that reduces the bandwidth of pub-sub traffic on slow or metered links. This package only
+// assembles the commands, each of which has a package in internal/cmd.
 package main
 
 import (
@@ -9,15 +8,30 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sheaf/tools/sheaf/internal/bridgecmd"
+	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/cli"
-	"sheaf/tools/sheaf/internal/enrolcmd"
-	"sheaf/tools/sheaf/internal/identitycmd"
-	"sheaf/tools/sheaf/internal/inspectcmd"
-	"sheaf/tools/sheaf/internal/peercmd"
-	"sheaf/tools/sheaf/internal/replaycmd"
-	"sheaf/tools/sheaf/internal/rotatecmd"
-	"sheaf/tools/sheaf/internal/setcmd"
+	"sheaf/tools/sheaf/internal/cmd/bridge"
+	"sheaf/tools/sheaf/internal/cmd/bugreport"
+	"sheaf/tools/sheaf/internal/cmd/demo"
+	"sheaf/tools/sheaf/internal/cmd/doctor"
+	"sheaf/tools/sheaf/internal/cmd/down"
+	"sheaf/tools/sheaf/internal/cmd/drain"
+	"sheaf/tools/sheaf/internal/cmd/enrol"
+	"sheaf/tools/sheaf/internal/cmd/identity"
+	"sheaf/tools/sheaf/internal/cmd/inspect"
+	"sheaf/tools/sheaf/internal/cmd/keygen"
+	"sheaf/tools/sheaf/internal/cmd/man"
+	"sheaf/tools/sheaf/internal/cmd/peer"
+	"sheaf/tools/sheaf/internal/cmd/ping"
+	"sheaf/tools/sheaf/internal/cmd/port"
+	"sheaf/tools/sheaf/internal/cmd/reload"
+	"sheaf/tools/sheaf/internal/cmd/replay"
+	"sheaf/tools/sheaf/internal/cmd/rotate"
+	"sheaf/tools/sheaf/internal/cmd/route"
+	"sheaf/tools/sheaf/internal/cmd/set"
+	"sheaf/tools/sheaf/internal/cmd/status"
+	"sheaf/tools/sheaf/internal/cmd/up"
+	"sheaf/tools/sheaf/internal/cmd/version"
 )
 
 func main() {
@@ -45,15 +59,15 @@ A gateway's configuration is /etc/sheaf/sheaf.toml, unless -c or the variable
 SHEAF_CONFIG names another file.`,
 	}
 	// The first three groups follow the manual's guide.
-	addGroup(root, "Find out whether it helps", replaycmd.New(), inspectcmd.New(), newDemo())
-	addGroup(root, "Set up a hub and its sites", append(enrolcmd.New(runGateway), newUp())...)
-	addGroup(root, "Watch the sites and lower the bill", newStatus(), peercmd.New(), setcmd.New(), bridgecmd.New(), newDoctor())
-	addGroup(root, "Maintain a gateway", newReload(), newDrain(), rotatecmd.New(), identitycmd.New(), newDown(bridgecmd.PlanRemoval))
-	addGroup(root, "Configure by hand", newKeygen(), newRoute(), newPort())
-	help := addGroup(root, "Diagnose and get help", newPing(), newBugreport(), newVersion(), newMan())
+	addGroup(root, "Find out whether it helps", replay.New(), inspect.New(replay.NewPlayer), demo.New())
+	addGroup(root, "Set up a hub and its sites", append(enrol.New(up.Run), up.New())...)
+	addGroup(root, "Watch the sites and lower the bill", status.New(), peer.New(), set.New(), bridge.New(), doctor.New())
+	addGroup(root, "Maintain a gateway", reload.New(), drain.New(), rotate.New(), identity.New(), down.New(bridge.PlanRemoval))
+	addGroup(root, "Configure by hand", keygen.New(), route.New(), port.New(machine.Machine{}))
+	help := addGroup(root, "Diagnose and get help", ping.New(), bugreport.New(), version.New(), man.New())
 	root.SetHelpCommandGroupID(help)
 	root.SetCompletionCommandGroupID(help)
-	addVersionFlag(root)
+	version.AddFlag(root)
 	return root
 }
 

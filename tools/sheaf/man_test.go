@@ -14,6 +14,10 @@ import (
 	"sheaf/tools/sheaf/internal/clitest"
 )
 
+func manPage(cmd *cobra.Command) string {
+	return strings.ReplaceAll(cmd.CommandPath(), " ", "-") + ".8"
+}
+
 func TestManPagesHaveEveryCommandAndFlag(t *testing.T) {
 	folder := t.TempDir()
 	if code := run([]string{"man", folder}, nil, io.Discard, t.Output()); code != cli.ExitOK {
@@ -21,18 +25,15 @@ func TestManPagesHaveEveryCommandAndFlag(t *testing.T) {
 	}
 	for left := []*cobra.Command{newRoot()}; len(left) > 0; left = append(left[1:], left[0].Commands()...) {
 		cmd := left[0]
-		page, err := os.ReadFile(filepath.Join(folder, manName(cmd)+".8"))
+		page, err := os.ReadFile(filepath.Join(folder, manPage(cmd)))
 		if (err != nil) != cmd.Hidden {
 			t.Errorf("%s: %v", cmd.CommandPath(), err)
 		}
 		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
-			if !f.Hidden && !strings.Contains(string(page), roff("--"+f.Name)+`\fR`) {
+			if !f.Hidden && !strings.Contains(string(page), strings.ReplaceAll("--"+f.Name, "-", `\-`)+`\fR`) {
 				t.Errorf("%s lacks --%s", cmd.CommandPath(), f.Name)
 			}
 		})
-	}
-	if got, want := roff(".so x\n'a\\\n  -c"), "\\&.so x\n\\(aqa\\e\n.nf\n  \\-c\n.fi"; got != want {
-		t.Errorf("%q, want %q", got, want)
 	}
 }
 
@@ -41,7 +42,7 @@ func TestSwitchesAreListedWithoutAValue(t *testing.T) {
 	sheaf(t, nil, "man", folder)
 	for left := []*cobra.Command{newRoot()}; len(left) > 0; left = append(left[1:], left[0].Commands()...) {
 		cmd := left[0]
-		page, _ := os.ReadFile(filepath.Join(folder, manName(cmd)+".8")) // A hidden command has none.
+		page, _ := os.ReadFile(filepath.Join(folder, manPage(cmd))) // A hidden command has none.
 		text := sheaf(t, nil, append(strings.Fields(cmd.CommandPath())[1:], "--help")...).Stdout + string(page)
 		if !strings.Contains(text, "--help   ") || strings.Contains(text, "[=true") || strings.Contains(text, "(default false)") {
 			t.Errorf("%s:\n%s", cmd.CommandPath(), text)

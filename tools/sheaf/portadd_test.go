@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/engine"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 
@@ -54,19 +53,6 @@ func TestPortAddChooses(t *testing.T) {
 	g.run("port add m3 Stream --mac 52:54:00:00:00:03", 0, "added port m3 at stream:DIR/m3.sock", "mac=52:54:00:00:00:03")
 }
 
-func TestGatewaysChooseDifferentSockets(t *testing.T) {
-	dir := filepath.Dir(engine.DefaultControlPath())
-	for control, want := range map[string]string{
-		dir + "/control":         dir + "/m1.sock",
-		dir + "/b-a13f310f.sock": dir + "/b-a13f310f.m1.sock",
-		"/srv/sheaf.toml.sock":   "/srv/m1.sock",
-	} {
-		if got := portSocket(control, "m1"); got != want {
-			t.Errorf("beside %s: got %s, want %s", control, got, want)
-		}
-	}
-}
-
 func TestPortSaveSpellings(t *testing.T) {
 	g := startGuestGateway(t)
 	original := clitest.ReadText(t, g.config)
@@ -101,16 +87,4 @@ func TestOnlyReloadUnplugs(t *testing.T) {
 	g.run("port list", 0, "m2.sock")
 	g.run("reload", 0)
 	g.run("port remove m2", 2, "does not exist")
-}
-
-func TestChosenIdentifiersAreUnique(t *testing.T) {
-	taken := []engine.PortStatus{{MAC: freeMAC("key", "a", nil)}, {CID: 4}, {CID: 3}}
-	for _, mac := range []string{freeMAC("key", "a", taken), freeMAC("key", "b", nil), freeMAC("other", "a", nil)} {
-		if mac == taken[0].MAC {
-			t.Errorf("%s was chosen twice", mac)
-		}
-	}
-	if first, next := freeCID(nil), freeCID(taken); first != 3 || next != 5 {
-		t.Errorf("got the context IDs %d and %d", first, next)
-	}
 }

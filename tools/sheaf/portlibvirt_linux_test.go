@@ -11,10 +11,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sheaf/engine"
 	"sheaf/internal/base/acl"
+	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/clitest"
-	"sheaf/tools/sheaf/internal/machine"
+	"sheaf/tools/sheaf/internal/cmd/port"
 )
 
 const qemuUID, qemuUser = 61001, "61001"
@@ -28,7 +28,7 @@ func (g guestGateway) addForLibvirt(user, words string, wants ...string) string 
 	}
 	clitest.WriteText(g.t, host.File("/etc/libvirt/qemu.conf"), "user = "+strconv.Quote(user))
 	root := &cobra.Command{Use: "sheaf"}
-	root.AddCommand(newPortOn(host))
+	root.AddCommand(port.New(host))
 	got := clitest.Run(g.t, root, nil, strings.Fields(strings.ReplaceAll("port add "+words+" --libvirt -c "+g.config, "DIR", g.dir))...)
 	if got.Code != 0 || !strings.HasPrefix(got.Stdout, "<memoryBacking>") {
 		g.t.Fatalf("%s: %+v", words, got)
@@ -86,29 +86,5 @@ func TestLibvirtPortWithoutUser(t *testing.T) {
 	g.addForLibvirt(qemuUser, "b --save --dial", "mode='server'", "add it again without --dial")
 	if text := clitest.ReadText(t, g.config); strings.Contains(text, "user =") {
 		t.Errorf("got:\n%s", text)
-	}
-}
-
-func TestPortDialsOnlyIfLibvirtCanListen(t *testing.T) {
-	service := os.Geteuid() + 1
-	for _, c := range []struct {
-		gateway  int
-		qemu, at string
-		want     bool
-	}{
-		{service, qemuUser, "/run/sheaf/a", false},
-		{0, qemuUser, "/run/sheaf/a", false},
-		{0, "root", "/run/sheaf/a", true},
-		{service, "root", "/run/sheaf/a", false},
-		{service, qemuUser, "/run/guests/a", true},
-		{service, "", "/run/sheaf/a", true},
-		{os.Geteuid(), qemuUser, "/run/sheaf/a", os.Geteuid() != 0},
-	} {
-		a := libvirtAccess{qemuUser: c.qemu, gatewayUID: c.gateway, gatewayDir: "/run/sheaf"}
-		p := engine.VMPort{At: "vhost-user:" + c.at, Dial: true}
-		a.chooseDirection(&p)
-		if p.Dial != c.want || len(a.notes) == 0 != c.want {
-			t.Errorf("%+v: got %v and %q", c, p.Dial, a.notes)
-		}
 	}
 }

@@ -2,15 +2,12 @@ package main
 
 import (
 	"encoding/json"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"sheaf/engine"
-	"sheaf/engine/status"
-	"sheaf/internal/store/configedit"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
 )
@@ -101,19 +98,5 @@ func TestCompletion(t *testing.T) {
 		if got.Code != cli.ExitOK || !strings.Contains(got.Stdout, want) || got.Stderr != "" {
 			t.Errorf("%s: exit code %d, stderr %q", shell, got.Code, got.Stderr)
 		}
-	}
-}
-
-func TestRouteAddNamesTheCommandForReach(t *testing.T) {
-	route := engine.Route{Prefix: netip.MustParsePrefix("10.3.0.0/24"), Peer: "far"}
-	const own = "AAAAAAA-BBBBBBB-CCCCCCC"
-	dialled := []engine.PeerStatus{{Name: "far", Endpoint: "gw.test:4747"}}
-	for want, running := range map[string]*engine.Status{
-		"sudo sheaf set --site plant-7 reach+=10.3.0.0/24": {Fingerprint: own, Peers: dialled},
-		"sudo sheaf set --site NAME reach+=10.3.0.0/24":    {Settings: new(status.Settings), Peers: dialled},
-		`add "10.3.0.0/24"`: {Peers: dialled},
-		"sudo sheaf reload": {Fingerprint: own, Peers: []engine.PeerStatus{{Name: "far"}}},
-	} {
-		clitest.WantWords(t, reachNote(route, running, configedit.JoinFacts{Name: "plant-7", Key: "AAAAAAA-BBBBBBB"}), want)
 	}
 }

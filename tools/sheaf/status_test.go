@@ -17,8 +17,6 @@ import (
 	"sheaf/engine/logs/logtest"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
-	"sheaf/tools/sheaf/internal/display"
-	"sheaf/tools/sheaf/internal/view"
 )
 
 // echo starts a server that says what it hears.
@@ -93,7 +91,9 @@ func TestStatusOfPair(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 	var out bytes.Buffer
-	if err := (&statusOptions{json: true}).show(display.NewScreen(&out), &s, nil); err != nil {
+	indented := json.NewEncoder(&out)
+	indented.SetIndent("", "  ")
+	if err := indented.Encode(&s); err != nil {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(got.Stdout, out.String()); diff != "" {
@@ -107,6 +107,15 @@ func TestStatusOfPair(t *testing.T) {
 	}
 }
 
+// watchStatus runs "status --watch" until ctx ends.
+func watchStatus(ctx context.Context, stdout, stderr io.Writer, args ...string) error {
+	root := newRoot()
+	root.SetArgs(append([]string{"status", "--watch"}, args...))
+	root.SetOut(stdout)
+	root.SetErr(stderr)
+	return root.ExecuteContext(ctx)
+}
+
 // TestStatusWatch watches a gateway that goes away and comes back. No terminal is
 // there, so no escape sequence may be.
 func TestStatusWatch(t *testing.T) {
@@ -117,7 +126,7 @@ func TestStatusWatch(t *testing.T) {
 	var out, errs logtest.Buffer
 	done := make(chan error, 1)
 	go func() {
-		done <- showStatus(ctx, engine.NewClient(p.Control), &statusOptions{watch: true, Options: view.Options{Top: 10, Topics: 5, Sort: "in"}}, &out, &errs)
+		done <- watchStatus(ctx, &out, &errs, "--control", p.Control)
 	}()
 	reports := func() int { return strings.Count(out.String(), "sheaf has been up for") }
 	eventually(t, "rates", func() bool { return strings.Contains(out.String(), "packets/s") })
@@ -138,7 +147,7 @@ func TestStatusWatch(t *testing.T) {
 	defer cancel()
 	var lines logtest.Buffer
 	go func() {
-		done <- showStatus(ctx, engine.NewClient(p.Control), &statusOptions{watch: true, json: true}, &lines, &errs)
+		done <- watchStatus(ctx, &lines, &errs, "--control", p.Control, "--json")
 	}()
 	eventually(t, "two objects", func() bool { return strings.Count(lines.String(), "\n") >= 2 })
 	cancel()

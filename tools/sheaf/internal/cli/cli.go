@@ -13,7 +13,7 @@ import (
 
 	"sheaf/internal/base/advice"
 	"sheaf/internal/base/usertext"
-	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/base/display"
 )
 
 // These are the exit codes of the command.

@@ -13,7 +13,7 @@ import (
 	"sheaf/engine"
 	"sheaf/internal/base/quantity"
 	"sheaf/internal/base/usertext"
-	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/base/display"
 )
 
 // Duration returns a flag value that accepts spellings such as "25 s" and "1d". It sets *p to def.

@@ -7,7 +7,7 @@ import (
 	"io/fs"
 	"os"
 
-	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/base/display"
 )
 
 // An OutputKind is a kind of file that a command writes.

@@ -16,8 +16,8 @@ import (
 	"sheaf/internal/base/brokercert"
 	"sheaf/internal/base/clientcert"
 	"sheaf/internal/store/setkeys"
+	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/brokercheck"
-	"sheaf/tools/sheaf/internal/display"
 )
 
 // This file checks the certificates and keys with which a hub stands in for an adopted server.

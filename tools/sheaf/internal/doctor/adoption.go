@@ -12,7 +12,7 @@ import (
 	"sheaf/internal/base/addrscope"
 	"sheaf/internal/base/advice"
 	"sheaf/netstack"
-	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/view"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
-	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/hostsetup"
 	"sheaf/tools/sheaf/internal/mosquitto"
 )

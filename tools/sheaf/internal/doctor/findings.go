@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"sheaf/internal/base/advice"
-	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/base/display"
 )
 
 func (d *doctor) printf(format string, args ...any) {

@@ -8,7 +8,7 @@ import (
 
 	"sheaf/internal/base/containernet"
 	"sheaf/internal/core/binding"
-	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/firewall"
 )
 

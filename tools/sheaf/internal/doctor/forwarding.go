@@ -10,8 +10,8 @@ import (
 	"sheaf/internal/base/advice"
 	"sheaf/internal/base/cidr"
 	"sheaf/internal/store/setkeys"
+	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/hostsetup"
-	"sheaf/tools/sheaf/internal/machine"
 )
 
 // A transit describes the traffic that this host must forward between the tunnel and other hosts.

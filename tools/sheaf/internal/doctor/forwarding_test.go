@@ -9,8 +9,8 @@ import (
 
 	"sheaf/engine/status"
 	"sheaf/internal/store/configedit"
+	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/clitest"
-	"sheaf/tools/sheaf/internal/machine"
 )
 
 // reaching gives the only peer these prefixes and keys.

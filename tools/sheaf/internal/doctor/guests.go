@@ -7,7 +7,7 @@ import (
 	"sheaf/engine"
 	"sheaf/internal/base/acl"
 	"sheaf/internal/base/advice"
-	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/hypervisor"
 )
 

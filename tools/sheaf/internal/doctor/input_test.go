@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/clitest"
-	"sheaf/tools/sheaf/internal/machine"
 )
 
 func nftInput(policy, rules, zone string) map[string]string {

@@ -7,7 +7,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/status"
-	"sheaf/tools/sheaf/internal/machine"
+	"sheaf/tools/sheaf/internal/base/machine"
 )
 
 const ownRules = `0:	from all lookup local proto kernel

@@ -11,7 +11,7 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/keylog"
 	"sheaf/internal/base/system"
-	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/base/display"
 )
 
 // checkTLS checks where each [[tls]] table gets its session keys.

@@ -9,7 +9,7 @@ import (
 
 	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
-	"sheaf/tools/sheaf/internal/machine"
+	"sheaf/tools/sheaf/internal/base/machine"
 )
 
 // This file has the lowest checks, those of the interfaces and routes that lead to the LANs and to the peers.

@@ -8,7 +8,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/status"
-	"sheaf/tools/sheaf/internal/machine"
+	"sheaf/tools/sheaf/internal/base/machine"
 )
 
 func TestOnlyLANsInUseNeedACarrier(t *testing.T) {

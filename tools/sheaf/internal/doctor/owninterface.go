@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"sheaf/engine"
-	"sheaf/tools/sheaf/internal/machine"
+	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tunnel"
 )
 

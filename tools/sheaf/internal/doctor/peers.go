@@ -15,9 +15,9 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/status"
 	"sheaf/internal/store/configedit"
+	"sheaf/tools/sheaf/internal/base/display"
+	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/cli"
-	"sheaf/tools/sheaf/internal/display"
-	"sheaf/tools/sheaf/internal/machine"
 	"sheaf/tools/sheaf/internal/view"
 	"sheaf/tunnel"
 )

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"sheaf/internal/base/advice"
-	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/base/display"
 )
 
 // A remedy is the fix of a finding. The zero value is no fix.

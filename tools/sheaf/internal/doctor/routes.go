@@ -13,8 +13,8 @@ import (
 	"sheaf/internal/base/advice"
 	"sheaf/internal/base/cidr"
 	"sheaf/netstack"
-	"sheaf/tools/sheaf/internal/display"
-	"sheaf/tools/sheaf/internal/machine"
+	"sheaf/tools/sheaf/internal/base/display"
+	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/privilege"
 	"sheaf/tools/sheaf/internal/view"
 )

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"sheaf/engine"
+	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/clitest"
-	"sheaf/tools/sheaf/internal/machine"
 	"sheaf/tunnel"
 )
 

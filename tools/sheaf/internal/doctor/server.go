@@ -13,7 +13,7 @@ import (
 	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
 	"sheaf/internal/core/permit"
-	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/base/display"
 )
 
 // A Server is a server whose path is to be tested. The zero value means none.

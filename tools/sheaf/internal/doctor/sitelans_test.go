@@ -11,8 +11,8 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/status"
 	"sheaf/internal/store/configedit"
+	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/clitest"
-	"sheaf/tools/sheaf/internal/machine"
 )
 
 var (

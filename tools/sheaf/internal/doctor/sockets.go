@@ -13,8 +13,8 @@ import (
 
 	"sheaf/internal/base/advice"
 	"sheaf/internal/base/system"
+	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/cli"
-	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/privilege"
 	"sheaf/tunnel"
 )

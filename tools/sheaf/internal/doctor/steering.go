@@ -11,8 +11,8 @@ import (
 	"sheaf/internal/base/cidr"
 	"sheaf/internal/base/containernet"
 	"sheaf/internal/waycount"
+	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/firewall"
-	"sheaf/tools/sheaf/internal/machine"
 	"sheaf/tools/sheaf/internal/view"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"sheaf/engine/status"
-	"sheaf/tools/sheaf/internal/machine"
+	"sheaf/tools/sheaf/internal/base/machine"
 )
 
 func TestNoRouteIsAdvisedForTheHostItself(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"strconv"
 
 	"sheaf/internal/base/lazyregexp"
-	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/base/display"
 )
 
 // insertCommand returns the command that makes a chain accept a packet, whose lists have at most one element.

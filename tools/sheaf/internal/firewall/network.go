@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"sheaf/tools/sheaf/internal/machine"
+	"sheaf/tools/sheaf/internal/base/machine"
 )
 
 // A Network holds a host's addresses and the routes of its main table.

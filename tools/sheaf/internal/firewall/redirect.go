@@ -6,7 +6,7 @@ import (
 	"strconv"
 
 	"sheaf/internal/base/lazyregexp"
-	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/base/display"
 )
 
 // A Redirect is a NAT rule that sends connections to a port of the host itself.

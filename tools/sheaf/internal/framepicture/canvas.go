@@ -7,7 +7,7 @@ import (
 	"html"
 	"strings"
 
-	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/base/display"
 )
 
 // A canvas collects the elements of an SVG picture. Its units are pixels.

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"sheaf/tools/internal/framedesc"
-	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/base/display"
 )
 
 // Each field of a packet has the colour of the part of the frame that carries it.

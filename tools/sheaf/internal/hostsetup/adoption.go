@@ -8,7 +8,7 @@ import (
 
 	"sheaf/internal/base/addrscope"
 	"sheaf/internal/base/brokeraddr"
-	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/mosquitto"
 )
 

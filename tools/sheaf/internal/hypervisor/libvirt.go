@@ -9,7 +9,7 @@ import (
 	"sheaf/internal/base/acl"
 	"sheaf/internal/base/boundedfile"
 	"sheaf/internal/base/lazyregexp"
-	"sheaf/tools/sheaf/internal/machine"
+	"sheaf/tools/sheaf/internal/base/machine"
 )
 
 const domainElements = `<memoryBacking><source type='memfd'/><access mode='shared'/></memoryBacking>

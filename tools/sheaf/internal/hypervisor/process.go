@@ -10,7 +10,7 @@ import (
 
 	"sheaf/internal/base/acl"
 	"sheaf/internal/base/boundedfile"
-	"sheaf/tools/sheaf/internal/machine"
+	"sheaf/tools/sheaf/internal/base/machine"
 )
 
 const (

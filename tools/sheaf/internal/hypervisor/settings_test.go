@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"sheaf/engine/config"
-	"sheaf/tools/sheaf/internal/machine"
+	"sheaf/tools/sheaf/internal/base/machine"
 )
 
 const mac = "52:54:00:00:00:01"

@@ -12,7 +12,7 @@ import (
 	"sheaf/internal/base/controlpath"
 	"sheaf/internal/base/durable"
 	"sheaf/internal/base/system"
-	"sheaf/tools/sheaf/internal/machine"
+	"sheaf/tools/sheaf/internal/base/machine"
 )
 
 // maxListed limits the files that are named for each directory, because a hub can have thousands.

@@ -29,10 +29,10 @@ import (
 
 	"sheaf/engine"
 	"sheaf/internal/base/durable"
+	"sheaf/tools/sheaf/internal/base/display"
+	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/cli"
-	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/hostsetup"
-	"sheaf/tools/sheaf/internal/machine"
 )
 
 // A BridgePlanner returns nil unless the host's bridge belongs to a site's configuration. isClaimed says whether another

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"sheaf/internal/store/replica"
-	"sheaf/tools/sheaf/internal/machine"
+	"sheaf/tools/sheaf/internal/base/machine"
 )
 
 // replicaProbe is the time in which a running replica answers a new heartbeat several times.

@@ -12,7 +12,7 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/bill"
 	"sheaf/engine/status"
-	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/base/display"
 )
 
 // maxSetupLoss is the largest loss in bytes that a few joins and handshakes explain.

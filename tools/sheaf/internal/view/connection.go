@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"sheaf/engine"
-	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/base/display"
 )
 
 // timeOf returns the gateway's time when it took the snapshot.

@@ -9,7 +9,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/bill"
-	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/base/display"
 )
 
 // Money formats an amount with two decimals, or up to six if it is small.

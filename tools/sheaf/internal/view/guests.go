@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"sheaf/engine"
-	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/base/display"
 )
 
 // writeGuests writes a table of the VM ports.

@@ -5,7 +5,7 @@ import (
 
 	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
-	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/base/display"
 )
 
 // MemoryUse describes how much of the process's memory limit is taken.

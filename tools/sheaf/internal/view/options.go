@@ -10,7 +10,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/internal/base/advice"
-	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/base/display"
 )
 
 // Options selects how much of a status is shown, and in which order.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/base/display"
 )
 
 // OthersLabel names the row that sums n unlisted rows. If rest is true, their number is unknown.

@@ -11,7 +11,7 @@ import (
 	"sheaf/internal/base/advice"
 	"sheaf/internal/base/iprule"
 	"sheaf/netstack"
-	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/base/display"
 )
 
 // This file is the only place in which status and doctor parse a gateway's texts. The released JSON and API have these facts

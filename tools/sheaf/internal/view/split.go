@@ -6,7 +6,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/status"
-	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/base/display"
 )
 
 // sumSplit adds the split connections and counters of a peer to those of a sum of peers.

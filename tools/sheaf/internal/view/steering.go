@@ -8,7 +8,7 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/status"
 	"sheaf/internal/waycount"
-	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/base/display"
 )
 
 // writeSteering writes the path to each server that a site's hub has adopted.

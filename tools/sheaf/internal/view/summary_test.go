@@ -10,8 +10,8 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/bill"
 	"sheaf/engine/status"
+	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/clitest"
-	"sheaf/tools/sheaf/internal/display"
 )
 
 func summary(peers ...engine.PeerStatus) string {

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"sheaf/engine"
-	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/base/display"
 )
 
 // writeMessages writes the messages of one direction by type and by topic.

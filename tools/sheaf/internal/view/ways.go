@@ -8,7 +8,7 @@ import (
 	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
 	"sheaf/internal/waycount"
-	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/base/display"
 )
 
 // maxWays limits the lines about the ways of a whole fleet, whose sites can each give another reason.

@@ -1,0 +1,94 @@
+package enrol
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"sheaf/engine"
+	"sheaf/internal/base/usertext"
+	"sheaf/tools/sheaf/internal/cli"
+)
+
+// maxTokenInput is how many bytes of a file or of standard input may hold a token.
+const maxTokenInput = 4 << 10
+
+// These environment variables hold a token, or name its file.
+const tokenVariable, tokenFileVariable = "SHEAF_TOKEN", "SHEAF_TOKEN_FILE"
+
+var errNoToken = errors.New("there is no token")
+
+// readToken takes the token from the arguments, into which a shell may have split it, from the
+// environment, or from standard input. With --up, only "-" selects standard input.
+func (c *joinCommand) readToken(cmd *cobra.Command, args []string) (engine.Token, error) {
+	text, variable, path := strings.Join(args, ""), os.Getenv(tokenVariable), os.Getenv(tokenFileVariable)
+	switch {
+	case c.refresh && len(args) > 0:
+		return engine.Token{}, errors.New("--refresh takes no token")
+	case c.refresh:
+		return engine.Token{}, nil
+	case text == "-":
+	case len(args) > 0:
+		return engine.ParseToken(text)
+	case strings.TrimSpace(variable) != "":
+		return engine.ParseToken(variable)
+	case path != "":
+		return readTokenFile(path)
+	case c.extendsSite() && cli.IsTerminal(cmd.InOrStdin()):
+		return engine.Token{}, errNoToken
+	case c.up:
+		return engine.Token{}, fmt.Errorf("%w, and %s does not exist yet: set %s or %s", errNoToken, c.config, tokenVariable, tokenFileVariable)
+	}
+	return c.readStandardInput(cmd)
+}
+
+func readTokenFile(path string) (engine.Token, error) {
+	b, err := usertext.ReadFile(path, maxTokenInput)
+	switch {
+	case errors.Is(err, fs.ErrNotExist), err == nil && strings.TrimSpace(string(b)) == "":
+		return engine.Token{}, fmt.Errorf("%w in %s, which %s names", errNoToken, path, tokenFileVariable)
+	case err != nil:
+		return engine.Token{}, fmt.Errorf("%s cannot be read: %w", tokenFileVariable, err)
+	}
+	return engine.ParseToken(string(b))
+}
+
+func (c *joinCommand) readStandardInput(cmd *cobra.Command) (engine.Token, error) {
+	in := io.LimitReader(cmd.InOrStdin(), maxTokenInput+1)
+	if cli.IsTerminal(cmd.InOrStdin()) {
+		return promptToken(in, cmd.ErrOrStderr())
+	}
+	b, err := io.ReadAll(in)
+	if len(b) > maxTokenInput {
+		err = fmt.Errorf("it has more than %d bytes", maxTokenInput)
+	}
+	if err != nil {
+		return engine.Token{}, fmt.Errorf("reading the token from standard input: %w", err)
+	}
+	text := string(usertext.Decode(b))
+	if c.extendsSite() && strings.TrimSpace(text) == "" {
+		return engine.Token{}, errNoToken
+	}
+	return engine.ParseToken(text)
+}
+
+// promptToken reads lines until they make up a token or one is empty, because a mail program
+// may have wrapped the token.
+func promptToken(in io.Reader, out io.Writer) (engine.Token, error) {
+	fmt.Fprint(out, "Token: ")
+	var text string
+	for lines := bufio.NewScanner(in); lines.Scan() && lines.Text() != ""; {
+		text += lines.Text()
+		if token, err := engine.ParseToken(text); err == nil {
+			return token, nil
+		}
+		fmt.Fprint(out, "Rest of the token, if any: ")
+	}
+	return engine.ParseToken(text)
+}

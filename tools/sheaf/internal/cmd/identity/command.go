@@ -1,0 +1,68 @@
+// Package identity implements "sheaf identity", which manages the client certificates that a hub
+// presents to a broker for its sites.
+package identity
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"sheaf/engine"
+	"sheaf/internal/base/advice"
+	"sheaf/internal/store/siteidentity"
+	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/identities"
+)
+
+// New returns the command with its subcommands.
+func New() *cobra.Command {
+	var h hub
+	cmd := &cobra.Command{
+		Use:   "identity",
+		Short: "List, add, renew or remove the sites' certificates for a broker",
+		Long: `An identity is a client certificate with its key. The hub stores it, and presents it
+to the broker of an [[upstream]] table for the connections of one site. SITE is the
+name of a peer, or of an invited site that has not joined yet.
+
+Changes apply to new connections at once, without a reload. Open connections stay.`,
+		Example: `  sudo sheaf identity list
+  sudo sheaf identity add plant-7 --certificate device.crt --key device.key`,
+		Args: cobra.ArbitraryArgs,
+		RunE: cli.NeedSubcommand("list, add, renew or remove"),
+	}
+	cmd.PersistentFlags().StringVarP(&h.path, "config", "c", cli.DefaultConfig(), "configuration `FILE`")
+	cmd.AddCommand(newList(&h), newAdd(&h), newRenew(&h), newRemove(&h))
+	return cmd
+}
+
+// A hub is the gateway that a subcommand works on.
+type hub struct {
+	path  string
+	cfg   *engine.Config
+	store siteidentity.Store
+}
+
+// bind makes a command load the hub's configuration before it runs.
+func (h *hub) bind(cmd *cobra.Command, run func(args []string) error) *cobra.Command {
+	cmd.RunE = func(_ *cobra.Command, args []string) (err error) {
+		if h.cfg, err = cli.LoadConfig(h.path); err != nil {
+			return err
+		}
+		h.store = siteidentity.StoreOf(h.cfg)
+		h.store.DeleteExpired(time.Now())
+		return cli.SuggestRoot(run(args))
+	}
+	return cmd
+}
+
+// find returns the holders with a name. There is at least one, and a peer comes first.
+func (h *hub) find(site string) ([]siteidentity.Holder, error) {
+	all, err := identities.Holders(h.cfg)
+	all = slices.DeleteFunc(all, func(holder siteidentity.Holder) bool { return holder.Site != site })
+	if len(all) == 0 {
+		return nil, errors.Join(advice.Errorf(`there is no peer %q, and no open invitation for a single site of that name; see "%s"`, site, advice.Here("sheaf peer list")), err)
+	}
+	return all, nil
+}

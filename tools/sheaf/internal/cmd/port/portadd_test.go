@@ -1,0 +1,33 @@
+package port
+
+import (
+	"path/filepath"
+	"testing"
+
+	"sheaf/engine"
+)
+
+func TestGatewaysChooseDifferentSockets(t *testing.T) {
+	dir := filepath.Dir(engine.DefaultControlPath())
+	for control, want := range map[string]string{
+		dir + "/control":         dir + "/m1.sock",
+		dir + "/b-a13f310f.sock": dir + "/b-a13f310f.m1.sock",
+		"/srv/sheaf.toml.sock":   "/srv/m1.sock",
+	} {
+		if got := portSocket(control, "m1"); got != want {
+			t.Errorf("beside %s: got %s, want %s", control, got, want)
+		}
+	}
+}
+
+func TestChosenIdentifiersAreUnique(t *testing.T) {
+	taken := []engine.PortStatus{{MAC: freeMAC("key", "a", nil)}, {CID: 4}, {CID: 3}}
+	for _, mac := range []string{freeMAC("key", "a", taken), freeMAC("key", "b", nil), freeMAC("other", "a", nil)} {
+		if mac == taken[0].MAC {
+			t.Errorf("%s was chosen twice", mac)
+		}
+	}
+	if first, next := freeCID(nil), freeCID(taken); first != 3 || next != 5 {
+		t.Errorf("got the context IDs %d and %d", first, next)
+	}
+}

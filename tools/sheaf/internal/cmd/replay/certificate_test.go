@@ -1,0 +1,109 @@
+package replay
+
+import (
+	"bytes"
+	"io"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"sheaf/internal/testbed/results"
+	"sheaf/internal/testbed/sites"
+	"sheaf/pcap"
+	"sheaf/tools/sheaf/internal/clitest"
+)
+
+// adoptCapture returns the counted minutes of a site of TestBenchSites, with TLS and without sheaf.
+func adoptCapture(t *testing.T, name string) string {
+	return clitest.ReadText(t, captured("adopt/"+name+".pcap.zst"))
+}
+
+// rewritten returns a capture that has each packet as often as copies says, given its number and its time.
+func rewritten(t *testing.T, capture string, copies func(n int, at time.Duration) int) string {
+	t.Helper()
+	in, err := pcap.NewReader(strings.NewReader(capture))
+	clitest.Must(t, err)
+	var file bytes.Buffer
+	out, err := pcap.NewWriter(&file)
+	clitest.Must(t, err)
+	var clock pcap.Clock
+	for n := 0; ; n++ {
+		p, err := in.Next()
+		if err == io.EOF {
+			return file.String()
+		}
+		clitest.Must(t, err)
+		for range copies(n, clock.At(p.Time)) {
+			clitest.Must(t, out.Write(p.Time, p.Data))
+		}
+	}
+}
+
+func TestRangeContainsTheLiveBills(t *testing.T) {
+	skipIfShort(t)
+	table, err := results.Read("../../../../../docs/data/adopt.csv")
+	clitest.Must(t, err)
+	for name, isSensors := range map[string]bool{"5x10s": true, "1x30s": true, "plc": false, "idle30": false, "wake10": false} {
+		megabytes, err := strconv.ParseFloat(table.Get(sites.LoadNamed(name).Title, "adopted with the certificate"), 64)
+		clitest.Must(t, err)
+		live, whole := uint64(megabytes*1e6), adoptCapture(t, name)
+		r := verdictOf(t, whole).WithCertificate
+		if live < r.Low || live > r.High || isSensors && r.High > 3*r.Low {
+			t.Errorf("%s: got %+v, and the live bill is %d", name, r, live)
+		}
+		for damage, copies := range map[string]func(int, time.Duration) int{
+			"repeated packets": func(n int, _ time.Duration) int { return 1 + n%5/4 },
+			"missing packets":  func(n int, _ time.Duration) int { return 1 - n%37/36 },
+		} {
+			if r := verdictOf(t, rewritten(t, whole, copies)).WithCertificate; live < r.Low || live > r.High {
+				t.Errorf("%s with %s: got %+v, and the live bill is %d", name, damage, r, live)
+			}
+		}
+	}
+}
+
+// The first 20 s have only pings, and end before the tunnel would send a heartbeat or a keepalive.
+func TestShortCaptureOfAnIdleSiteHasItsHeartbeats(t *testing.T) {
+	const heartbeats, leastExchange = 30 * 86400 / 64, 2 * 35
+	short := rewritten(t, adoptCapture(t, "idle30"), func(_ int, at time.Duration) int { return 1 - min(int(at/(20*time.Second)), 1) })
+	if r := verdictOf(t, short).WithCertificate; r.Low < heartbeats*leastExchange || r.High > 12e6 {
+		t.Errorf("got %+v", r)
+	}
+}
+
+func TestVerdictShowsTheRange(t *testing.T) {
+	capture := adoptCapture(t, "1x30s")
+	clitest.WantWords(t, replayText(t, capture, "--price", "1 EUR/MB"), "would help if you adopt the broker with its certificate",
+		"A month adopted with the certificate: ", " MB to ", " EUR to ", "from typical bodies to ones that do not compress")
+	if v := verdictOf(t, capture); v.Helps || v.With < v.WithCertificate.High {
+		t.Errorf("helps and bytes_with must still describe encrypted traffic: %+v", v.Usage)
+	}
+	unencrypted := clitest.ReadText(t, captured("fanout-10-ipv6.pcap.gz"))
+	if report := replayText(t, unencrypted, "--json"); strings.Contains(report, "with_certificate") {
+		t.Error(report)
+	}
+}
+
+// Adoption moves only the broker's connections into the tunnel, so other traffic counts in full, however well it compresses.
+func TestRangeIncludesOtherTraffic(t *testing.T) {
+	const fileHeader = 24
+	alone := rewritten(t, adoptCapture(t, "1x30s"), func(int, time.Duration) int { return 1 })
+	var other bytes.Buffer
+	out, err := pcap.NewWriter(&other)
+	clitest.Must(t, err)
+	clitest.Must(t, out.Write(time.Unix(1, 0), datagram(strings.Repeat("a", 200)))) // Replay moves it to the time of the last packet.
+	before, after := verdictOf(t, alone), verdictOf(t, alone+other.String()[fileHeader:])
+	wantNear(t, "the other traffic", after.WithCertificate.High-before.WithCertificate.High, after.Without-before.Without, 0.01)
+}
+
+func TestRangeOfAFleetIsTheSumOfItsSites(t *testing.T) {
+	v := verdictOf(t, clitest.ReadText(t, securedFile("mqtt-tls13-reconnect-5")), "--sites", "address")
+	var low, high uint64
+	for _, s := range v.Sites {
+		low, high = low+s.WithCertificate.Low, high+s.WithCertificate.High
+	}
+	if r := v.WithCertificate; low == 0 || r.Low != low || r.High != high {
+		t.Errorf("got %+v, and the sites have %d to %d", r, low, high)
+	}
+}

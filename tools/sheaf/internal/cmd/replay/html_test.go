@@ -1,0 +1,182 @@
+//go:build !slim
+
+package replay
+
+import (
+	"bytes"
+	"fmt"
+	"html"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"sheaf/tools/replay"
+	"sheaf/tools/sheaf/internal/base/display"
+	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/clitest"
+)
+
+// replayHTML returns the text of the page about a capture, and the report in JSON. It holds what
+// is true of every page.
+func replayHTML(t *testing.T, args ...string) (string, object) {
+	t.Helper()
+	path := clitest.TempFile(t, "report.html", []byte("<!doctype html>an earlier one"))
+	reports, got := replayJSON(t, append(args, "--html", path)...)
+	page, err := os.ReadFile(path)
+	if err != nil || got.Code != cli.ExitOK || got.Stderr != "" {
+		t.Fatalf("%v, %+v", err, got)
+	}
+	if bad := regexp.MustCompile(`<script|<img|<link|href=|src=|url\(|@import|NaN|Inf|%s|[\x1b\x{202e}]`).Find(page); bad != nil {
+		t.Errorf("the page has %q", bad)
+	}
+	return html.UnescapeString(string(regexp.MustCompile(`(<[^>]*>|\s)+`).ReplaceAll(page, []byte(" ")))), reports[0]
+}
+
+func TestHTML(t *testing.T) {
+	text, o := replayHTML(t, "--price", "4 EUR/GB", "--profile", "metered", "--events", "3", captured("fanout-20-qos1.pcap.gz"))
+	link, verdict := display.Size(o["bytes_wire"].(float64)), o["verdict"].(object)
+	clitest.WantWords(t, text, "sheaf would help. The link", "A month after init --metered", "all 3,480 came out identical", "extrapolated from only 3.7 s of traffic",
+		fmt.Sprintf("%.2f EUR instead of %.2f EUR", verdict["money_with"], verdict["money_without"]),
+		"up to the broker 1,780", "month mqtt 1,", "plant/4/alarms mqtt PUBLISH, down 800", "(17 more)",
+		" 20 ms: "+link, "20 ms, as in the other sections "+link, " 0 ms: ", " 100 ms: ", "transport overhead transport headers", "at 0 seconds: ")
+}
+
+// The report has the terminal's table of modes.
+func TestHTMLShowsSplitMode(t *testing.T) {
+	var log []byte
+	for i := range 300 {
+		log = fmt.Appendf(log, `{"t":%d,"topic":"plc","payload":"%d"}`+"\n", 1790000000+i, i)
+	}
+	text, o := replayHTML(t, clitest.TempFile(t, "site.log", log))
+	in := o["bytes_in"].(float64)
+	for _, s := range o["split"].([]any) {
+		link := s.(object)["bytes_wire"].(float64)
+		window := time.Duration(s.(object)["window_ns"].(float64))
+		clitest.WantWords(t, text, fmt.Sprintf("split %v %[1]v %s %s", window, display.Size(link), display.Ratio(in, link)))
+	}
+	clitest.WantWords(t, text, "projected month split (verdict) after init --metered 20ms 20ms - ", "packet mode (default profile, window 5ms)",
+		"A month with store and forward", "up to 10 s late")
+	if _, body, _ := strings.Cut(text, "Would sheaf help? sheaf"); strings.Contains(body, "current") {
+		t.Errorf("the page calls a setting current: %s", body)
+	}
+}
+
+// A sparse sensor costs more in packet mode with the default settings, but less after init --metered.
+func TestHTMLFollowsTheVerdict(t *testing.T) {
+	text, o := replayHTML(t, clitest.TempFile(t, "sparse.log", []byte(sensorLog(1, 10, 300))))
+	verdict := o["verdict"].(object)
+	without, with := verdict["bytes_without"].(float64), verdict["bytes_with"].(float64)
+	if o["bytes_wire"].(float64) <= o["bytes_in"].(float64) || strings.Contains(text, "more bytes") || strings.Contains(text, "monthly increase") {
+		t.Errorf("%v bytes became %v in packet mode, and the page says: %s", o["bytes_in"], o["bytes_wire"], text)
+	}
+	clitest.WantWords(t, text, "sheaf would help. The link would carry "+change(without, with), "Projected monthly saving "+display.Size(without-with))
+
+	text, _ = replayHTML(t, "--client-keepalive", "2h", clitest.TempFile(t, "rare.log", []byte(sensorLog(1, 3, 3600))))
+	clitest.WantWords(t, text, "sheaf would not help. It would add bytes. The link would carry", "more bytes", "Projected monthly increase")
+}
+
+// Only the table of modes repeats a month, to compare it with the other modes.
+func TestHTMLStatesEachMonthOnce(t *testing.T) {
+	text, o := replayHTML(t, clitest.TempFile(t, "site.log", []byte(sensorLog(1, 10, 30))))
+	summary, _, _ := strings.Cut(text, "Packet mode and split mode")
+	for _, field := range []string{"bytes_without", "bytes_with"} {
+		month := " " + display.Size(o["verdict"].(object)[field].(float64))
+		if n := strings.Count(summary, month); n != 1 {
+			t.Errorf("%s stands %d times in: %s", month, n, summary)
+		}
+	}
+	clitest.WantWords(t, summary, "Assumed:", "sudo sheaf init --metered")
+}
+
+func TestOtherPortExplainsTheMissingSplitMode(t *testing.T) {
+	publish := clitest.MQTTPublish("plant/7")
+	packet := func(port uint16) []byte {
+		return append([]byte{0x45, 0, 0, byte(40 + len(publish)), 0, 0, 0, 0, 64, 6, 0, 0, 10, 1, 1, 1, 10, 2, 0, 10,
+			0x90, 0, byte(port >> 8), byte(port), 0, 0, 0, 1, 0, 0, 0, 1, 0x50, 0x18, 1, 0, 0, 0, 0, 0}, publish...)
+	}
+	other := clitest.TempFile(t, "other.pcap", classic(101, packet(1999)))
+	both := clitest.TempFile(t, "both.pcap", classic(101, packet(1883), packet(1999)))
+	for want, args := range map[string][]string{
+		"is not predicted, because no TCP connection goes to the port of a known protocol. If a broker listens on port 1999, add --protocol mqtt@1999,": {other},
+		"leaves the traffic of port 1999 to packet mode. If a broker listens on port 1999, add --protocol mqtt@1999,":                                   {both},
+		"common clients time out": {both},
+		"confirm_window":          {"--protocol", "mqtt@1999", other},
+	} {
+		page, _ := replayHTML(t, args...)
+		for _, text := range []string{page, sheaf(t, nil, append([]string{"replay"}, args...)...).Stdout} {
+			clitest.WantWords(t, text, want)
+			if len(args) > 1 && strings.Contains(text, "If a broker listens") {
+				t.Errorf("%v gives the hint: %s", args, text)
+			}
+		}
+	}
+}
+
+// All windows have the secrets that a capture brings.
+func TestHTMLOfTLS(t *testing.T) {
+	skipIfShort(t)
+	name := captured("recorded/mqtt-tls13-reconnect-5.pcapng.gz")
+	_, o := replayHTML(t, name)
+	for _, w := range o["survey"].(object)["windows"].([]any) {
+		alone, _ := replayJSON(t, "--window", fmt.Sprintf("%.0fns", w.(object)["window_ns"]), name)
+		if alone[0]["bytes_wire"] != w.(object)["bytes_wire"] {
+			t.Errorf("%v; alone %v bytes", w, alone[0]["bytes_wire"])
+		}
+	}
+}
+
+func TestHTMLOfOddCaptures(t *testing.T) {
+	skipIfShort(t)
+	publish := clitest.MQTTPublish("</bdi><script>\u202e\"&")
+	packet := append([]byte{0x45, 0, 0, byte(40 + len(publish)), 0, 0, 0, 0, 64, 6, 0, 0, 10, 1, 1, 1, 10, 2, 0, 10,
+		0x90, 0, 0x07, 0x5b, 0, 0, 0, 1, 0, 0, 0, 1, 0x50, 0x18, 1, 0, 0, 0, 0, 0}, publish...)
+	text, _ := replayHTML(t, clitest.TempFile(t, "<img>\x1b.pcap", classic(101, packet)))
+	clitest.WantWords(t, text, `</bdi><script>\u202e"&`, `<img>\x1b.pcap`, "Would sheaf help? No verdict: the traffic lasts less than a second", "10.1.1.1")
+	text, _ = replayHTML(t, clitest.TempFile(t, "empty.pcap", classic(101)))
+	clitest.WantWords(t, text, "There was nothing to replay")
+	replayHTML(t, captured("odd.pcap"))
+}
+
+func TestHTMLAndLiveRefuse(t *testing.T) {
+	content := classic(101, datagram("one"))
+	capture, page := clitest.TempFile(t, "a.pcap", content), filepath.Join(t.TempDir(), "report.html")
+	for want, args := range map[string][]string{
+		"names the page to write":      {"--html", capture},
+		"would overwrite the input":    {"--html", capture, capture},
+		"not 2":                        {"--html", page, capture, capture},
+		"a separate file":              {"--html", page, "--out", page, capture},
+		"cannot be written":            {"--html", filepath.Join(page, "x"), "--live", "absent0"},
+		"no space left":                {"--html", "/dev/full", capture},
+		"no such interface":            {"--html", page, "--live", "absent0"},
+		"combined with a capture file": {"--live", "absent0", capture},
+		"combined with --live":         {"--live", "absent0", "--out", page},
+	} {
+		if got := sheaf(t, nil, append([]string{"replay"}, args...)...); got.Code != cli.ExitUnusable || !strings.Contains(got.Stderr, want) {
+			t.Errorf("%q: %+v, want %q", args, got, want)
+		}
+	}
+	left, _ := os.ReadFile(capture)
+	if _, err := os.Stat(page); err == nil || !bytes.Equal(left, content) {
+		t.Error("a page was left, or the capture changed")
+	}
+}
+
+func TestTrafficChartsShareScale(t *testing.T) {
+	charts := timelineCharts(&replay.Timeline{Step: time.Second, Steps: []replay.Share{{BytesIn: 1000, BytesWire: 200}}})
+	if before, after := charts[0], charts[1]; !slices.Equal(before.YTicks, after.YTicks) || before.Bars[0].Y != 5*after.Bars[0].Y {
+		t.Errorf("got %+v", charts)
+	}
+}
+
+func TestChartFits(t *testing.T) {
+	var c chart
+	marks := []chartMark{{Y: 7000}, {Y: 4000}}
+	c.fit(marks, 5, display.Size)
+	if top := c.YTicks[len(c.YTicks)-1]; top != (chartMark{Y: -chartHeight, Text: "8 kB"}) || marks[1].Y != -chartHeight/2 {
+		t.Errorf("%v on %v", marks, c.YTicks)
+	}
+}

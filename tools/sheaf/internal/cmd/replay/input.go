@@ -1,0 +1,87 @@
+package replay
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"time"
+
+	"sheaf/pcap"
+	"sheaf/tools/replay"
+	"sheaf/tools/replay/msglog"
+	"sheaf/tools/sheaf/internal/timegap"
+)
+
+// An input supplies the packets of a capture or a message log.
+type input struct {
+	source  replay.Source  // For a message log, synthesise sets it.
+	capture *pcap.Reader   // capture is nil for a message log.
+	log     *msglog.Reader // log is nil for a capture.
+	records int
+	times   *timegap.Timeline // times closes the wrong gaps. It is nil while the times are surveyed.
+	// isSparse is set for a log whose pings are too many to replay.
+	isSparse bool
+}
+
+// sniffLength is the size of a pcap file header, so detection never waits for a first packet.
+const sniffLength = 24
+
+// newInput detects the format of a file. Almost any text resembles the output of
+// "mosquitto_sub -v", so an unlikely log is accepted only if a flag for logs was given.
+func (r *runner) newInput(file io.Reader) (*input, error) {
+	content, err := pcap.Decompress(file)
+	if err != nil {
+		return nil, err
+	}
+	head, _ := content.Peek(sniffLength) // The chosen reader reports a short or damaged file.
+	if _, err := pcap.NewReader(bytes.NewReader(head)); errors.Is(err, pcap.ErrFormat) && len(head) > 0 {
+		if sample, _ := content.Peek(msglog.SampleSize); r.opts.rate > 0 || len(r.opts.fields) > 0 || msglog.IsLog(sample) {
+			log := msglog.NewReader(content, r.opts.rate)
+			log.SetFields(r.fields)
+			return &input{log: log}, nil
+		}
+	}
+	capture, err := pcap.NewReader(content)
+	if err != nil {
+		return nil, err
+	}
+	return &input{source: capture, capture: capture}, nil
+}
+
+// synthesise makes the log's packets the source, and passes each of its messages to observe.
+func (in *input) synthesise(keepalive time.Duration, observe func(msglog.Message)) {
+	packets := msglog.NewSynthesiser(func() (msglog.Message, error) {
+		m, err := in.log.Next()
+		if err == nil {
+			messages, _ := in.log.Counts()
+			m.Time = in.times.At(int(messages), m.Time)
+			observe(m)
+		}
+		return m, err
+	})
+	packets.Keepalive = keepalive
+	in.source = packets
+}
+
+// Next implements replay.Source.
+func (in *input) Next() (pcap.Packet, error) {
+	p, err := in.source.Next()
+	if err != nil {
+		return p, err
+	}
+	in.records++
+	if in.times != nil && in.capture != nil && p.Skip == pcap.SkipNone {
+		p.Time = in.times.At(in.records, p.Time)
+	}
+	return p, nil
+}
+
+// progress converts the bytes read to the bytes replayed, which are fewer because a log is read
+// ahead for sorting.
+func (in *input) progress(read int64) int64 {
+	if in.log == nil || in.log.Buffered() == 0 {
+		return read
+	}
+	messages, _ := in.log.Counts()
+	return int64(float64(read) * float64(messages) / float64(messages+uint64(in.log.Buffered())))
+}

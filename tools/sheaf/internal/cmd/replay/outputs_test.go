@@ -1,0 +1,63 @@
+//go:build unix && !slim
+
+package replay
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/clitest"
+)
+
+func TestOutputsDestroyNothing(t *testing.T) {
+	t.Chdir(t.TempDir())
+	files := map[string]string{
+		"site.log": sensorLog(1, 3, 1), "recorded.pcap": string(classic(101, datagram("one"))), "empty.keys": "",
+		"rebuilt.pcap": readings(t, "192.0.2.2:5683", steadyTimes(3)), "page.html": "<!DOCTYPE html>",
+	}
+	for name, content := range files {
+		clitest.WriteText(t, name, content)
+	}
+	clitest.Must(t, os.Symlink("rebuilt.pcap", "link"), os.Link("rebuilt.pcap", "hardlink"))
+	for args, want := range map[string]string{
+		"--html site.log recorded.pcap":                   "is not an HTML page",
+		"--html recorded.pcap site.log":                   "is not an HTML page",
+		"--html page.html page.html":                      "the input page.html",
+		"--html empty.keys --keylog empty.keys site.log":  "the input empty.keys",
+		"--out ./empty.keys --keylog empty.keys site.log": "the input empty.keys",
+		"--out site.log recorded.pcap":                    "is not a capture from an earlier --out",
+		"--out page.html site.log":                        "is not a capture from an earlier --out",
+		"--out recorded.pcap site.log":                    "is not a capture from an earlier --out",
+		"--out link rebuilt.pcap":                         "the input rebuilt.pcap",
+		"--out rebuilt.pcap hardlink":                     "the input hardlink",
+		"--out hardlink -":                                "standard input",
+		"--out . site.log":                                "is a directory",
+		"--out new --html ./new site.log":                 "is not an HTML page",
+	} {
+		stdin, err := os.Open("rebuilt.pcap")
+		clitest.Must(t, err)
+		got := sheaf(t, stdin, strings.Fields("replay "+args)...)
+		stdin.Close()
+		if got.Code != cli.ExitUnusable || !strings.Contains(got.Stderr, want) {
+			t.Errorf("%s: %+v, want %q", args, got, want)
+		}
+		for name, content := range files {
+			if clitest.ReadText(t, name) != content {
+				t.Fatalf("%s has changed %s", args, name)
+			}
+		}
+	}
+}
+
+func TestOutputsReplaceTheirOwnKind(t *testing.T) {
+	dir := t.TempDir()
+	empty, link := clitest.TempFile(t, "empty", nil), filepath.Join(dir, "link")
+	clitest.Must(t, os.Symlink("page.html", link))
+	for _, out := range []string{empty, empty, filepath.Join(dir, "out.gz"), filepath.Join(dir, "out.gz"), os.DevNull} {
+		replayText(t, sensorLog(1, 1, 1), "--out", out, "--html", link)
+	}
+	clitest.WantWords(t, clitest.ReadText(t, filepath.Join(dir, "page.html")), "Would sheaf help?")
+}

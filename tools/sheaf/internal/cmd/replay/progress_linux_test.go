@@ -1,0 +1,58 @@
+package replay
+
+import (
+	"os"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"sheaf/tools/replay"
+	"sheaf/tools/sheaf/internal/clitest"
+)
+
+// A posing keeps what is written, and has the descriptor of a file.
+type posing struct {
+	strings.Builder
+	as *os.File
+}
+
+func (p *posing) Fd() uintptr { return p.as.Fd() }
+
+// Only a terminal is drawn on, and not for what is over at once.
+func TestProgress(t *testing.T) {
+	for path, terminal := range map[string]bool{"/dev/ptmx": true, os.DevNull: false} {
+		f, err := os.Open(path)
+		if err != nil {
+			t.Skipf("no terminal to be had: %v", err)
+		}
+		defer f.Close()
+		synctest.Test(t, func(t *testing.T) {
+			out := &posing{as: f}
+			bar, line := newProgress(out, "monday.pcap"), newLiveCounter(out)
+			bar.at(replaying, 100, 1000)
+			if out.Len() > 0 || line.due() {
+				t.Errorf("%s: progress at once: %q", path, out)
+			}
+			for _, offset := range []int64{400, 500} {
+				time.Sleep(progressAfter)
+				bar.at(replaying, offset, 1000)
+			}
+			bar.at(forecasting, 7, 10)
+			bar.end()
+			showsStages := strings.Contains(out.String(), "replaying monday.pcap  50%") && strings.Contains(out.String(), "forecasting monday.pcap  70%")
+			if showsStages != terminal || line.due() != terminal {
+				t.Errorf("%s: %q", path, out)
+			}
+			time.Sleep(time.Minute)
+			if line.due() {
+				line.show(replay.Counts{Packets: 20, BytesIn: 3000, Carried: replay.Carried{BytesWire: 100}}, 7)
+			}
+			clitest.WantWords(t, out.String(), "1 min 1 s: 20 packets, 7 dropped, 3.0 kB without sheaf, 100 B with sheaf, 30x less")
+			line.ClearLine()
+			if strings.ContainsAny(out.String(), "\r\x1b") != terminal {
+				t.Errorf("%s: %q", path, out)
+			}
+		})
+	}
+}

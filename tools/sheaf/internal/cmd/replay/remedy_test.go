@@ -1,0 +1,101 @@
+package replay
+
+import (
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"sheaf/internal/testbed/results"
+	"sheaf/internal/testbed/sites"
+	"sheaf/tools/sheaf/internal/clitest"
+)
+
+// billOf returns the bytes of the month with the given label in a report.
+func billOf(t *testing.T, report, label string) uint64 {
+	t.Helper()
+	m := regexp.MustCompile(`A month ` + label + `: +([\d.]+) MB`).FindStringSubmatch(report)
+	if m == nil {
+		t.Fatalf("no month %s in:\n%s", label, report)
+	}
+	megabytes, err := strconv.ParseFloat(m[1], 64)
+	clitest.Must(t, err)
+	return uint64(megabytes * 1e6)
+}
+
+// loadLog returns a log of a benchmark's site, with as many messages as train its live gateways.
+func loadLog(l sites.Load) string {
+	var log strings.Builder
+	for device := range l.Devices {
+		next := l.Readings(device)
+		for i := range 400 / l.Devices {
+			at := l.Interval * time.Duration(i*l.Devices+device) / time.Duration(l.Devices)
+			topic, body := next()
+			fmt.Fprintf(&log, `{"t":%v,"client":"c%d","qos":%d,"topic":%q,"hex":"%x"}`, at.Seconds(), device, l.QoS, topic, body)
+		}
+	}
+	return log.String()
+}
+
+func TestStoreAndForwardMatchesTheBenchmarks(t *testing.T) {
+	table, err := results.Read("../../../../../docs/data/sites.csv")
+	clitest.Must(t, err)
+	for name, input := range map[string]string{
+		"wake10": clitest.ReadText(t, wakers),
+		"5x10s":  loadLog(sites.LoadNamed("5x10s")),
+		"20x60s": loadLog(sites.LoadNamed("20x60s")),
+		"plc":    loadLog(sites.LoadNamed("plc")),
+	} {
+		megabytes, err := strconv.ParseFloat(table.Get(sites.LoadNamed(name).Title, "store and forward"), 64)
+		clitest.Must(t, err)
+		got := billOf(t, replayText(t, input), "with store and forward")
+		t.Logf("%s: %d bytes, and %v MB live", name, got, megabytes)
+		wantNear(t, name, got, uint64(megabytes*1e6), 0.2)
+	}
+}
+
+func TestVerdictOffersTheRemedyThatSavesMost(t *testing.T) {
+	const windows, storing = "with longer windows", "with store and forward"
+	var bursts strings.Builder
+	for i := range 300 {
+		fmt.Fprintf(&bursts, `{"t":%v,"topic":"a","payload":"%d"}`, float64(i/10*60)+float64(i%10)/20, i)
+	}
+	for _, c := range []struct {
+		name, input string
+		want        []string // want is empty if there is no remedy.
+	}{
+		{"short bursts", bursts.String(), []string{windows, "up to 1 s late", "split.window=1s split.confirm_window=1s"}},
+		{"a message a second", sensorLog(1, 60, 1), []string{storing, "up to 10 s late", "docs/store-and-forward.md"}},
+		{"a connection for each message", clitest.ReadText(t, wakers), []string{storing, "up to 10 s late"}},
+		{"no MQTT", exchangeCaptureEvery(t, time.Second, 60, exchange{"192.0.2.2:4222", []byte("PUB a 2\r\n21\r\n"), nil}), []string{windows, "up to 4 s late"}},
+		{"rare messages", sensorLog(1, 10, 300), nil},
+		{"TLS", adoptCapture(t, "5x10s"), []string{"adopted with the certificate"}},
+	} {
+		text := verdictText(replayText(t, c.input))
+		clitest.WantWords(t, text, c.want...)
+		if bills := strings.Count(text, "  A month "); bills != 2+min(len(c.want), 1) {
+			t.Errorf("%s: %d bills in:\n%s", c.name, bills, text)
+		}
+	}
+}
+
+// The month with the remedy is the verdict that its command leads to, and not a row of the table of modes.
+func TestRemedyHoldsOnceItIsSet(t *testing.T) {
+	capture := exchangeCaptureEvery(t, time.Second, 60,
+		exchange{"192.0.2.2:4222", []byte("PUB a 2\r\n21\r\n"), nil}, exchange{"10.1.0.9:502", make([]byte, 12), make([]byte, 49)})
+	hub := clitest.Edited(t, meteredHub(t), "enabled = true", "window = '4s'\nconfirm_window = '4s'")
+	wantNear(t, "the remedy", billOf(t, replayText(t, capture), "with longer windows"), verdictOf(t, capture, "-c", hub).With, 0.005)
+}
+
+func TestVerdictThatNeedsTheRemedy(t *testing.T) {
+	var log strings.Builder
+	for i := range 60 {
+		fmt.Fprintf(&log, `{"t":%d,"topic":"a","payload":"1"}`, i)
+	}
+	clitest.WantWords(t, replayText(t, log.String(), "--carrier-overhead", "200"), "sheaf would help if messages may be late.", "sudo sheaf init --metered")
+	if verdictOf(t, log.String(), "--carrier-overhead", "200").Helps {
+		t.Error("helps must describe the month after init --metered")
+	}
+}

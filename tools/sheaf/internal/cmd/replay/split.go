@@ -1,0 +1,180 @@
+package replay
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"sheaf/engine/config"
+	"sheaf/internal/core/split/hold"
+	"sheaf/tools/replay"
+	"sheaf/tools/sheaf/internal/base/display"
+)
+
+// tolerableWindow is the longest usual window that stays below the 5 s after which common clients time out.
+const tolerableWindow = 4 * time.Second
+
+// splitWindows are the windows for which the summary shows split mode, from the shortest.
+var splitWindows = []time.Duration{0, time.Second, tolerableWindow, 10 * time.Second, time.Minute}
+
+// maxSplitPackets is the largest capture for which split mode is predicted without --split. The
+// prediction takes several times as long as the replay, and busy links gain least from it.
+const maxSplitPackets = 50_000
+
+// maxSplitLargeBytes is the same limit for traffic that consists mostly of large messages.
+const maxSplitLargeBytes = 128 << 10
+
+// splitConfig returns the settings of split mode to try: the usual windows, and those of the
+// gateway's [split] table if it has one.
+func (o *options) splitConfig() (*replay.SplitConfig, error) {
+	cfg := new(replay.SplitConfig)
+	for _, w := range splitWindows {
+		if w == 0 {
+			w = min(o.window, hold.DefaultConfirmWindow) // An empty table adds no delay to the gateway's own.
+		}
+		cfg.Windows = append(cfg.Windows, replay.SplitWindows{Window: w, ConfirmWindow: w})
+	}
+	table := o.gateway.Split
+	if table == nil {
+		if !o.split {
+			cfg.MaxPackets, cfg.MaxLargeBytes = maxSplitPackets, maxSplitLargeBytes
+		}
+		return cfg, nil
+	}
+	var own replay.SplitWindows
+	own.Window, own.ConfirmWindow = o.gateway.SplitWindows()
+	if !slices.Contains(cfg.Windows, own) {
+		cfg.Windows = append(cfg.Windows, own)
+	}
+	var err error
+	cfg.Urgent, cfg.Heartbeat = table.Urgent, table.Heartbeat.Duration
+	cfg.Servers, err = config.SplitServers(table)
+	return cfg, err
+}
+
+// A mode is packet mode, or split mode with one setting.
+type mode struct {
+	name, window, confirmWindow string
+	replay.Carried
+}
+
+// modesOf returns packet mode and the settings of split mode, or nil if there are no months to compare.
+func modesOf(p result) []mode {
+	if !p.isTypical() || len(p.Split) == 0 && !p.hasVerdict() {
+		return nil
+	}
+	modes := []mode{{"packet", "-", "-", p.Carried}}
+	for _, s := range p.Split {
+		modes = append(modes, mode{"split", s.Window.String(), s.ConfirmWindow.String(), s.Carried})
+	}
+	return modes
+}
+
+// mode returns the setting that the verdict is for. It has no bytes, because a forecast counts only months.
+func (v *verdict) mode() mode {
+	if !v.IsSplit {
+		return mode{name: "packet", window: "-", confirmWindow: "-"}
+	}
+	return mode{name: "split", window: v.windows.Window.String(), confirmWindow: v.windows.ConfirmWindow.String()}
+}
+
+// minUncovered is the share of a capture from which a port is mentioned that split mode does not cover.
+const minUncovered = 0.1
+
+// modesNote returns the text below the table of modes. It may be empty.
+func modesNote(p *replay.Report, o *options) string {
+	var longest time.Duration
+	for _, s := range p.Split {
+		longest = max(longest, s.ConfirmWindow)
+	}
+	lines := display.ConfirmWindowCaution(longest)
+	if note := splitNote(p, o); note != "" {
+		lines = append(lines, note)
+	}
+	return strings.Join(lines, "\n  ")
+}
+
+// splitNote explains why split mode was not predicted, or only for a part of the traffic. It may be empty.
+func splitNote(p *replay.Report, o *options) string {
+	switch {
+	case p.SplitOmitted:
+		return "This capture is large, so the table of modes is shown only with --split."
+	case len(p.Split) > 0:
+		return portNote(p, o)
+	case o.listsServers():
+		return "Split mode is not predicted, because no connection goes to a server that the [split] table lists."
+	}
+	const note = "Split mode is not predicted, because no TCP connection goes to the port of a known protocol."
+	if advice := portAdvice(p, o); advice != "" {
+		return note + "\n  " + advice
+	}
+	return note
+}
+
+// listsServers reports whether split mode covers only the servers of a [split] table.
+func (o *options) listsServers() bool {
+	return o.gateway.Split != nil && len(o.gateway.Split.Servers) > 0
+}
+
+// portNote names a busy port that split mode does not cover, followed by the result of portAdvice. It may be empty.
+func portNote(p *replay.Report, o *options) string {
+	advice := portAdvice(p, o)
+	if advice == "" {
+		return ""
+	}
+	return fmt.Sprintf("Split mode leaves the traffic of port %d to packet mode.\n  %s", p.Unsplit.Port, advice)
+}
+
+// portAdvice says how to make split mode cover a busy port. It may be empty.
+func portAdvice(p *replay.Report, o *options) string {
+	if o.listsServers() || float64(p.Unsplit.Bytes) < minUncovered*float64(max(p.BytesIn, 1)) {
+		return ""
+	}
+	return fmt.Sprintf("If a broker listens on port %d, add --protocol %s@%[1]d, and the same to the gateways' protocols.", p.Unsplit.Port, likelyProtocol(p))
+}
+
+// likelyProtocol returns the capture's only recognised protocol, or else a placeholder.
+func likelyProtocol(p *replay.Report) string {
+	name := ""
+	for _, r := range p.Rows {
+		if !slices.Contains(p.Known, r.Protocol) {
+			continue
+		}
+		if name != "" && name != r.Protocol {
+			return "NAME"
+		}
+		name = r.Protocol
+	}
+	return cmp.Or(name, "NAME")
+}
+
+// writeModes writes packet mode beside split mode and the verdict, followed by the result of modesNote.
+func writeModes(w io.Writer, res result, o *options) {
+	p := res.Report
+	messages := p.Directions.Up.EventMessages + p.Directions.Down.EventMessages
+	t := display.NewTable("mode", "\twindow", "\tconfirm_window", "\tlink packets", "\twith sheaf", "\tper message", "\tin 30 days", "\tratio", "")
+	t.SetKeys(0, 1, 2)
+	for _, m := range modesOf(res) {
+		link, month := float64(m.BytesWire), "-"
+		if bytes, ok := p.Monthly(link); ok {
+			month = display.Size(float64(bytes))
+		}
+		t.Add(m.name, m.window, m.confirmWindow, display.Number(m.CarrierPackets), display.Size(link),
+			display.Average(link, messages), month, display.Ratio(float64(p.BytesIn), link))
+	}
+	heading := fmt.Sprintf("The whole recording in each mode (%s)", o.tableSettings())
+	if v := res.Verdict; res.hasVerdict() {
+		heading += ", and the verdict " + o.settingsLabel()
+		m := v.mode()
+		t.Add(m.name, m.window, m.confirmWindow, "-", "-", "-", display.Size(float64(v.With)), ratio(v.Usage), "verdict")
+	}
+	if len(t.Rows) > 0 {
+		writeHeaded(w, heading, t.Write)
+	}
+	if note := modesNote(p, o); note != "" {
+		fmt.Fprintf(w, "\n  %s\n", note)
+	}
+}

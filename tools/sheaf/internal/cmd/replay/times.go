@@ -1,0 +1,88 @@
+package replay
+
+import (
+	"bytes"
+	"io"
+	"math"
+	"os"
+	"time"
+
+	"sheaf/pcap"
+	"sheaf/tools/replay/msglog"
+	"sheaf/tools/sheaf/internal/timegap"
+)
+
+// maxPreview is how much of a pipe is kept in memory, so that its times can be surveyed before the replay.
+const maxPreview = 16 << 20
+
+// preview returns a reader of the start of a file, and a reader of the whole file for afterwards. Only for a
+// regular file does the first one reach the end.
+func preview(file io.Reader) (start, whole io.Reader, isRegular bool) {
+	if f, ok := file.(*os.File); ok {
+		info, err := f.Stat()
+		offset, seekErr := f.Seek(0, io.SeekCurrent)
+		if err == nil && seekErr == nil && info.Mode().IsRegular() {
+			return io.NewSectionReader(f, offset, math.MaxInt64-offset), f, true
+		}
+	}
+	pipe, kept := &countingReader{r: file}, new(bytes.Buffer)
+	return io.TeeReader(io.LimitReader(pipe, maxPreview), kept), io.MultiReader(kept, pipe), false
+}
+
+// canSurvey reports whether the times of an input are read in advance. A Player shows the frames of a piped capture
+// as they come, whereas a log must be read for sorting anyway.
+func (r *runner) canSurvey(in *input, isRegular bool) bool {
+	if in.log != nil {
+		return r.opts.rate == 0
+	}
+	return isRegular || !r.framesOnly
+}
+
+// survey reads the times of the input, and calls progress after each. The replay reports any error later.
+func (in *input) survey(times *timegap.Survey, progress func()) {
+	for in.log != nil {
+		m, err := in.log.Next()
+		if err != nil {
+			return
+		}
+		messages, _ := in.log.Counts()
+		times.Add(int(messages), m.Time)
+		progress()
+	}
+	for {
+		p, err := in.Next()
+		if err != nil {
+			return
+		}
+		if p.Skip == pcap.SkipNone {
+			times.Add(in.records, p.Time)
+		}
+		progress()
+	}
+}
+
+// unusualPause returns the length of a dominant pause that does not recur within a month's traffic, or 0.
+func (in *input) unusualPause() time.Duration {
+	if p := in.times.Finding().Pause; p != nil && !p.MayBePeriod {
+		return p.Length()
+	}
+	return 0
+}
+
+// A log is sparse if it exceeds all of these. Its pings would then take nearly all of a long replay.
+const (
+	sparseLength          = 48 * time.Hour
+	sparsePings           = 100_000
+	sparsePingsPerMessage = 10
+)
+
+// isSparse reports whether the pings of a surveyed log are calculated instead of replayed. log is nil for a capture.
+func (o *options) isSparse(log *msglog.Reader, times *timegap.Survey) bool {
+	if log == nil || o.split || o.clientKeepalive == 0 {
+		return false
+	}
+	messages, clients := log.Counts()
+	seconds := times.Timeline(o.gaps).Finding().Seconds
+	pings := float64(clients) * seconds / o.clientKeepalive.Seconds()
+	return seconds > sparseLength.Seconds() && pings > float64(max(sparsePings, sparsePingsPerMessage*messages))
+}

@@ -1,0 +1,277 @@
+package replay
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"sheaf/engine/bill"
+	"sheaf/internal/base/brokeraddr"
+	"sheaf/tools/replay"
+	"sheaf/tools/sheaf/internal/base/display"
+	"sheaf/tools/sheaf/internal/forecast"
+	"sheaf/tools/sheaf/internal/view"
+	"sheaf/tunnel"
+)
+
+const (
+	// minSaving is the smallest saving that counts as help. A smaller one is within replay's error.
+	minSaving = 0.1
+	// fewRecords is the number of a site's messages or packets below which the cold start of the compression matters.
+	fewRecords = 100
+	// notableInterval is the share of a recording from which the time between its repetitions is mentioned.
+	notableInterval = 0.125
+	// listedSites is how many of the most expensive sites are shown unless --events is given.
+	listedSites = 3
+)
+
+// tuningFlags are the flags that change the gateways' settings, as opposed to describing the traffic or the link.
+var tuningFlags = []string{"profile", "window", "quiet", "ack-wait", "ping-wait", "similarity", "compress", "isolate", "pad"}
+
+// A verdict says whether sheaf would lower the bytes of 30 days.
+type verdict struct {
+	Helps bool `json:"helps"`
+	*forecast.Fleet
+	MedianSite   forecast.Site `json:"median_site"`
+	MoneyWithout float64       `json:"money_without,omitempty"`
+	MoneyWith    float64       `json:"money_with,omitempty"`
+	Assumptions  []string      `json:"assumptions"`
+
+	broker      *forecast.Broker    // broker is nil if the input shows none.
+	isEncrypted bool                // isEncrypted is set if the broker's TLS was not decrypted.
+	isUnrouted  bool                // isUnrouted is set if no router would forward most of the traffic.
+	windows     replay.SplitWindows // windows applies if the Fleet uses split mode.
+	remedy      *remedy             // remedy is nil unless a delay would save more.
+}
+
+func newVerdict(fleet *forecast.Fleet, res result, cfg *forecast.Config, tariff bill.Tariff) *verdict {
+	v := &verdict{
+		Helps: helps(fleet.Usage), Fleet: fleet, MedianSite: fleet.Median(),
+		MoneyWithout: tariff.Of(fleet.Without).Money, MoneyWith: tariff.Of(fleet.With).Money,
+		Assumptions: assumptions(fleet, res, cfg),
+	}
+	if fleet.IsSplit {
+		v.windows = cfg.Replay.Split.Windows[0]
+	}
+	return v
+}
+
+// setBroker records the broker of a capture, which may be nil.
+func (v *verdict) setBroker(b *forecast.Broker, p *replay.Report, cfg *forecast.Config) {
+	v.broker = b
+	v.isEncrypted = b != nil && b.UsesTLS && !hasSessionKeys(p)
+	switch {
+	case v.hasRange():
+		if v.isEncrypted {
+			v.Assumptions = append(v.Assumptions, "Without the certificate, TLS stays encrypted.")
+		}
+		v.Assumptions = append(v.Assumptions,
+			"With the certificate, the site terminates the TLS of MQTT clients. Other traffic passes beside the tunnel.",
+			"That range rests on the sizes and times of the TLS records. It runs from typical bodies to ones that do not compress.")
+		if short := cfg.Replay.Split.ShortKeepalive; short > 0 {
+			v.Assumptions = append(v.Assumptions, fmt.Sprintf("Its high end also allows for a keepalive every %d s.", short/time.Second))
+		}
+	case v.isEncrypted:
+		v.Assumptions = append(v.Assumptions, "TLS stays encrypted. To predict the bill with decryption, replay a message log.")
+	}
+}
+
+// hasRange reports whether the verdict shows the month after an adoption with the certificate. A cloud provider does
+// not hand out the key of its certificate.
+func (v *verdict) hasRange() bool {
+	b := v.broker
+	return b != nil && b.FitsMQTT && brokeraddr.Provider(b.Name) == "" && v.WithCertificate.High > 0
+}
+
+// formatRange returns the bytes, prices and ratios of both ends of the range.
+func formatRange(u forecast.Usage, tariff bill.Tariff) string {
+	low, high := u.WithCertificate.Low, u.WithCertificate.High
+	text := display.Size(float64(low)) + " to " + display.Size(float64(high))
+	if tariff.Currency != "" {
+		text += ", " + view.Money(tariff.Of(low).Money, tariff) + " to " + view.Money(tariff.Of(high).Money, tariff)
+	}
+	return fmt.Sprintf("%s (%s to %s)", text, display.Ratio(float64(u.Without), float64(low)), display.Ratio(float64(u.Without), float64(high)))
+}
+
+func hasSessionKeys(p *replay.Report) bool { return p.Secrets != nil && p.Secrets.Met > 0 }
+
+func helps(u forecast.Usage) bool { return float64(u.With) <= (1-minSaving)*float64(u.Without) }
+
+func ratio(u forecast.Usage) string { return display.Ratio(float64(u.Without), float64(u.With)) }
+
+// assumptions returns a sentence for each thing that a verdict depends on and the input does not show.
+func assumptions(fleet *forecast.Fleet, res result, cfg *forecast.Config) (all []string) {
+	p := res.Report
+	add := func(applies bool, format string, args ...any) {
+		if applies {
+			all = append(all, fmt.Sprintf(format, args...))
+		}
+	}
+	isLog := p.Synthesised != nil
+	record, rule := "packet", "address/24"
+	if isLog {
+		record, rule = "message", "topic:LEVEL"
+	}
+	add(cfg.Rule == forecast.Rule{}, "All traffic crosses one link. For several sites, add --sites %s.", rule)
+	add(fleet.Unassigned > 0, "Traffic without a site (%s) crosses no link.", display.Count(fleet.Unassigned, record))
+	add(true, "The whole month is like this recording of %s.", captureLength(p))
+	all = append(all, res.TimeNotes...)
+	add(fleet.Interval.Seconds() > max(notableInterval*p.Seconds, 0.5), "Its usual pause of %s also follows its last message.", display.Duration(fleet.Interval.Round(time.Second)))
+	add(fleet.Median().Records < fewRecords, "The compression stays as it is after so few messages. It usually improves.")
+	add(isLog && p.Synthesised.Clients == 1, "Each site has one client, because the log names no others. Further clients add pings, mostly without sheaf.")
+	add(isLog && cfg.ClientKeepalive > 0, "Clients have a keepalive of %d s, with and without sheaf (--client-keepalive).", cfg.ClientKeepalive/time.Second)
+	add(isLog && cfg.ClientKeepalive == 0, "Clients send no pings, with or without sheaf (--client-keepalive).")
+	add(hasSessionKeys(p), "The hub gets the TLS session keys, as this replay did; see docs/tls.md.")
+	if l := cfg.Replay.Link; l != nil && l.Carrier == tunnel.QUIC {
+		add(l.Keepalive > 0, "UDP passes, and the tunnel needs a keepalive every %d s (--keepalive).", l.Keepalive/time.Second)
+	}
+	return all
+}
+
+// writeVerdict writes the answer, the month's figures, the assumptions and the next step.
+func writeVerdict(w io.Writer, res result, o *options) {
+	if res.undecided != nil {
+		fmt.Fprintf(w, "\n%s\n", strings.Join(res.undecided, "\n"))
+		return
+	}
+	v := res.Verdict
+	if v == nil {
+		if res.NoVerdict != "" {
+			fmt.Fprintf(w, "\nNo verdict: %s.\n", res.NoVerdict)
+		}
+		return
+	}
+	scope, format := o.monthLabel(), view.Monthly
+	if o.sites != "" { // A budget is for one site, so writeSites compares with it.
+		format = view.Priced
+	}
+	tariff := o.gateway.Tariff()
+	saving := func(bytes uint64) string {
+		return fmt.Sprintf("%s (%s)", format(bytes, tariff), display.Ratio(float64(v.Without), float64(bytes)))
+	}
+	fmt.Fprintf(w, "\nVerdict: %s\n", v.answer())
+	bills := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	row := func(label, figures string) { fmt.Fprintf(bills, "  %s %s:\t%s\n", scope, label, figures) }
+	row("without sheaf", format(v.Without, tariff))
+	row(o.settingsLabel(), saving(v.With))
+	switch {
+	case v.hasRange():
+		row("adopted with the certificate", formatRange(v.Usage, tariff))
+	case v.remedy != nil:
+		row(v.remedy.label(), saving(v.remedy.bytes)+", "+v.remedy.delay())
+	}
+	bills.Flush()
+	writeAdvice(w, res, o)
+}
+
+// monthLabel names the month that the verdict's figures cover.
+func (o *options) monthLabel() string {
+	if o.sites != "" {
+		return "The fleet's month"
+	}
+	return "A month"
+}
+
+// writeAdvice writes a verdict's assumptions and the next step.
+func writeAdvice(w io.Writer, res result, o *options) {
+	fmt.Fprintln(w, "Assumed:")
+	for _, sentence := range res.Verdict.Assumptions {
+		fmt.Fprintf(w, "  %s\n", sentence)
+	}
+	if res.hasCautions {
+		fmt.Fprintln(w, "  The log is reliable. Check the notes about it at the top of this report.")
+	}
+	fmt.Fprintln(w, nextStep(res.Verdict, o))
+}
+
+func (v *verdict) answer() string {
+	helpsAt := func(bytes uint64) bool { return v.hasRange() && helps(forecast.Usage{Without: v.Without, With: bytes}) }
+	switch {
+	case v.isEncrypted && helpsAt(v.WithCertificate.High):
+		return "sheaf would help if you adopt the broker with its certificate."
+	case v.Helps && v.isUnrouted:
+		return "sheaf would help if this traffic went to a host across the link. As it is, it stays local."
+	case v.Helps:
+		return "sheaf would help."
+	case helpsAt(v.WithCertificate.Low):
+		return "sheaf would help if you adopt the broker with its certificate, and if the messages compress."
+	case v.remedy != nil:
+		return "sheaf would help if messages may be late."
+	case v.isEncrypted && !v.hasRange():
+		return "sheaf would not help much unless it decrypts TLS."
+	case v.With > v.Without:
+		return "sheaf would not help. It would add bytes."
+	}
+	return fmt.Sprintf("sheaf would not help much. It would save less than %.0f%%.", 100*minSaving)
+}
+
+// settingsLabel names the settings of the verdict.
+func (o *options) settingsLabel() string {
+	switch {
+	case o.path != "" && o.gateway.Split == nil:
+		return "with your settings, in packet mode"
+	case o.path != "":
+		return "with your settings, in split mode"
+	case slices.ContainsFunc(tuningFlags, o.given):
+		return "after init --metered, with your flags"
+	}
+	return "after init --metered"
+}
+
+// nextStep says what to do about a verdict.
+func nextStep(v *verdict, o *options) string {
+	switch {
+	case o.path != "":
+		return `Next: "sudo sheaf set" shows and changes the settings; see docs/lower-the-bill.md.`
+	case v.remedy != nil:
+		return setupAdvice(v.broker) + "\n" + v.remedy.step()
+	case v.Helps || v.isEncrypted:
+		return setupAdvice(v.broker)
+	}
+	return "Next: docs/guarantees.md describes the traffic that gains little, and why."
+}
+
+// writeSites writes the most expensive sites, the median one and the fleet. v may be nil.
+func writeSites(w io.Writer, v *verdict, o *options) {
+	if v == nil {
+		return
+	}
+	tariff := o.gateway.Tariff()
+	t := display.NewTable("in 30 days", "site", "\twithout sheaf", "\twith sheaf", "\tratio")
+	t.SetKeys(1)
+	row := func(label, name string, u forecast.Usage) {
+		name = display.Shorten(display.Escape(name), view.MaxTopicWidth)
+		t.Add(label, name, view.Priced(u.Without, tariff), view.Priced(u.With, tariff), ratio(u))
+	}
+	limit := listedSites
+	if o.given("events") {
+		limit = o.events
+	}
+	label := "most expensive"
+	for _, s := range v.Sites[:min(limit, len(v.Sites))] {
+		row(label, s.Name, s.Usage)
+		label = ""
+	}
+	row("median", v.MedianSite.Name, v.MedianSite.Usage)
+	row("fleet", display.Count(uint64(len(v.Sites)), "site"), v.Usage)
+	writeHeaded(w, "The sites "+o.settingsLabel(), t.Write)
+
+	var worse, overBudget uint64
+	for _, s := range v.Sites {
+		if s.With > s.Without {
+			worse++
+		}
+		if s.With > uint64(tariff.Budget) {
+			overBudget++
+		}
+	}
+	if worse > 0 {
+		fmt.Fprintf(w, "  %s would need more bytes with sheaf than without.\n", display.Count(worse, "site"))
+	}
+	if tariff.Budget > 0 {
+		fmt.Fprintf(w, "  With sheaf, %s would exceed the budget of %s.\n", display.Count(overBudget, "site"), display.Size(float64(tariff.Budget)))
+	}
+}
