@@ -33,30 +33,33 @@ type holding struct {
 // gateway, it includes files that are invalid, empty, in conflict or writable by others, because
 // each of those may be corrected. It reuses the previous holdings of unchanged files.
 func readHoldings(directory string, previous map[string]holding) (map[string]holding, error) {
-	// The final dot keeps a named pipe from blocking.
-	entries, err := os.ReadDir(directory + string(filepath.Separator) + ".")
+	// The final separator keeps a named pipe from blocking, and lets an NFS client revalidate the directory.
+	entries, err := os.ReadDir(directory + string(filepath.Separator))
 	if err != nil {
 		return nil, err
 	}
 	all := make(map[string]holding, len(entries))
 	for _, entry := range entries {
-		name, isPeer := strings.CutSuffix(entry.Name(), tabledir.Suffix)
-		if !isPeer || strings.HasPrefix(entry.Name(), ".") {
-			continue
-		}
-		path := tabledir.Path(directory, name)
-		switch info, err := os.Stat(path); {
-		case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ELOOP), err == nil && !info.Mode().IsRegular():
-			all[name] = holding{guessed: true} // A broken link or a directory still takes the name.
-		case err != nil:
-			all[name] = holding{guessed: true, err: err}
-		case tabledir.Unchanged(previous[name].info, info):
-			all[name] = previous[name]
-		default:
-			all[name] = readHolding(path, name, info)
+		if name, isPeer := tabledir.NameOf(entry.Name()); isPeer {
+			all[name] = checkHolding(directory, name, previous[name])
 		}
 	}
 	return all, nil
+}
+
+// checkHolding returns the holding of a name that is taken. That is the previous one if the file is unchanged.
+func checkHolding(directory, name string, previous holding) holding {
+	path := tabledir.Path(directory, name)
+	info, err := os.Stat(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ELOOP), err == nil && !info.Mode().IsRegular():
+		return holding{guessed: true} // A broken link or a directory still takes the name.
+	case err != nil:
+		return holding{guessed: true, err: err}
+	case tabledir.Unchanged(previous.info, info):
+		return previous
+	}
+	return readHolding(path, name, info)
 }
 
 func readHolding(path, name string, info fs.FileInfo) holding {

@@ -37,6 +37,11 @@ type Roster interface {
 	FilePeer(name string) (*config.Peer, error)
 	// ReplaceKey durably gives a peer from FilePeer one new key and revokes its others, or changes nothing.
 	ReplaceKey(*config.Peer, tunnel.Fingerprint) error
+	// TakeChanged returns the names of the peers whose files the gateway has found changed since the
+	// last call. It reports false if any file may have changed.
+	TakeChanged() (names []string, isComplete bool)
+	// Relist makes the next TakeChanged cover all files that have been added, replaced or removed until now.
+	Relist()
 }
 
 // A Server redeems tokens at the hub.
@@ -141,7 +146,7 @@ func (s *Server) Watch(ctx context.Context) {
 			changed := (info != nil || seen != nil) && !tabledir.Unchanged(seen, info)
 			// The gateway applies a removal within a second, so a change is looked at twice.
 			if changed || time.Since(updated) >= leaseLogSweep {
-				err := s.withLock(ctx, s.updateLeaseLog) // It has logged the error.
+				err := s.followFiles(ctx) // It has logged the error.
 				seen, updated = info, time.Now()
 				if changed || err == errNoLock {
 					updated = time.Time{}
@@ -157,6 +162,22 @@ func (s *Server) Watch(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// followFiles enters the changed peer files into the lease log. It reads them before it takes the store's lock,
+// so that joins at other replicas need not wait for that.
+func (s *Server) followFiles(ctx context.Context) error {
+	s.mu.Lock()
+	if s.cfg.Enrol != nil {
+		_ = s.readPeerFiles() // The update tries again, and logs the error.
+	}
+	s.mu.Unlock()
+	return s.withLock(ctx, func() error {
+		if s.leaseLog != nil && s.leaseLog.skipUpdate() {
+			return nil
+		}
+		return s.updateLeaseLog()
+	})
 }
 
 // withLock calls change with the store's lock and mu held. Without the lock, it returns a temporary refusal.
@@ -185,12 +206,27 @@ func (s *Server) withLock(ctx context.Context, change func() error) error {
 	return change()
 }
 
-// updateLeaseLog reads the lease log if necessary, and updates it. If that fails, it logs the cause and
-// returns a temporary refusal. The caller holds mu and the lock.
-func (s *Server) updateLeaseLog() (err error) {
+// readPeerFiles opens the lease log if necessary, and makes it read the peer files that may have changed.
+// The caller holds mu.
+func (s *Server) readPeerFiles() (err error) {
 	if s.leaseLog == nil {
-		s.leaseLog, err = openLeaseLog(s.store(), s.cfg.PeersDir)
+		if s.leaseLog, err = openLeaseLog(s.store(), s.cfg.PeersDir); err != nil {
+			return err
+		}
 	}
+	names, isComplete := s.roster.TakeChanged()
+	if !isComplete || s.leaseLog.files == nil {
+		return s.leaseLog.readAllFiles()
+	}
+	s.leaseLog.readFiles(names)
+	return nil
+}
+
+// updateLeaseLog brings the lease log up to date. If that fails, it logs the cause and returns a temporary
+// refusal. The caller holds mu and the lock.
+func (s *Server) updateLeaseLog() error {
+	s.roster.Relist()
+	err := s.readPeerFiles()
 	if err == nil {
 		err = s.leaseLog.update(time.Now(), s.roster.Prefixes)
 	}
@@ -285,8 +321,8 @@ func (s *Server) invitationOf(req *request) (Invitation, error) {
 	return inv, err
 }
 
-// catchUp reads what other processes have written since the gateway's last poll. The lease log learns of all peer
-// files, and the roster applies those with the site's key or name. The caller holds mu and the lock.
+// catchUp reads what other processes have written since the gateway's last poll. The lease log learns of all new and
+// replaced peer files, and the roster applies those with the site's key or name. The caller holds mu and the lock.
 func (s *Server) catchUp(key tunnel.Fingerprint, name string) error {
 	apply := func(name string) {
 		if name != "" {

@@ -37,6 +37,9 @@ func AssignSubnet(cfg *config.Config, peers []config.Peer, attached []netip.Pref
 	if err != nil {
 		return netip.Prefix{}, err
 	}
+	if err := l.readAllFiles(); err != nil {
+		return netip.Prefix{}, err
+	}
 	now := time.Now()
 	if err := l.refresh(now, allowedPrefixes(peers)); err != nil {
 		return netip.Prefix{}, err

@@ -52,7 +52,7 @@ func List(directory string, limit int) (map[string]fs.FileInfo, error) {
 			return nil, err
 		}
 		for _, name := range names {
-			if !strings.HasSuffix(name, Suffix) || strings.HasPrefix(name, ".") {
+			if _, isTable := NameOf(name); !isTable {
 				continue
 			}
 			switch info, err := Stat(filepath.Join(directory, name)); {
