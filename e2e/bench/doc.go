@@ -68,5 +68,5 @@
 //	large                 load, pause5, pause120, crash
 //	nat                   crash
 //	configured, settings  none
-//	replicas              none
+//	replicas, joins       none
 package bench

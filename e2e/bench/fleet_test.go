@@ -119,7 +119,7 @@ func TestBenchFleet(t *testing.T) {
 
 // benchFleetBuild runs the selected parts. A program other than "" is the path of an earlier release.
 func benchFleetBuild(t *testing.T, program string, table *fleetTable) {
-	parts := []string{"configured", "settings", "replicas"}
+	parts := []string{"configured", "settings", "replicas", "joins"}
 	if chosen(*fleetOnly, "configured") {
 		for _, peers := range []int{*fleetPeers / 10, *fleetPeers} {
 			t.Run("configured", func(t *testing.T) { benchConfigured(newFleetHub(t, program, 0, peers, 0), table) })
@@ -130,6 +130,9 @@ func benchFleetBuild(t *testing.T, program string, table *fleetTable) {
 	}
 	if program == "" && chosen(*fleetOnly, "replicas") {
 		t.Run("replicas", func(t *testing.T) { benchReplicas(t, 2**fleetSites, table) })
+	}
+	if program == "" && chosen(*fleetOnly, "joins") {
+		t.Run("joins", func(t *testing.T) { benchJoinCost(t, *fleetPeers, table) })
 	}
 	for _, setup := range fleetSetups() {
 		parts = append(parts, setup.name)

@@ -53,8 +53,9 @@ type replicaBench struct {
 	assigned map[netip.Addr]bool // assigned has the tunnel addresses of the sites that have enrolled.
 }
 
-func benchReplicas(t *testing.T, sites int, table *fleetTable) {
-	h := newFleetHub(t, "", replicaMemory, sites, sites).setLoad(replicaSites, "--userspace")
+// newReplicaBench configures a hub for so many peers, of which the first sites can connect.
+func newReplicaBench(t *testing.T, peers, sites int, table *fleetTable) *replicaBench {
+	h := newFleetHub(t, "", replicaMemory, peers, sites).setLoad(replicaSites, "--userspace")
 	b := &replicaBench{
 		fleetBench: &fleetBench{fleetHub: h, table: table, size: sites},
 		template:   h.Config,
@@ -62,7 +63,11 @@ func benchReplicas(t *testing.T, sites int, table *fleetTable) {
 		assigned:   make(map[netip.Addr]bool),
 	}
 	h.startFleet(false)
+	return b
+}
 
+func benchReplicas(t *testing.T, sites int, table *fleetTable) {
+	b := newReplicaBench(t, sites, sites, table)
 	b.beginStage("one replica", b.startReplicas(1))
 	b.record("resident memory before the sites connect", "", "%.0f MB", float64(b.Memory())/1e6)
 	b.balancer.reassign(nil, b.replicas)
@@ -191,13 +196,23 @@ func joinFigures(figures []float64) string {
 	return strings.Join(texts, " / ")
 }
 
-// measureJoins enrols further sites through the balancer with one token, while the fleet is talking.
+// measureJoins enrols further sites with one token, while the fleet is talking.
 func (b *replicaBench) measureJoins() {
 	n := max(b.size/sitesPerJoin, concurrentJoins)
+	b.record("joins a second", "", "%.1f", float64(n)/b.join(b.invite(n), n))
+}
+
+// invite returns a token for so many sites.
+func (b *replicaBench) invite(uses int) engine.Token {
 	cfg, err := config.Load(b.Config)
 	b.lab.OrFatal(err)
-	token, err := engine.Invite(cfg, nil, engine.Invitation{Name: fmt.Sprint("batch", b.started), Uses: n, Expires: time.Now().Add(time.Hour)})
+	token, err := engine.Invite(cfg, nil, engine.Invitation{Name: fmt.Sprint("batch", b.started), Uses: uses, Expires: time.Now().Add(time.Hour)})
 	b.lab.OrFatal(err)
+	return token
+}
+
+// join enrols n sites through the balancer, and returns how long that has taken.
+func (b *replicaBench) join(token engine.Token, n int) (seconds float64) {
 	var r joinReport
 	b.lab.Clients().Router.StartRole("join", joinArgs{Token: token.Text(), Dir: b.lab.Dir, First: b.peers, Count: n}).Finish(&r)
 	b.peers += n
@@ -207,5 +222,41 @@ func (b *replicaBench) measureJoins() {
 		}
 		b.assigned[a] = true
 	}
-	b.record("joins a second", "", "%.1f", float64(n)/r.Seconds)
+	return r.Seconds
+}
+
+// benchJoinCost measures the CPU time that a join adds to five replicas whose other sites are offline. The joins are
+// so far apart that they share no work.
+func benchJoinCost(t *testing.T, peers int, table *fleetTable) {
+	const joins, pause = 10, 5 * time.Second
+	b := newReplicaBench(t, peers, 0, table)
+	b.beginStage("", b.startReplicas(5))
+	b.prefix = fmt.Sprintf("%d sites on five replicas: ", peers)
+	b.balancer.reassign(nil, b.replicas)
+	token := b.invite(1 + joins)
+	b.join(token, 1)
+	time.Sleep(4 * pause) // Each replica reads all files once more for its lease log.
+
+	began := time.Now()
+	busy := b.cpuTimeDuring(func() {
+		for range joins {
+			b.join(token, 1)
+			time.Sleep(pause)
+		}
+	})
+	length := time.Since(began)
+	idle := b.cpuTimeDuring(func() { time.Sleep(length) })
+	b.record("CPU time of a join", "200 ms", "%d ms", ((busy - idle) / joins).Milliseconds())
+}
+
+// cpuTimeDuring returns the CPU time that all replicas use during a call.
+func (b *replicaBench) cpuTimeDuring(call func()) (used time.Duration) {
+	for _, g := range b.replicas {
+		used -= g.CPUTime()
+	}
+	call()
+	for _, g := range b.replicas {
+		used += g.CPUTime()
+	}
+	return used
 }
