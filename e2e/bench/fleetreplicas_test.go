@@ -144,12 +144,18 @@ func (b *replicaBench) configure(g *lab.Gateway) {
 	b.lab.OrFatal(os.Mkdir(dir, 0o700), os.WriteFile(g.Config, []byte(text), 0o600))
 }
 
-// sitesAt returns the number of sites that are connected to a replica.
-func (b *replicaBench) sitesAt(g *lab.Gateway) int {
+// sitesAt returns the number of sites that a replica has heard from since their devices last had to publish.
+//
+// The state "up" would miss some. Sites that fell back to TLS in an overloaded move return to QUIC for minutes
+// afterwards, and each is then down at its replica for a round trip, or for seconds on busy cores.
+func (b *replicaBench) sitesAt(g *lab.Gateway) (sites int) {
 	var list engine.PeerList
-	out, err := g.Sheaf("peer", "list", "--json", "--top", "1", "--control", g.Control)
+	out, err := g.Sheaf("peer", "list", "--json", "--control", g.Control)
 	b.lab.OrFatal(err, json.Unmarshal([]byte(out), &list))
-	return list.States["up"]
+	for _, p := range list.Peers {
+		sites += oneIf(list.At.Sub(p.Heard) < b.load.Interval*3/2)
+	}
+	return sites
 }
 
 // measureMove makes a change that takes their replica from so many sites, and waits until every device has had a PUBACK since.
@@ -161,6 +167,7 @@ func (b *replicaBench) measureMove(sites int, change func()) {
 	r := b.awaitReturn(row, fleetOrder{Talking: true, Fault: began, AcknowledgedSince: time.Now()})
 	b.record(row, "", "%.1f s", r.lastConnection().Sub(began).Seconds())
 	b.record("sites disturbed", fmt.Sprint(sites), "%d", r.Disturbed)
+	b.record("sites that fell back to TLS", "", "%d", r.FellBack)
 }
 
 // measureReplicas measures each replica while the devices publish. It checks the shares, and all readings so far.
