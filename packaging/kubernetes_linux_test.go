@@ -65,6 +65,9 @@ func TestManifestsOnAPIServer(t *testing.T) {
 		contains(t, refused("sed '"+edit+"' kubernetes/hubs.yaml | "+apply+"--dry-run=server -f -"), want)
 	}
 
+	withSecret := cluster.run(t, `sed 's/#- /- /' kubernetes/hubs.yaml | `+apply+"--dry-run=server -o yaml -f -")
+	contains(t, withSecret, "secretName: sheaf-adopted-broker")
+
 	// The controllers can create the pods only if they meet the standard.
 	cluster.run(t, apply+"-f kubernetes")
 	cluster.await(t, `test $(kubectl -n sheaf get pods -o name | wc -l) = 5`)

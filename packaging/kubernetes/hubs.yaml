@@ -2,7 +2,8 @@
 # "restricted" Pod Security Standard. Set the storage class, the image, --endpoint and --broker.
 #
 # The volume holds the hub's private key, its configuration and its sites, so back it up. It needs file
-# locks and Unix permissions, as NFS 4 has them, and user 65532 must be able to write to it.
+# locks and Unix permissions, as NFS 4 has them, and user 65532 must be able to write to it. Azure Files
+# gives every file mode 0777, which the hub refuses, unless the storage class sets other modes in mountOptions.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
@@ -46,7 +47,7 @@ spec:
         runAsUser: 65532
         runAsGroup: 65532
         fsGroup: 65532
-        # Otherwise each new pod would open the key to the group, and the hub would refuse that key.
+        # Otherwise the kubelet would visit every site's file for each new pod, and open the key to the group.
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
       containers:
@@ -92,11 +93,18 @@ spec:
             - {name: shared, mountPath: /etc/sheaf}
             - {name: run, mountPath: /run/sheaf}
             - {name: state, mountPath: /var/lib/sheaf}
+            #- {name: broker, mountPath: /etc/broker, readOnly: true}
       volumes:
         - {name: shared, persistentVolumeClaim: {claimName: sheaf-hubs}}
         - {name: run, emptyDir: {}}
         # A pod's bills end with the pod. The rules in alerts.yml keep each site's month in Prometheus.
         - {name: state, emptyDir: {}}
+        # To adopt a broker with its certificate, uncomment this volume and its mount. "kubectl cp" cannot bring the
+        # files into a pod, because the image has no tar.
+        #   kubectl -n sheaf create secret tls sheaf-adopted-broker --cert server.crt --key server.key
+        #   kubectl -n sheaf exec deployment/sheaf-hubs -- sheaf set adopt+=gw.example.net:8883 \
+        #       --certificate /etc/broker/tls.crt --key /etc/broker/tls.key
+        #- {name: broker, secret: {secretName: sheaf-adopted-broker, defaultMode: 0440}}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
