@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/pires/go-proxyproto"
+
+	"sheaf/engine/logs/logtest"
 )
 
 // The server, which echoes, hears of the client and not of its gateway; and what follows the
@@ -40,6 +42,27 @@ func TestProxyBehindForward(t *testing.T) {
 			if time.Now().After(deadline) {
 				t.Fatalf("events: %+v", events)
 			}
+		}
+	})
+}
+
+func TestForwardLogsADiscardedClient(t *testing.T) {
+	inMemory(t, func(t *memoryTest) {
+		var log logtest.Buffer
+		texts, address := userspaceTexts(t, echoServer(t), "quic")
+		broker := start(t, texts[1])
+		clients := startWith(t, texts[0], log.Logger(), func(*Gateway) {})
+		echoAndClose(t, address, []byte("before"))
+		broker.stop()
+		eventually(t, "the peer is down", func() bool { return !clients.g.Status().Peers[0].Up })
+		c := dial(t, address)
+		_, err := io.WriteString(c, "abandoned")
+		must(t, err)
+		time.Sleep(time.Second)
+		c.Close()
+		eventually(t, "the log reports the client", func() bool { return log.Count("forward has discarded a client") == 1 })
+		if log.Count("client="+c.LocalAddr().String()) != 1 {
+			t.Errorf("the log does not name %v:\n%s", c.LocalAddr(), &log)
 		}
 	})
 }

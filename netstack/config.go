@@ -109,6 +109,10 @@ type ForwardConfig struct {
 	// listener closes again. If the listener cannot open, the error wraps [ErrListen]. Calls do not overlap. It may
 	// be nil.
 	Changed func(error)
+
+	// Discarded is called with the reason when an accepted client is reset because it has not been connected to To.
+	// Whatever the client has sent is then lost. Calls may overlap. It may be nil.
+	Discarded func(client net.Addr, why error)
 }
 
 // TerminateConfig describes the addresses that a [Terminator] answers for, and how it reaches their servers.

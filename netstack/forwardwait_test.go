@@ -34,6 +34,7 @@ type forwardRig struct {
 	forwarder        *Forwarder
 	path             atomic.Value // path holds a pathState.
 	arrivals         chan net.Conn
+	received         atomic.Int64 // received counts the bytes that the server has read.
 }
 
 // A pipeListener accepts the pipes that a test sends to it.
@@ -84,8 +85,15 @@ func (r *forwardRig) dialServer(context.Context, string, netip.AddrPort) (net.Co
 		return nil, system.ECONNREFUSED
 	}
 	near, far := net.Pipe()
-	go io.Copy(far, far)
+	go io.Copy(far, io.TeeReader(far, byteCounter{&r.received}))
 	return near, nil
+}
+
+type byteCounter struct{ n *atomic.Int64 }
+
+func (c byteCounter) Write(b []byte) (int, error) {
+	c.n.Add(int64(len(b)))
+	return len(b), nil
 }
 
 // A forwardPath is the brokers' stack behind the rig's path.
@@ -235,7 +243,8 @@ func TestAcceptedClientDoesNotWaitForAServerThatRefuses(t *testing.T) {
 
 func TestCloseResetsAWaitingClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newForwardRig(t, ForwardConfig{})
+		var reason atomic.Value
+		r := newForwardRig(t, ForwardConfig{Discarded: func(_ net.Addr, why error) { reason.Store(why) }})
 		r.path.Store(pathRejects)
 		client := r.connect()
 		r.sleep(time.Second)
@@ -243,5 +252,8 @@ func TestCloseResetsAWaitingClient(t *testing.T) {
 		go r.forwarder.Close()
 		r.sleep(time.Millisecond)
 		wantClient(t, "after Close", client(), clientReset)
+		if got := reason.Load(); got != errStopped {
+			t.Errorf("the client was discarded for %v", got)
+		}
 	})
 }
