@@ -13,6 +13,9 @@ import (
 	"sheaf/engine/wire"
 )
 
+// maxSliceControl bounds the control field of a frame beside small messages. A slice gives about 5,000 bytes.
+const maxSliceControl = 7000
+
 // A largeSender publishes messages of several segments, and ends a frame whenever it is full.
 type largeSender struct {
 	*pair
@@ -124,21 +127,59 @@ func TestModelContinuesOnlyWithAClearGain(t *testing.T) {
 	}
 }
 
+func TestMeteredLaneTakesASmallGain(t *testing.T) {
+	s := newLargeSender(t)
+	s.pair = newPair(t, Config{Metered: true})
+	r := rand.New(rand.NewPCG(1, 1))
+	s.publish(time.Minute, samples(r, 128<<10, 5)) // A new model takes any gain.
+	for i, metered := range []bool{true, false, true} {
+		if i > 0 {
+			s.ends[0].Merger.Retime(Config{Metered: metered})
+		}
+		total := s.publish(time.Minute, samples(r, 70_000, 5))
+		if s.control > total*9/10 != metered {
+			t.Errorf("message %d: %d bytes, of which %d are in the control field", i, total, s.control)
+		}
+	}
+}
+
+// Small messages wait for one slice at most, also if the model continues a large message for a small gain.
+func TestMeteredLaneKeepsItsSlices(t *testing.T) {
+	s := newLargeSender(t)
+	s.pair = newPair(t, Config{Metered: true})
+	r := rand.New(rand.NewPCG(1, 1))
+	s.publish(time.Second, samples(r, 140_000, 5))
+	s.small(0, 2)
+	s.afterFrame = func(control int) {
+		if control > maxSliceControl {
+			t.Errorf("a frame has %d bytes in its control field", control)
+		}
+	}
+	total := s.publish(time.Second, samples(r, 100_000, 5))
+	if s.control < total*9/10 {
+		t.Errorf("%d bytes, of which %d are in the control field", total, s.control)
+	}
+}
+
 func TestRouterSkipsChanceCopies(t *testing.T) {
 	const size = 60_000
 	noisy := func(r *rand.Rand) []byte { return samples(r, size, 5) }
 	for name, tt := range map[string]struct {
 		last     func(*rand.Rand) []byte
 		late     time.Duration
+		metered  bool
 		searched bool
 	}{
-		"noise":                     {noisy, 0, false},
-		"noise on a congested link": {noisy, -time.Second, true},
-		"records after noise":       {func(r *rand.Rand) []byte { return readings(r, size) }, 0, true},
+		"noise":                                {noisy, 0, false, false},
+		"noise on a congested link":            {noisy, -time.Second, false, true},
+		"noise on a metered link":              {noisy, 0, true, true},
+		"noise on a metered link that is late": {noisy, time.Second, true, false},
+		"records after noise":                  {func(r *rand.Rand) []byte { return readings(r, size) }, 0, false, true},
 	} {
 		s, r := newLargeSender(t), rand.New(rand.NewPCG(1, 1))
 		s.perByte = time.Millisecond
 		s.frameLimit = 8000
+		s.ends[0].Merger.Retime(Config{Metered: tt.metered})
 		s.ends[0].Merger.SetLate(tt.late)
 		s.small(0, 2)
 		s.publish(time.Second, noisy(r))
@@ -156,8 +197,7 @@ func TestSlicesHoldWhileCongestionComesAndGoes(t *testing.T) {
 	s.small(0, 2)
 	m, late := &s.ends[0].Merger, time.Duration(0)
 	s.afterFrame = func(control int) {
-		const maxControl = 7000 // A slice gives about 5,000 bytes.
-		if control > maxControl {
+		if control > maxSliceControl {
 			t.Errorf("a frame has %d bytes in its control field", control)
 		}
 		late = -time.Second - late

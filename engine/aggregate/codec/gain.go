@@ -30,6 +30,13 @@ func costOf(input, output int) byteCost {
 	return byteCost(min(costScale*output/max(input, 1), costScale))
 }
 
+// SetMetered says whether the link is billed by volume, so that any gain in bytes is worth its CPU time. The time
+// slices and the CPU's budget still apply, because they protect the small messages.
+func (e *Encoder) SetMetered(metered bool) { e.metered = metered }
+
+// prefersBytes reports whether even a small gain in bytes is worth its CPU time.
+func (e *Encoder) prefersBytes() bool { return e.metered || e.cpu.ample }
+
 // A modelGain compares the model with zstd on the segments of a flow's large messages that the model has recently
 // coded. The zero value favours the model.
 type modelGain struct {
