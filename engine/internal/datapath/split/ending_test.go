@@ -442,6 +442,50 @@ func TestDrainWaitsForAPeerThatLacksMemory(t *testing.T) {
 	})
 }
 
+// Over TCP, a gap of a few seconds ends the epoch, and the next one follows at once.
+func TestDrainOutlastsAnEpoch(t *testing.T) {
+	for _, name := range []string{"site", "hub"} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, l *link) {
+				client, server := l.connect(unknownProtocol)
+				l.slowDown(100 * ms)
+				backlog := strings.Repeat("x", 100<<10)
+				go client.Send([]byte(backlog))
+				time.Sleep(200 * ms)
+				go map[string]*gateway{"site": l.site, "hub": l.hub}[name].Drain()
+				time.Sleep(300 * ms)
+				l.down()
+				if len(locked(server, &server.got)) == len(backlog) {
+					t.Fatal("the backlog has crossed before the gap")
+				}
+				time.Sleep(3 * sec)
+				l.up()
+				time.Sleep(MaxDrain)
+				server.want(backlog, io.EOF)
+			})
+		})
+	}
+}
+
+func TestDrainWaitsOnlyForAPeerThatWasPresent(t *testing.T) {
+	for wasPresent, limit := range map[bool]time.Duration{false: 0, true: 2 * drainStallTimeout} {
+		bubble(t, func(t *testing.T, l *link) {
+			client, _ := l.connect(connect)
+			client.send(publish0)
+			if wasPresent {
+				time.AfterFunc(ms, l.down)
+			} else {
+				l.down()
+			}
+			began := l.now()
+			l.site.Drain()
+			if took := l.now() - began; took > limit {
+				t.Errorf("the peer was present: %v; the drain took %v, want at most %v", wasPresent, took, limit)
+			}
+		})
+	}
+}
+
 func TestDrainResetsTLSAfterItsBytes(t *testing.T) {
 	for _, name := range []string{"site", "hub"} {
 		bubble(t, func(t *testing.T, l *link) {
