@@ -103,3 +103,24 @@ func FuzzDeferral(f *testing.F) {
 		}
 	})
 }
+
+func TestPeerThatIsShutDownStaysAway(t *testing.T) {
+	for _, carrier := range []Carrier{QUIC, TLS, Plain} {
+		runInMemory(t, carrier.String(), func(t *testing.T, n *memnet.Network) {
+			p := newPair(t, n, []Carrier{carrier}, nil)
+			a, _ := p.lanes(t, ClassMessages)
+			p.toA.Shutdown()
+			if _, err := p.toA.Lane(t.Context(), ClassMessages); !errors.Is(err, ErrClosed) {
+				t.Errorf("the next lane fails with %v", err)
+			}
+			if _, err := a.Read(make([]byte, 1)); err == nil {
+				t.Error("the lane goes on")
+			}
+			keepLane(t, p.toB, ClassMessages)
+			eventually(t, "the peer has tried twice", func() bool { return p.toB.Status().Attempts >= 2 })
+			if p.toA.Status().Connected {
+				t.Error("the peer has connected again")
+			}
+		})
+	}
+}

@@ -79,7 +79,7 @@ type Proxy struct {
 
 	options atomic.Pointer[Options] // options is nil until Configure is called.
 	enabled atomic.Bool
-	// stopping is set by Drain, and is never cleared.
+	// stopping is set by Stop, and is never cleared.
 	stopping atomic.Bool
 
 	cfg    Config
