@@ -129,7 +129,7 @@ func (d *doctor) reportDeniedGateway(port, socket string) bool {
 	if !obstacles.Socket && len(obstacles.Directories) == 0 {
 		return false
 	}
-	d.fail(subjectGuests, plain("remove the port and add it again without --dial, or give the gateway access as docs/vm.md describes"),
+	d.warn(subjectGuests, plain("remove the port and add it again without --dial, or give the gateway access as docs/vm.md describes"),
 		"%s: the gateway's user, %s, has no permission for the hypervisor's socket %s", port, gateway.Name(), socket)
 	return true
 }
@@ -164,11 +164,7 @@ func (d *doctor) reportDeniedHypervisor(p *engine.PortStatus, socket string, pro
 	default:
 		return false
 	}
-	say := d.warn
-	if process != nil {
-		say = d.fail
-	}
-	say(subjectGuests, fix, "%s: %s, %s, has no permission for %s", p.Name, who, user.Name(), denied)
+	d.warn(subjectGuests, fix, "%s: %s, %s, has no permission for %s", p.Name, who, user.Name(), denied)
 	return true
 }
 

@@ -60,17 +60,17 @@ func TestWhyAHypervisorIsNotConnected(t *testing.T) {
 	}
 	want(engine.PortStatus{}, "warn", "no hypervisor has connected")
 	want(engine.PortStatus{User: "61001"}, "warn", "the hypervisor's user, 61001, has no permission for DIR/s", "the gateway's log")
-	want(engine.PortStatus{Dial: true}, "FAIL", "the gateway's user, 61002, has no permission for the hypervisor's socket")
+	want(engine.PortStatus{Dial: true}, "warn", "the gateway's user, 61002, has no permission for the hypervisor's socket")
 
 	write("/proc/7/cmdline", "qemu-system-x86_64\x00-chardev\x00socket,path="+socket+"\x00")
 	write("/proc/7/status", "Uid: 0 0 0 61001\nGid: 0 0 0 61001\nCapEff: 0\n")
-	want(engine.PortStatus{}, "FAIL", "running as process 7, but its user, 61001, has no permission for DIR/s", `user = "61001"`)
+	want(engine.PortStatus{}, "warn", "running as process 7, but its user, 61001, has no permission for DIR/s", `user = "61001"`)
 	write("/etc/libvirt/qemu.conf", `user = "+61001"`)
-	want(engine.PortStatus{Link: link.Status{Connects: 1}}, "FAIL", "sheaf port add --save --libvirt m1")
-	want(engine.PortStatus{From: "command"}, "FAIL", "sheaf port add --libvirt m1")
-	want(engine.PortStatus{User: "61003"}, "FAIL", `user = "61001"`)
+	want(engine.PortStatus{Link: link.Status{Connects: 1}}, "warn", "sheaf port add --save --libvirt m1")
+	want(engine.PortStatus{From: "command"}, "warn", "sheaf port add --libvirt m1")
+	want(engine.PortStatus{User: "61003"}, "warn", `user = "61001"`)
 	grant(socket, system.Write)
-	want(engine.PortStatus{}, "FAIL", "has no permission for DIR fix:", "setfacl -m u:61001:x DIR")
+	want(engine.PortStatus{}, "warn", "has no permission for DIR fix:", "setfacl -m u:61001:x DIR")
 	grant(dir, system.Search)
 	want(engine.PortStatus{}, "warn", "running as process 7, but is not connected")
 
