@@ -47,7 +47,9 @@ func (c *portAddCommand) addForLibvirt(cmd *cobra.Command, client *engine.Client
 	access.grant(cmd.Context(), client, p)
 	switch {
 	case len(places) > 0 && isDefined:
-		err = configedit.SetPortUser(placeOf(p.Name, places), p.Name, p.User)
+		if err := configedit.SetPortUser(placeOf(p.Name, places), p.Name, p.User); err != nil {
+			access.note("This access ends when the gateway restarts, because it could not be saved: %s", display.OneLine(err.Error()))
+		}
 	case len(places) > 0:
 		err = engine.SavePort(placeOf(p.Name, places), p)
 	case saved != nil && saved.User == "" && p.User != "":
@@ -93,9 +95,19 @@ func (a *libvirtAccess) mayUseSession() bool {
 	return a.gatewayUID != 0 && a.gatewayUID == os.Geteuid()
 }
 
-// cannotDial reports whether QEMU would have to create a port's socket beside the control socket, which it could then replace.
+// cannotDial reports whether QEMU would have to create a port's socket beside the control socket, and may not.
 func (a *libvirtAccess) cannotDial(p *engine.VMPort) bool {
-	return p.Dial && a.isForeign() && !a.mayUseSession() && filepath.Dir(p.Path()) == a.gatewayDir
+	return p.Dial && a.isForeign() && !a.mayUseSession() && filepath.Dir(p.Path()) == a.gatewayDir && !a.isDirectoryOpened()
+}
+
+// isDirectoryOpened reports whether the operator has let QEMU's user write to the directory of the control socket.
+func (a *libvirtAccess) isDirectoryOpened() bool {
+	u, err := acl.LookUp(a.qemuUser)
+	if err != nil || u.UID == 0 {
+		return false
+	}
+	obstacles, err := acl.FindObstacles(a.gatewayDir, u)
+	return err == nil && !obstacles.Socket
 }
 
 // chooseDirection makes a new port listen if it cannot dial.

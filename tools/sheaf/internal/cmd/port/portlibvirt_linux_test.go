@@ -31,3 +31,17 @@ func TestPortDialsOnlyIfLibvirtCanListen(t *testing.T) {
 		}
 	}
 }
+
+func TestPortDialsInADirectoryThatTheOperatorHasOpened(t *testing.T) {
+	a := libvirtAccess{qemuUser: "61001", gatewayDir: t.TempDir()}
+	for mode, want := range map[os.FileMode]bool{0o755: false, 0o777: true} {
+		if err := os.Chmod(a.gatewayDir, mode); err != nil {
+			t.Fatal(err)
+		}
+		p := engine.VMPort{At: "vhost-user:" + a.gatewayDir + "/a", Dial: true}
+		a.chooseDirection(&p)
+		if p.Dial != want {
+			t.Errorf("with mode %v, dial is %v", mode, p.Dial)
+		}
+	}
+}
