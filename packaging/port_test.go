@@ -27,7 +27,7 @@ func TestOtherSystemsBuild(t *testing.T) {
 // Builds of 32 bits, and the slim one, write the frames of this machine's at the same moments.
 func TestSameFrames(t *testing.T) {
 	gate(t)
-	args := []string{"../tools/frames", "../testdata/odd.pcap", "../testdata/fanout-10-ipv6.pcap.gz", "../testdata/fanout-20-qos1-rtt40.pcap.gz", "../testdata/telemetry-40.pcap.gz"}
+	args := []string{"../tools/ci/frames", "../testdata/odd.pcap", "../testdata/fanout-10-ipv6.pcap.gz", "../testdata/fanout-20-qos1-rtt40.pcap.gz", "../testdata/telemetry-40.pcap.gz"}
 	want := goFor(t, "", "run", args...)
 	if strings.Count(want, "\tdefault\tup ") != len(args)-1 || strings.Contains(want, "\tfault") {
 		t.Fatalf("not all captures were replayed:\n%s", want)

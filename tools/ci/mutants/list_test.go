@@ -100,7 +100,7 @@ func TestApply(t *testing.T) {
 // TestListFits checks that each mutant still matches the code. "make mutants"
 // checks that the tests catch it.
 func TestListFits(t *testing.T) {
-	const top = "../.."
+	const top = "../../.."
 	file, err := os.Open(filepath.Join(top, defaultList))
 	if err != nil {
 		t.Fatal(err)

@@ -11,7 +11,7 @@ import (
 // program replaces the go command. It checks that the tool was copied into the
 // tree and was given a capture directory, and then prints the file "lines".
 const program = `#!/bin/sh
-test -f tools/frames/main.go && test "$1 $2" = "run ./tools/frames" || exit 9
+test -f tools/ci/frames/main.go && test "$1 $2" = "run ./tools/ci/frames" || exit 9
 while [ $# -gt 1 ]; do shift; done
 test -d "$1" || exit 9
 cat lines
@@ -51,7 +51,7 @@ func TestScript(t *testing.T) {
 	git("init", "-q")
 	commit("nothing", vector)
 	commit("first", vector+capture)
-	write(t, dir, "tools/frames/main.go", nil) // The earlier commits lack the tool.
+	write(t, dir, "tools/ci/frames/main.go", nil) // The earlier commits lack the tool.
 	commit("more", "vector\tu\t01\n"+vector+capture)
 	commit("another", strings.Replace(vector+capture, "bytes 12", "bytes 13", 1))
 	commit("fewer", capture)

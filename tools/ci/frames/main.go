@@ -1,9 +1,9 @@
 // Frames replays captures through two in-memory gateways and prints hashes of
 // their frames, so that the output of two commits can be compared:
 //
-//	go run ./tools/frames            the captures in testdata
-//	go run ./tools/frames -quick     those of at most 256 kB, 7 seconds
-//	go run ./tools/frames DIR...     those below the directories
+//	go run ./tools/ci/frames            the captures in testdata
+//	go run ./tools/ci/frames -quick     those of at most 256 kB, 7 seconds
+//	go run ./tools/ci/frames DIR...     those below the directories
 //
 //	vector	least	736865616600...                    a golden vector of any package
 //	captures/stomp-ndpi-queue.pcapng	few	...        one line per capture and configuration:
@@ -12,7 +12,7 @@
 // "up" and "down" count the frames and bytes to and from the broker. "packets"
 // counts the packets that the receivers rebuilt. "bytes" is the SHA-256 hash of
 // all frames with their directions and lengths, and "times" is a hash of their
-// send times. tools/frames.sh runs the program in two commits and compares the
+// send times. tools/ci/frames.sh runs the program in two commits and compares the
 // output.
 //
 // The program uses as little of the core's API as possible, so that the same

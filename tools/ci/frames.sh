@@ -2,9 +2,9 @@
 # Shows that two commits write the same frames, byte for byte, at the same moments,
 # and that their golden vectors are the same:
 #
-#	tools/frames.sh [-quick] BEFORE [AFTER]
+#	tools/ci/frames.sh [-quick] BEFORE [AFTER]
 #
-# AFTER is the working tree where it is not given. tools/frames of the working tree
+# AFTER is the working tree where it is not given. tools/ci/frames of the working tree
 # runs in both, on the working tree's captures. The exit code is 0 if each line of
 # BEFORE is one of AFTER, too; new vectors are no difference. Otherwise the lines that
 # differ are shown, and the exit code is 1.
@@ -18,7 +18,7 @@ if [ "${1-}" = -quick ]; then
 	shift
 fi
 if [ $# -lt 1 ] || [ $# -gt 2 ]; then
-	echo 'usage: tools/frames.sh [-quick] BEFORE [AFTER]' >&2
+	echo 'usage: tools/ci/frames.sh [-quick] BEFORE [AFTER]' >&2
 	exit 2
 fi
 cd "$(git rev-parse --show-toplevel)"
@@ -40,12 +40,12 @@ trap 'exit 1' HUP INT TERM
 lines() {
 	if [ $# -eq 2 ]; then
 		git worktree add -q --detach "$tmp/$1" "$2"
-		rm -rf "$tmp/$1/tools/frames"
-		mkdir -p "$tmp/$1/tools"
-		cp -R tools/frames "$tmp/$1/tools/frames"
+		rm -rf "$tmp/$1/tools/ci/frames"
+		mkdir -p "$tmp/$1/tools/ci"
+		cp -R tools/ci/frames "$tmp/$1/tools/ci/frames"
 		cd "$tmp/$1"
 	fi
-	"$GO" run ./tools/frames $quick "$top/testdata" ${captures:+"$captures"} >"$tmp/$1.lines"
+	"$GO" run ./tools/ci/frames $quick "$top/testdata" ${captures:+"$captures"} >"$tmp/$1.lines"
 	cd "$top"
 	sort -o "$tmp/$1.lines" "$tmp/$1.lines"
 }
