@@ -100,11 +100,11 @@ func TestJoinChecksNoOldFileAtALargeHub(t *testing.T) {
 }
 
 // The file exists only between two polls, so the gateway never learns of it.
-func TestBriefFileDoesNotKeepItsName(t *testing.T) {
+func TestBriefFileDoesNotKeepItsKey(t *testing.T) {
 	h := newLargeHub(t)
 	r := h.newSettledReplica()
-	h.writeFile("plant", peerText(9, "'10.1.0.0/16'"))
+	h.writeFile("brief", peerText(9, "'10.1.0.0/16'"))
 	r.mustJoin(t, h.invite(terms("pump", 1, "", "")), 1)
-	must(t, os.Remove(tabledir.Path(h.cfg.PeersDir, "plant")))
-	r.mustJoin(t, h.invite(terms("plant", 1, "", "")), 2)
+	must(t, os.Remove(tabledir.Path(h.cfg.PeersDir, "brief")))
+	r.mustJoin(t, h.invite(terms("plant", 1, "", "")), 9)
 }
