@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"sheaf/internal/base/durable"
 	"sheaf/internal/base/statedir"
@@ -63,16 +62,11 @@ func (d configDir) createPublic(name string, text []byte) error {
 	return d.create(func() error { return durable.CreateIn(d.Root, name, text, durable.Public) }, name)
 }
 
-// create calls write, and records those of the named files that it has created. A purge deletes only these.
-func (d configDir) create(write func() error, names ...string) error {
+// create calls write, which must fail if the named file exists, and records that file for a purge.
+func (d configDir) create(write func() error, name string) error {
 	defer durable.LockDir(context.Background(), d.file)() // Replicas may start at once.
-	var paths []string
-	for _, name := range names {
-		paths = append(paths, filepath.Join(filepath.Dir(d.file), name))
-	}
-	paths = slices.DeleteFunc(paths, exists)
-	if err := write(); err != nil || len(paths) == 0 {
+	if err := write(); err != nil {
 		return err
 	}
-	return configedit.RecordWritten(filepath.Clean(d.file), paths...)
+	return configedit.RecordWritten(filepath.Clean(d.file), filepath.Join(filepath.Dir(d.file), name))
 }
