@@ -12,7 +12,9 @@ import (
 
 // Shell returns how the user runs sheaf for the gateway of a configuration file.
 func (m Machine) Shell(config string) (s advice.Shell) {
-	if config != "" && !m.IsDefault(config) {
+	// The variable SHEAF_CONFIG can lead a command without -c to another gateway.
+	isImplied := m.IsDefault(config) && Machine{}.IsDefault(defaultConfig(os.Environ()))
+	if !isImplied {
 		s.Config = config
 	}
 	switch {

@@ -36,3 +36,10 @@ func TestPipeIsNotRead(t *testing.T) {
 		t.Errorf("the pipe has %q left", rest)
 	}
 }
+
+func TestDefaultFileIsNamedIfTheVariableNamesAnother(t *testing.T) {
+	t.Setenv("SHEAF_CONFIG", "/etc/sheaf/other.toml")
+	if got := (Machine{}).Shell("/etc/sheaf/sheaf.toml").Config; got != "/etc/sheaf/sheaf.toml" {
+		t.Errorf("-c is %q", got)
+	}
+}
