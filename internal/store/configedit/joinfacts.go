@@ -47,20 +47,22 @@ func ReadJoinFacts(configFile string) (JoinFacts, error) {
 	return stored.JoinFacts, err
 }
 
-func readStored(configFile string) (storedJoinFacts, error) {
+func readStored(configFile string) (stored storedJoinFacts, _ error) {
 	path := JoinFactsPath(configFile)
 	b, err := boundedfile.Read(path, config.MaxFileSize)
 	if err == nil {
-		var stored storedJoinFacts
-		if stored, err = parseJoinFacts(b); err == nil {
-			return stored, nil
+		if stored, err = parseJoinFacts(b); err != nil {
+			err = fmt.Errorf("%s: %w", path, err)
 		}
-		err = fmt.Errorf("%s: %w", path, err)
 	} else if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}
-	text, _ := usertext.ReadFile(configFile, config.MaxFileSize) // Whoever loads the configuration reports that error.
-	return storedJoinFacts{JoinFacts: parseComments(string(text))}, err
+	// A join that has not finished leaves a record of its key, but no facts.
+	if stored.JoinFacts == (JoinFacts{}) {
+		text, _ := usertext.ReadFile(configFile, config.MaxFileSize) // Whoever loads the configuration reports that error.
+		stored.JoinFacts = parseComments(string(text))
+	}
+	return stored, err
 }
 
 func parseJoinFacts(b []byte) (stored storedJoinFacts, _ error) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"testing"
 )
 
@@ -25,5 +26,17 @@ func TestWrittenOutlastsTheFactsAndIsBounded(t *testing.T) {
 	facts, _ := ReadJoinFacts("a.toml")
 	if w := ReadWritten("a.toml"); err != nil || w.Has(keys[0]) || !w.Has(keys[maxDigests]) || facts.Name != "a" {
 		t.Errorf("past the bound: %v, %v, %v", w, facts, err)
+	}
+}
+
+// A refused join leaves such a record, and the user may then restore a site from a backup.
+func TestRecordWithoutFactsLeavesThemToTheComments(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "sheaf.toml")
+	comment := []byte(`# Written by "sheaf join" for invitation abc and key def.`)
+	if err := errors.Join(RecordWritten(file), os.WriteFile(file, comment, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if facts, err := ReadJoinFacts(file); err != nil || facts.Invitation != "abc" {
+		t.Errorf("got %+v and %v", facts, err)
 	}
 }
