@@ -21,6 +21,22 @@ type Network struct {
 	index *prefixtable.Table[[]Entry] // index is built from Routes on first use.
 }
 
+// ReadAddresses returns the interfaces and addresses that it can read. It leaves out the routes, of which a router can have a million.
+func ReadAddresses() *Network {
+	n := new(Network)
+	interfaces, _ := net.Interfaces()
+	for _, i := range interfaces {
+		n.Interfaces = append(n.Interfaces, newInterface(i.Name, i.MTU, i.Flags))
+		addresses, _ := i.Addrs()
+		for _, a := range addresses {
+			if p, err := netip.ParsePrefix(a.String()); err == nil {
+				n.Addresses = append(n.Addresses, Entry{Prefix: p, Interface: i.Name})
+			}
+		}
+	}
+	return n
+}
+
 // An Interface is a network interface.
 type Interface struct {
 	Name       string
