@@ -171,11 +171,7 @@ sheaf exceeds the budget or cannot be forecast.`,
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			o.given = cmd.Flags().Changed
-			if err := o.load(cmd.ErrOrStderr()); err != nil {
-				return cli.UsageError(cmd, err)
-			}
-			r, err := newRunner(o, args)
+			r, err := newRunner(cmd, o, args)
 			if err != nil {
 				return cli.UsageError(cmd, err)
 			}
@@ -183,7 +179,6 @@ sheaf exceeds the budget or cannot be forecast.`,
 			if err := o.checkOutputs(args, cmd.InOrStdin()); err != nil {
 				return cli.UsageError(cmd, err)
 			}
-			r.stdin, r.stdout, r.stderr = cmd.InOrStdin(), cmd.OutOrStdout(), cmd.ErrOrStderr()
 			o.layout = o.chooseLayout(r.stdout)
 			if o.live != "" {
 				args = []string{o.live}

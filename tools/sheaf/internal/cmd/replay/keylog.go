@@ -25,15 +25,11 @@ type keyLog struct {
 
 // readKeyLogs reads the files. Its errors never quote their contents.
 func readKeyLogs(files []string) (all keyLogs, err error) {
-	defer func() {
-		if err != nil {
-			all.clear()
-		}
-	}()
 	for _, name := range files {
 		text, err := boundedfile.Read(name, maxKeyLog)
 		if err != nil {
-			return all, fmt.Errorf("--keylog: %w", err)
+			all.clear()
+			return nil, fmt.Errorf("--keylog: %w", err)
 		}
 		all = append(all, keyLog{name, usertext.Decode(text)})
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"sheaf/pcap"
 	"sheaf/tools/sheaf/internal/base/display"
@@ -51,10 +52,8 @@ func (o *options) checkOutputs(files []string, stdin io.Reader) error {
 			inputs = append(inputs, cli.FileInput(name))
 		}
 	}
-	for _, paths := range [][]string{o.keyLogs, o.guests, {o.path}} {
-		for _, path := range paths {
-			inputs = append(inputs, cli.FileInput(path))
-		}
+	for _, path := range slices.Concat(o.keyLogs, o.guests, []string{o.path}) {
+		inputs = append(inputs, cli.FileInput(path))
 	}
 	check := func(flag, path string, kind cli.OutputKind) error {
 		if path == "" {

@@ -20,35 +20,24 @@ var frameFlags = []string{
 	"similarity", "compress", "isolate", "pad",
 }
 
-// A player replays a file in packet mode for another command, which gets the frames instead of a report.
-type player struct {
-	opts options
-	cmd  *cobra.Command
-}
-
 // NewPlayer adds replay's flags for the input and the gateways to a command.
 func NewPlayer(cmd *cobra.Command) frameview.Player {
-	p := &player{cmd: cmd}
-	flags := newCommand(&p.opts).Flags()
+	o := new(options)
+	flags := newCommand(o).Flags()
 	for _, name := range frameFlags {
 		cmd.Flags().AddFlag(flags.Lookup(name))
 	}
-	return p.play
+	return func(name string, v frameview.Viewer) error { return play(cmd, o, name, v) }
 }
 
-// play is a [frameview.Player].
-func (p *player) play(name string, v frameview.Viewer) error {
-	o, cmd := &p.opts, p.cmd
-	o.given = cmd.Flags().Changed
-	if err := o.load(cmd.ErrOrStderr()); err != nil {
-		return cli.UsageError(cmd, err)
-	}
-	r, err := newRunner(o, []string{name})
+// play replays a file in packet mode for another command, which gets the frames instead of a report.
+func play(cmd *cobra.Command, o *options, name string, v frameview.Viewer) error {
+	r, err := newRunner(cmd, o, []string{name})
 	if err != nil {
 		return cli.UsageError(cmd, err)
 	}
 	defer r.keyLogs.clear()
-	r.stdin, r.stderr, r.framesOnly = cmd.InOrStdin(), cmd.ErrOrStderr(), true
+	r.framesOnly = true
 	r.cfg.Split, r.cfg.Lane.Observer = nil, v
 	var stopped error
 	r.cfg.Flushed = func(at time.Duration, d replay.Direction, why aggregate.Reason) error {
@@ -60,7 +49,7 @@ func (p *player) play(name string, v frameview.Viewer) error {
 	v.Start(r.cfg.Lane.Registry)
 	res := r.replay(name)
 	r.printNotes(res)
-	r.printDoubts(res)
+	r.printAll(res.File, "ambiguous", res.doubts) // These say why a report would have no verdict.
 	if stopped != nil {
 		return stopped
 	}

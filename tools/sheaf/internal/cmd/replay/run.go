@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
+	"slices"
 	"strings"
+
+	"github.com/spf13/cobra"
 
 	"sheaf/pcap"
 	"sheaf/tools/replay"
@@ -36,19 +38,18 @@ type runner struct {
 	forecastStage stage
 }
 
-func newRunner(o *options, files []string) (*runner, error) {
+// newRunner completes and checks the options of a command. The caller must clear the runner's key logs.
+func newRunner(cmd *cobra.Command, o *options, files []string) (*runner, error) {
+	o.given = cmd.Flags().Changed
+	if err := o.load(cmd.ErrOrStderr()); err != nil {
+		return nil, err
+	}
 	cfg, err := o.config()
 	if err != nil {
 		return nil, err
 	}
-	piped := 0
-	for _, name := range files {
-		if name == stdinName {
-			piped++
-		}
-	}
-	switch {
-	case piped > 1:
+	switch piped := slices.Index(files, stdinName); {
+	case piped >= 0 && slices.Contains(files[piped+1:], stdinName):
 		return nil, errors.New("standard input was given twice")
 	case o.sites != "" && len(files) != 1:
 		return nil, errors.New("--sites needs exactly one file; join logs with cat, and captures with mergecap")
@@ -86,7 +87,10 @@ func newRunner(o *options, files []string) (*runner, error) {
 	if cfg.Names, err = readGuests(o.guests); err != nil {
 		return nil, err
 	}
-	return &runner{opts: o, cfg: cfg, forecast: month, keyLogs: secrets, fields: fields}, nil
+	return &runner{
+		opts: o, cfg: cfg, forecast: month, keyLogs: secrets, fields: fields,
+		stdin: cmd.InOrStdin(), stdout: cmd.OutOrStdout(), stderr: cmd.ErrOrStderr(),
+	}, nil
 }
 
 // run replays the files in order. It continues with the next file after an error.
@@ -112,11 +116,9 @@ func (r *runner) run(files []string) error {
 		}
 		switch {
 		case r.opts.json:
-			line, err := json.Marshal(res)
-			if err != nil {
+			if err := json.NewEncoder(out).Encode(res); err != nil {
 				return fmt.Errorf("writing the report on %s: %w", display.Escape(name), err)
 			}
-			out.Write(append(line, '\n'))
 		case r.opts.check:
 			out.WriteString(res.Check.line(name))
 		case report.Error == "" || report.Packets > 0:
@@ -140,26 +142,18 @@ func (r *runner) run(files []string) error {
 
 // warn prints a report's problems to standard error.
 func (r *runner) warn(p *replay.Report) {
-	say := func(format string, args ...any) {
-		cli.PrintError(r.stderr, fmt.Errorf("%s: %s", display.Escape(p.File), fmt.Sprintf(format, args...)))
+	damage := p.Damage
+	if damage != "" {
+		damage += "; the preceding packets were replayed"
 	}
-	if p.Error != "" {
-		say("%s", p.Error)
-	}
-	if p.Damage != "" {
-		say("%s; the preceding packets were replayed", p.Damage)
-	}
-	if p.Fault != "" {
-		say("%s", p.Fault)
-	}
-	if p.Difference != "" {
-		say("%s", p.Difference)
-	}
-	if line := dropWarning(p); line != "" {
-		say("%s", line)
-	}
+	problems := []string{p.Error, damage, p.Fault, p.Difference, dropWarning(p)}
 	if p.NoBroker && p.Packets > p.Skipped {
-		say("no packet is from or to the broker %v; check --broker", r.cfg.Broker)
+		problems = append(problems, fmt.Sprintf("no packet is from or to the broker %v; check --broker", r.cfg.Broker))
+	}
+	for _, problem := range problems {
+		if problem != "" {
+			cli.PrintError(r.stderr, fmt.Errorf("%s: %s", display.Escape(p.File), problem))
+		}
 	}
 }
 
@@ -278,18 +272,13 @@ func (r *runner) open(name string) (io.Reader, int64, error) {
 	}
 	f, err := os.Open(name)
 	if err != nil {
-		var path *fs.PathError
-		if errors.As(err, &path) {
-			err = path.Err // The caller adds the file name.
-		}
-		return nil, 0, fmt.Errorf("cannot be opened: %w", err)
+		return nil, 0, fmt.Errorf("cannot be opened: %w", errors.Unwrap(err)) // The caller adds the file name.
 	}
 	info, err := f.Stat()
-	if err != nil {
+	switch {
+	case err != nil:
 		f.Close()
 		return nil, 0, err
-	}
-	switch {
 	case info.IsDir():
 		f.Close()
 		return nil, 0, fmt.Errorf("is a directory; expected %s", captureFile)
