@@ -3,11 +3,14 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -87,4 +90,9 @@ func NeedSubcommand(expected string) func(*cobra.Command, []string) error {
 		}
 		return UsageError(cmd, fmt.Errorf("unknown command %q: expected %s", args[0], expected))
 	}
+}
+
+// Interruptible returns a context that ends on SIGINT, SIGTERM or one of the further signals.
+func Interruptible(ctx context.Context, further ...os.Signal) (_ context.Context, stop context.CancelFunc) {
+	return signal.NotifyContext(ctx, append(further, os.Interrupt, syscall.SIGTERM)...)
 }

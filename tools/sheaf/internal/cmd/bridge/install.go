@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"os/signal"
 	"path/filepath"
 	"reflect"
 	"strings"
@@ -39,7 +37,7 @@ func (c *command) installRecipe(s *site, plan *hostsetup.BridgePlan, r mosquitto
 	if err != nil {
 		return err
 	}
-	ctx, stop := signal.NotifyContext(c.Context(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	ctx, stop := cli.Interruptible(c.Context(), syscall.SIGHUP)
 	defer stop()
 	in := &installer{command: c, site: s, plan: plan, recipe: r, check: s.bridgeCheck(c.host, plan)}
 	dir, err := filepath.Abs(filepath.Dir(s.cfg.BridgePath()))

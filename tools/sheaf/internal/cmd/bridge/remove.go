@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"os/signal"
 	"strings"
 	"syscall"
 
@@ -61,7 +59,7 @@ func (c *command) removeBridge(s *site, plan *hostsetup.BridgePlan) error {
 
 // uninstall deletes the bridge's sessions and files.
 func (c *command) uninstall(s *site, plan *hostsetup.BridgePlan, acceptsLosses bool) error {
-	ctx, stop := signal.NotifyContext(c.Context(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	ctx, stop := cli.Interruptible(c.Context(), syscall.SIGHUP)
 	defer stop()
 	removed, err := plan.Remove(ctx, s.cfg.BridgePath(), func(db hostsetup.Database) error {
 		return c.dropSessions(ctx, db, plan.Previous, plan.ReportsState(), acceptsLosses)

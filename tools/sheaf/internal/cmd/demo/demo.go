@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"syscall"
 	"time"
@@ -103,7 +102,7 @@ func execTUNDemo(path string, command []string) error {
 
 // runDemo runs the demo, forwards signals to it, and returns its exit code.
 func runDemo(path string, args []string) error {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, stop := cli.Interruptible(context.Background())
 	defer stop()
 	demo := exec.Command(path, args...)
 	demo.Stdout, demo.Stderr = os.Stdout, os.Stderr

@@ -3,9 +3,6 @@ package doctor
 
 import (
 	"fmt"
-	"os"
-	"os/signal"
-	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -54,7 +51,7 @@ a running gateway, that is its only finding, and a failure.`,
 			if o.Timeout <= 0 {
 				return cli.UsageError(cmd, fmt.Errorf("--timeout %v: expected more than 0", o.Timeout))
 			}
-			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
+			ctx, stop := cli.Interruptible(cmd.Context())
 			defer stop()
 			_, err = doctor.Run(ctx, o, cmd.OutOrStdout())
 			return err

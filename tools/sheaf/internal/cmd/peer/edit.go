@@ -44,7 +44,7 @@ To add a site without copying its fingerprint, use "sheaf invite" instead.`,
 			for _, prefix := range allowed {
 				p.Allowed = append(p.Allowed, engine.Prefix{Prefix: prefix})
 			}
-			cfg, client, err := open(gateway)
+			cfg, client, err := gateway.Open()
 			if err != nil {
 				return err
 			}
@@ -110,7 +110,7 @@ are deleted too. A site with several hubs can still use any hub that has kept it
 			if len(names) == 0 {
 				return cli.UsageError(cmd, errors.New("expected the name of a peer"))
 			}
-			cfg, client, err := open(gateway)
+			cfg, client, err := gateway.Open()
 			if err != nil {
 				return err
 			}
@@ -129,16 +129,6 @@ are deleted too. A site with several hubs can still use any hub that has kept it
 			return errors.Join(errs...)
 		},
 	}
-}
-
-// open returns the gateway's configuration and a client, which is nil if it has no control socket.
-func open(gateway *cli.Gateway) (*engine.Config, *engine.Client, error) {
-	cfg, err := cli.LoadConfig(gateway.ConfigPath())
-	if err != nil || cfg.Control == "off" {
-		return cfg, nil, err
-	}
-	client, err := gateway.Client()
-	return cfg, client, err
 }
 
 func report(cmd *cobra.Command, verb, name string, applied bool) error {

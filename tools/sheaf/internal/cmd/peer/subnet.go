@@ -89,7 +89,7 @@ func runSubnetEdit(gateway *cli.Gateway, edit func(*subnetEdit) error) func(*cob
 		}
 		defer unlock()
 		e := &subnetEdit{cmd: cmd, site: args[0], prefix: prefix.Prefix}
-		if e.cfg, e.client, err = open(gateway); err != nil {
+		if e.cfg, e.client, err = gateway.Open(); err != nil {
 			return err
 		}
 		if !machine.IsHub(e.cfg) {

@@ -7,11 +7,9 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/signal"
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -59,7 +57,7 @@ and 2 if the peer is unknown or no gateway is running.`,
 			case o.interval <= 0:
 				return cli.UsageError(cmd, fmt.Errorf("--interval %v: expected more than 0", o.interval))
 			}
-			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
+			ctx, stop := cli.Interruptible(cmd.Context())
 			defer stop()
 			return o.ping(ctx, client, args[0], cmd.OutOrStdout(), cli.Shell(cmd))
 		}),

@@ -4,7 +4,6 @@ package port
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"time"
@@ -47,16 +46,7 @@ func newPortList(gateway *cli.Gateway) *cobra.Command {
 		Long: `List each port with its state, the guest's addresses, its socket and where it was
 defined. "sheaf status --verbose" shows the packet counters.`,
 		Args: cobra.NoArgs,
-		RunE: gateway.RunE(func(cmd *cobra.Command, client *engine.Client, _ []string) error {
-			ports, err := client.Ports(cmd.Context())
-			if err != nil {
-				return err
-			}
-			if asJSON {
-				return json.NewEncoder(cmd.OutOrStdout()).Encode(ports)
-			}
-			return listPorts(cmd.OutOrStdout(), ports)
-		}),
+		RunE: cli.ListRunE(gateway, &asJSON, (*engine.Client).Ports, listPorts),
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON array, like guests.ports in \"sheaf status --json\"")
 	return cmd

@@ -6,9 +6,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
-	"os/signal"
-	"syscall"
 	"time"
 
 	"sheaf/engine/keylog"
@@ -16,6 +13,7 @@ import (
 	"sheaf/pcap"
 	"sheaf/tools/replay"
 	"sheaf/tools/sheaf/internal/base/display"
+	"sheaf/tools/sheaf/internal/cli"
 )
 
 // liveFlows limits the flows tracked per direction. A live replay may run for weeks, and --html
@@ -24,7 +22,7 @@ const liveFlows = 1 << 14
 
 // listen replays what passes an interface until the program is interrupted.
 func (r *runner) listen(name string) (result, error) {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, stop := cli.Interruptible(context.Background())
 	defer stop()
 	context.AfterFunc(ctx, stop) // A second Ctrl-C exits without a report.
 	in, err := pcap.Listen(ctx, name)

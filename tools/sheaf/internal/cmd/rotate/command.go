@@ -13,13 +13,10 @@ import (
 
 	"sheaf/internal/base/durable"
 	"sheaf/tools/sheaf/internal/cli"
-	"sheaf/tools/sheaf/internal/hostsetup"
 )
 
 // New returns the subcommand.
-func New() *cobra.Command { return newCommand(hostsetup.Local) }
-
-func newCommand(host func() *hostsetup.Host) *cobra.Command {
+func New() *cobra.Command {
 	var path string
 	var finish, force, yes bool
 	cmd := &cobra.Command{
@@ -48,7 +45,7 @@ not applied everything, and 2 after an error.`,
 				return cli.UsageError(cmd, errors.New("--force needs --finish"))
 			}
 			defer durable.LockDir(cmd.Context(), path)()
-			r, err := open(path, host(), cmd.OutOrStdout())
+			r, err := open(path, cmd.OutOrStdout())
 			switch {
 			case err != nil:
 			case finish:
@@ -62,8 +59,7 @@ not applied everything, and 2 after an error.`,
 			return err
 		},
 	}
-	cmd.Flags().StringVarP(&path, "config", "c", cli.DefaultConfig(), "configuration `FILE`")
-	_ = cmd.MarkFlagFilename("config", "toml") // This fails only for an unknown flag.
+	cli.ConfigFlag(cmd, &path)
 	cmd.Flags().BoolVar(&finish, "finish", false, "delete the old key, once every site has the new fingerprint")
 	cmd.Flags().BoolVar(&force, "force", false, "with --finish, delete it even if sites lose their connection")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "void open tokens without asking")

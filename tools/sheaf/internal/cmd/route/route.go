@@ -3,7 +3,6 @@ package route
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"net/netip"
@@ -46,16 +45,7 @@ func newRouteList(gateway *cli.Gateway) *cobra.Command {
 		Long: `List each subnet with its peer. A note marks routes that are missing from the host's
 routing table or are overridden by another route.`,
 		Args: cobra.NoArgs,
-		RunE: gateway.RunE(func(cmd *cobra.Command, client *engine.Client, _ []string) error {
-			routes, err := client.Routes(cmd.Context())
-			if err != nil {
-				return err
-			}
-			if asJSON {
-				return json.NewEncoder(cmd.OutOrStdout()).Encode(routes)
-			}
-			return listRoutes(cmd.OutOrStdout(), routes)
-		}),
+		RunE: cli.ListRunE(gateway, &asJSON, (*engine.Client).Routes, listRoutes),
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON array of prefix, peer and fault")
 	return cmd

@@ -1,7 +1,6 @@
 package route
 
 import (
-	"encoding/json"
 	"fmt"
 	"io"
 
@@ -21,26 +20,16 @@ func newRouteRefused(gateway *cli.Gateway) *cobra.Command {
 not leave unencrypted: those removed within the last day, the enrolment pool, and the
 --map ranges of invitations. This needs a [tun] table whose fallback is "refuse".`,
 		Args: cobra.NoArgs,
-		RunE: gateway.RunE(func(cmd *cobra.Command, client *engine.Client, _ []string) error {
-			refused, err := client.RefusedSubnets(cmd.Context())
-			if err != nil {
-				return err
-			}
-			if asJSON {
-				return json.NewEncoder(cmd.OutOrStdout()).Encode(refused)
-			}
-			writeRefused(cmd.OutOrStdout(), refused)
-			return nil
-		}),
+		RunE: cli.ListRunE(gateway, &asJSON, (*engine.Client).RefusedSubnets, writeRefused),
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON array of prefix, reason, peer and until")
 	return cmd
 }
 
-func writeRefused(w io.Writer, refused []engine.RefusedSubnet) {
+func writeRefused(w io.Writer, refused []engine.RefusedSubnet) error {
 	if len(refused) == 0 {
 		fmt.Fprintln(w, "no subnet without a peer is refused")
-		return
+		return nil
 	}
 	t := display.NewTable("subnet", "reason", "until")
 	for _, r := range refused {
@@ -59,6 +48,7 @@ func writeRefused(w io.Writer, refused []engine.RefusedSubnet) {
 		t.Add(r.Prefix.String(), reason, until)
 	}
 	t.Write(w)
+	return nil
 }
 
 func newRouteRelease(gateway *cli.Gateway) *cobra.Command {

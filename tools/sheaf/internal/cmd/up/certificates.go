@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/signal"
-	"syscall"
 	"time"
 
 	"sheaf/internal/base/brokercert"
@@ -22,7 +20,7 @@ const copyInterval = 2 * time.Second
 // copyCertificates keeps the copies of the adopted brokers' certificates up to date, for a gateway that may
 // not read the originals. It returns when it is interrupted, or when the configuration has no certificate.
 func copyCertificates(ctx context.Context, path string, stdout, stderr io.Writer) error {
-	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+	ctx, stop := cli.Interruptible(ctx)
 	defer stop()
 	c := certificateCopier{path: path, stdout: stdout, stderr: stderr}
 	for tick := time.Tick(copyInterval); ; {
