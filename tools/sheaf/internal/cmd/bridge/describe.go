@@ -26,9 +26,7 @@ const (
 
 // describeRate warns in advance if few messages in flight and a long round trip make the bridge slow.
 func (in *installer) describeRate(ctx context.Context, w io.Writer) {
-	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
-	defer cancel()
-	s, _ := in.site.gateway.Status(ctx) // Without a gateway, the round trip is unknown.
+	s, _ := in.site.askGateway(ctx) // Without a gateway, the round trip is unknown.
 	var roundTrip time.Duration
 	for i := range s.Peers {
 		roundTrip = max(roundTrip, s.Peers[i].RTT)

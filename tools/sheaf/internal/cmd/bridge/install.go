@@ -62,7 +62,8 @@ func (c *command) installRecipe(s *site, plan *hostsetup.BridgePlan, r mosquitto
 		return err
 	}
 	w := c.OutOrStdout()
-	if _, err := c.host.FindBroker(plan.File); !isOtherFile(err) {
+	_, brokerErr := c.host.FindBroker(plan.File)
+	if _, readsOtherFile := errors.AsType[*hostsetup.OtherFileError](brokerErr); !readsOtherFile {
 		fmt.Fprintln(w, plan.Devices())
 		describe(w, in.recipe, plan.Setting)
 		in.describeRate(ctx, w)
@@ -215,9 +216,4 @@ func (in *installer) tellGateway(ctx context.Context, r mosquitto.Recipe) (*brid
 		return nil, nil
 	}
 	return nil, bridgerecord.Write(in.site.cfg.BridgePath(), nil)
-}
-
-func isOtherFile(err error) bool {
-	_, is := errors.AsType[*hostsetup.OtherFileError](err)
-	return is
 }

@@ -27,9 +27,6 @@ import (
 	"sheaf/tools/sheaf/internal/mosquitto"
 )
 
-// statusTimeout limits the wait for a gateway. The configuration alone is often enough.
-const statusTimeout = 5 * time.Second
-
 // otherPorts names the protocols whose standard ports a bridge without TLS cannot use.
 var otherPorts = map[uint16]string{
 	22: "SSH", 80: "HTTP", 443: "TLS", 4222: "NATS", 5671: "AMQP", 5672: "AMQP", 5683: "CoAP", 6379: "Redis", 9092: "Kafka", mosquitto.TLSPort: "TLS",
@@ -65,10 +62,15 @@ func loadSite(ctx context.Context, path string) (*site, error) {
 			s.forwards = append(s.forwards, parsed)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
-	defer cancel()
-	s.status, _ = s.gateway.Status(ctx)
+	s.status, _ = s.askGateway(ctx)
 	return s, nil
+}
+
+// askGateway returns the gateway's status. It does not wait long, because the configuration alone is often enough.
+func (s *site) askGateway(ctx context.Context) (engine.Status, error) {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	return s.gateway.Status(ctx)
 }
 
 // parseForward returns a forward with an address that a program on this host can dial.
@@ -261,9 +263,7 @@ func (s *site) hasControl() bool { return s.cfg.Control != "off" && s.cfg.Bridge
 // servedBridge returns the gateway's status of the bridge in its record, or why it does not serve that. A gateway that
 // is not running will do so later, and both results are then nil.
 func (s *site) servedBridge(ctx context.Context) (*status.Bridge, error) {
-	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
-	defer cancel()
-	gateway, err := s.gateway.Status(ctx)
+	gateway, err := s.askGateway(ctx)
 	switch {
 	case err != nil:
 		return nil, nil

@@ -44,6 +44,11 @@ func (t *target) bind(cmd *cobra.Command, host func() *hostsetup.Host, run func(
 	}
 }
 
+func (t *target) hasConfig() bool {
+	_, err := os.Stat(t.config)
+	return err == nil
+}
+
 func (t *target) reportConfig(w io.Writer, created bool) {
 	if created {
 		fmt.Fprintf(w, "Wrote %s. The key is in the same directory.\n", t.config)

@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -125,11 +124,6 @@ func (c *initCommand) createAndRun(cmd *cobra.Command, args []string) error {
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "%s exists, so the flags for a new hub are ignored.\n", c.config)
 	return c.runGateway(cmd, c.config)
-}
-
-func (c *initCommand) hasConfig() bool {
-	_, err := os.Stat(c.config)
-	return err == nil
 }
 
 // create writes the hub's files. Without --up, it also sets up the host.

@@ -15,10 +15,9 @@ import (
 	"sheaf/tools/sheaf/internal/cli"
 )
 
-// lacksTLS reports whether --tls asks for something that the existing configuration does not have.
-func (c *joinCommand) lacksTLS() bool {
-	cfg, err := cli.LoadConfig(c.config)
-	return c.tls && err == nil && !slices.ContainsFunc(cfg.TLS, func(t engine.TLS) bool { return cfg.SiteTLSBackend(&t).IsValid() })
+// terminatesTLS reports whether a site answers its devices' TLS itself.
+func terminatesTLS(cfg *engine.Config) bool {
+	return slices.ContainsFunc(cfg.TLS, func(t engine.TLS) bool { return cfg.SiteTLSBackend(&t).IsValid() })
 }
 
 // savedEndpoint returns the hub's endpoint in the existing configuration, or "".

@@ -20,12 +20,6 @@ import (
 // slaacBits is the only prefix length with which guests choose their own IPv6 addresses (RFC 4291 section 2.5.1).
 const slaacBits = 64
 
-// lacksGuests reports whether --vm asks for something that the existing configuration does not have.
-func (c *joinCommand) lacksGuests() bool {
-	cfg, err := cli.LoadConfig(c.config)
-	return c.vm.isSet && err == nil && cfg.VM == nil
-}
-
 // withoutGuests returns the subnets that the host must forward. The guests' packets do not pass through its kernel.
 func (c *joinCommand) withoutGuests(subnets []netip.Prefix) []netip.Prefix {
 	cfg, err := cli.LoadConfig(c.config)

@@ -25,7 +25,7 @@ type member struct {
 	lans, addresses []netip.Prefix
 }
 
-// members describes the sites in the hub's files. The hub must be in TUN mode.
+// members describes the sites in the hub's files. The hub must be in TUN mode, or enrol sites.
 func (c *command) members() (all []member) {
 	peers, _ := engine.InspectPeers(c.cfg) // A bad file is not in effect.
 	tunnel := c.tunnelPrefixes()

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"sheaf/engine"
 	"sheaf/engine/config"
 	"sheaf/internal/base/boundedfile"
 	"sheaf/internal/base/cidr"
@@ -74,11 +73,7 @@ func (c *command) hasTableFor(server netip.AddrPort) bool {
 
 // hasLocalReach reports whether a peer may reach whatever [terminate] lists.
 func (c *command) hasLocalReach() bool {
-	peers, _ := engine.InspectPeers(c.cfg) // A peer with an invalid file reaches nothing.
-	return slices.ContainsFunc(peers, func(p config.Peer) bool {
-		reach, _ := config.ParseReach(setkeys.AccessOf(c.cfg, p.Site).Reach(p.Reach)) // The peer has been validated.
-		return reach.Local
-	})
+	return slices.ContainsFunc(c.members(), func(m member) bool { return m.reach.Local })
 }
 
 func saveTerminated(path string, servers configedit.Terminated) error {
