@@ -71,7 +71,7 @@ func TestTableOfCapture(t *testing.T) {
 		`^  flush reasons: `,
 		`^  CPU time per packet: \S+ µs to merge, \S+ µs to rebuild$`,
 	} {
-		if !regexp.MustCompile("(?m)" + want).MatchString(strings.ReplaceAll(got.Stdout, "../../", "")) {
+		if !regexp.MustCompile("(?m)" + want).MatchString(strings.ReplaceAll(got.Stdout, "../", "")) {
 			t.Errorf("no line %s in\n%s", want, got.Stdout)
 		}
 	}

@@ -249,7 +249,7 @@ func TestKeyLogUnusable(t *testing.T) {
 	}
 	capture := captured("fanout-10-ipv6.pcap.gz")
 	for _, tt := range []struct{ path, want string }{
-		{captured("missing"), "--keylog: open ../../../../testdata/missing: no such file or directory"},
+		{captured("missing"), "--keylog: open ../../../../../testdata/missing: no such file or directory"},
 		{t.TempDir(), "is a directory"},
 		{long, "larger than the limit of 64 MiB"},
 	} {
