@@ -73,9 +73,6 @@ func (d *doctor) checkAdoptedServers(ctx context.Context) {
 
 // checkSiteFirewalls reports the sites that cannot tell whether their firewall blocks the devices of adopted servers.
 func (d *doctor) checkSiteFirewalls() {
-	if !d.isRunning() {
-		return
-	}
 	var unread []advice.Text
 	for i := range d.running.Peers {
 		if p := &d.running.Peers[i]; p.Paths != nil && p.Paths.FirewallFault != "" {

@@ -43,8 +43,8 @@ func (d *doctor) runningTunnel() hubname.Tunnel {
 	}
 	t.Route = func(a netip.Addr) (longest netip.Prefix) {
 		for i := range d.running.Peers {
-			for _, text := range d.running.Peers[i].Allowed {
-				if p, _ := netip.ParsePrefix(text); p.Contains(a) && p.Bits() > longest.Bits() {
+			for _, p := range subnetsOf(&d.running.Peers[i]) {
+				if p.Contains(a) && p.Bits() > longest.Bits() {
 					longest = p
 				}
 			}

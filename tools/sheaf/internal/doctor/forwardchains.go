@@ -9,6 +9,7 @@ import (
 	"sheaf/internal/base/containernet"
 	"sheaf/internal/core/binding"
 	"sheaf/tools/sheaf/internal/base/display"
+	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/firewall"
 )
 
@@ -84,7 +85,7 @@ func (c *forwardChains) judge(outbound firewall.Packet) firewall.Verdict {
 	}
 	servers := slices.DeleteFunc(slices.Clone(c.transit.servers), func(s netip.AddrPort) bool { return !slices.Contains(outbound.From, hostPrefix(s.Addr())) })
 	inbound := c.judgeServers(outbound.Reversed(), servers)
-	if v := c.rules.Judge(outbound); c.cfg.Enrol == nil && len(servers) == 0 && v.Outcome > inbound.Outcome {
+	if v := c.rules.Judge(outbound); !machine.EnrolsSites(c.cfg) && len(servers) == 0 && v.Outcome > inbound.Outcome {
 		return v
 	}
 	return inbound

@@ -123,7 +123,7 @@ func (d *doctor) isMultihomed() bool {
 
 // isGatewayAddress reports whether p is an address of this host, or lies in the tunnel's own subnet.
 func (d *doctor) isGatewayAddress(p netip.Prefix) bool {
-	inTunnel := slices.ContainsFunc(d.tunnelAddresses(), func(t engine.Prefix) bool { return cidr.Covers(t.Prefix, p) })
+	inTunnel := cidr.AnyCovers(config.List(d.tunnelAddresses()), p)
 	own := slices.ContainsFunc(d.ownAddresses(), func(a machine.Entry) bool { return a.Prefix.Addr() == p.Addr() })
 	return inTunnel || own && p.IsSingleIP()
 }

@@ -20,14 +20,13 @@ func (d *doctor) checkGuests() {
 	}
 	ports, faults := engine.InspectPorts(d.cfg)
 	for _, f := range faults {
-		about := subjectGuests
 		switch {
 		case f.Port == "":
-			d.fail(about, plain(f.Mend), "[vm] directory: %v", f.Err)
+			d.fail(subjectGuests, plain(f.Mend), "[vm] directory: %v", f.Err)
 		case d.isRunning(): // The gateway holds the sockets and may run as another user.
-			d.warn(about, plain(f.Mend), "port %q: %v", f.Port, f.Err)
+			d.warn(subjectGuests, plain(f.Mend), "port %q: %v", f.Port, f.Err)
 		default:
-			d.fail(about, plain(f.Mend), "port %q: %v", f.Port, f.Err)
+			d.fail(subjectGuests, plain(f.Mend), "port %q: %v", f.Port, f.Err)
 		}
 	}
 	hasOpenPorts := d.isRunning() && d.running.Guests != nil && len(d.running.Guests.Ports) > 0
@@ -62,35 +61,26 @@ func (d *doctor) checkGuests() {
 
 // checkGuest checks a port of the running gateway.
 func (d *doctor) checkGuest(p *engine.PortStatus, hypervisors hypervisor.Processes) {
-	c := &p.Counters
 	switch {
 	case p.Link.Fault != "":
 		d.fail(subjectGuests, plain("correct the hypervisor's options for this port; "+hypervisorManual), "%s: the guest was disconnected: %s", p.Name, p.Link.Fault)
-		return
 	case p.Link.Idle:
 		d.warn(subjectGuests, plain("resume the guest if it is paused; otherwise check that its memory is shared (share=on) and that it has the virtio driver; "+hypervisorManual),
 			"%s: the hypervisor is connected, but the guest's device is not running", p.Name)
-		return
 	case !p.Link.Up:
 		d.checkAbsentGuest(p, hypervisors)
-		return
 	case p.Refusal != "":
 		d.warn(subjectGuests, plain("give each guest its own MAC address and use DHCP in it, or change the port's mac and address or the size of the guests' network"), "%s: %s", p.Name, p.Refusal)
-		return
-	case p.Kind != engine.KindVsock && c.Received == 0:
+	case p.Kind != engine.KindVsock && p.Counters.Received == 0:
 		d.warn(subjectGuests, plain("check that the guest's NIC is up; the gateway provides DHCP"), "%s: the guest is connected but has sent nothing", p.Name)
-		return
-	}
-	if isSpoofing(p) {
+	case isSpoofing(p):
 		d.warn(subjectGuests, plain("use DHCP in the guest, or set the port's address and mac to match it; otherwise the guest may be spoofing"),
 			"%s: %s refused: the source address is not the guest's", p.Name, display.Count(p.Spoofed(), "packet"))
-		return
-	}
-	if len(p.Addresses) == 0 {
+	case len(p.Addresses) == 0:
 		d.ok(subjectGuests, "%s is up", p.Name)
-		return
+	default:
+		d.ok(subjectGuests, "%s is up, with %s", p.Name, display.List(p.Addresses))
 	}
-	d.ok(subjectGuests, "%s is up, with %s", p.Name, display.List(p.Addresses))
 }
 
 // isSpoofing reports whether a guest has recently sent from an address that is not its own.

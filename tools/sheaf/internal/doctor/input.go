@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"sheaf/engine"
+	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/firewall"
 )
 
@@ -72,7 +73,7 @@ func (d *doctor) checkBrokerInput(ctx context.Context, rules *firewall.Ruleset) 
 
 // awaitsPeers reports whether the gateway depends on incoming connections.
 func (d *doctor) awaitsPeers() bool {
-	return d.cfg.Enrol != nil || len(d.cfg.Peers) == 0 || slices.ContainsFunc(d.cfg.Peers, func(p engine.Peer) bool { return p.Endpoint == "" })
+	return machine.EnrolsSites(d.cfg) || len(d.cfg.Peers) == 0 || slices.ContainsFunc(d.cfg.Peers, func(p engine.Peer) bool { return p.Endpoint == "" })
 }
 
 // checkListenPort objects if a chain drops p for any of the transports, and reports whether it has found nothing to say.

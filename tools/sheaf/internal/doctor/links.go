@@ -65,7 +65,7 @@ func (d *doctor) checkLANs() {
 		}
 	}
 	hasLAN := func(p status.Peer) bool { return len(p.Allowed) > len(p.Addresses) }
-	if d.cfg.Enrol != nil && d.hasPeerUp() && len(d.clients()) == 0 && !slices.ContainsFunc(d.running.Peers, hasLAN) {
+	if machine.EnrolsSites(d.cfg) && d.hasPeerUp() && len(d.clients()) == 0 && !slices.ContainsFunc(d.running.Peers, hasLAN) {
 		d.skip(subjectLAN, `the hub knows no LAN of its sites, so only their gateways can connect; "%s" adds one`, advice.Here("sheaf peer add-subnet NAME PREFIX"))
 	}
 }

@@ -1,10 +1,10 @@
 package doctor
 
 import (
-	"net/netip"
 	"slices"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
 	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tunnel"
 )
@@ -14,12 +14,9 @@ import (
 // findOwnInterface returns the TUN interface that a program holds open, and that has one of the configured addresses.
 // The result is "" if there is none.
 func (d *doctor) findOwnInterface(n *machine.Network) string {
-	wanted := map[netip.Prefix]bool{}
-	for _, a := range d.cfg.TUN.Address {
-		wanted[a.Prefix] = true
-	}
+	wanted := config.List(d.cfg.TUN.Address)
 	for _, e := range n.Addresses {
-		if i := n.Interface(e.Interface); wanted[e.Prefix] && i != nil && i.IsTUN && faultOf(i) == "" {
+		if i := n.Interface(e.Interface); slices.Contains(wanted, e.Prefix) && i != nil && i.IsTUN && faultOf(i) == "" {
 			return i.Name
 		}
 	}
@@ -41,13 +38,8 @@ func (d *doctor) interfaceWithoutSocket() string {
 		return ""
 	}
 	metric := int(engine.FallbackMetric(key.Fingerprint()))
-	if d.refusesWhileStopped() && !slices.ContainsFunc(n.Routes, func(r machine.Entry) bool { return r.IsFallback && r.Metric == metric }) {
+	if config.Refuses(d.cfg.TUN) && !slices.ContainsFunc(n.Routes, func(r machine.Entry) bool { return r.IsFallback && r.Metric == metric }) {
 		return ""
 	}
 	return d.findOwnInterface(n)
-}
-
-// refusesWhileStopped reports whether the gateway installs unreachable routes.
-func (d *doctor) refusesWhileStopped() bool {
-	return !d.cfg.TUN.Plain() && d.cfg.TUN.Fallback != "route"
 }

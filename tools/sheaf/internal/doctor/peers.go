@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
 	"sheaf/engine/status"
 	"sheaf/internal/store/configedit"
 	"sheaf/tools/sheaf/internal/base/display"
@@ -46,9 +47,8 @@ func (d *doctor) checkPeers(ctx context.Context) {
 			d.skip(subjectPeer, "%s initiates the connection, so it cannot be tested from this end", p.Name)
 			continue
 		}
-		prints, err := p.Fingerprint.Parse()
-		if d.resolve(p, lookups[i]) && err == nil {
-			wanted = append(wanted, tunnel.PeerConfig{Name: p.Name, Fingerprints: prints, Endpoint: p.Endpoint})
+		if d.resolve(p, lookups[i]) {
+			wanted = append(wanted, config.TunnelPeer(p))
 		}
 	}
 	switch {

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
 	"sheaf/internal/base/advice"
 	"sheaf/internal/base/cidr"
 	"sheaf/netstack"
@@ -42,11 +43,7 @@ func (d *doctor) checkRunningInterface() {
 	}
 	n, configured := 0, d.configured()
 	for _, p := range d.running.Peers {
-		for _, text := range p.Allowed {
-			prefix, err := netip.ParsePrefix(text)
-			if err != nil {
-				continue // The running gateway has another version.
-			}
+		for _, prefix := range subnetsOf(&p) {
 			expected := !p.Plain && !p.Withdrawn
 			if expected {
 				n++
@@ -70,8 +67,8 @@ func (d *doctor) checkPolicy() {
 	if d.isRunning() {
 		clear(prefixes)
 		for _, p := range d.running.Peers {
-			for _, text := range p.Allowed {
-				if prefix, err := netip.ParsePrefix(text); err == nil && !p.Withdrawn {
+			for _, prefix := range subnetsOf(&p) {
+				if !p.Withdrawn {
 					prefixes[prefix] = true
 				}
 			}
@@ -150,7 +147,7 @@ func (d *doctor) routesWithoutPeer() (deliberate, stale []netip.Prefix) {
 	for _, r := range d.net.Routes {
 		switch {
 		case !r.IsFallback || needed[r.Prefix]:
-		case d.refusesWhileStopped() && r.Metric == own:
+		case config.Refuses(d.cfg.TUN) && r.Metric == own:
 			deliberate = append(deliberate, r.Prefix)
 		case !neighbours().MayOwn(r):
 			stale = append(stale, r.Prefix)
@@ -165,8 +162,7 @@ func (d *doctor) fallbackRoutes() iter.Seq2[netip.Prefix, machine.Entry] {
 	return func(yield func(netip.Prefix, machine.Entry) bool) {
 		for i := range d.cfg.Peers {
 			for _, a := range d.cfg.Peers[i].Allowed {
-				inside := func(t engine.Prefix) bool { return cidr.Covers(t.Prefix, a.Prefix) }
-				if d.cfg.TUN.Plain() && !slices.ContainsFunc(d.cfg.TUN.Address, inside) && !yield(a.Prefix, d.fallbackRoute(a.Prefix)) {
+				if d.cfg.TUN.Plain() && !cidr.AnyCovers(config.List(d.cfg.TUN.Address), a.Prefix) && !yield(a.Prefix, d.fallbackRoute(a.Prefix)) {
 					return
 				}
 			}
@@ -201,10 +197,8 @@ func (d *doctor) peerRoutes() map[netip.Prefix]bool {
 	all := d.configured()
 	if d.running != nil {
 		for i := range d.running.Peers {
-			for _, text := range d.running.Peers[i].Allowed {
-				if p, err := netip.ParsePrefix(text); err == nil {
-					all[p] = true
-				}
+			for _, p := range subnetsOf(&d.running.Peers[i]) {
+				all[p] = true
 			}
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"sheaf/internal/base/advice"
 	"sheaf/internal/core/permit"
 	"sheaf/tools/sheaf/internal/base/display"
+	"sheaf/tools/sheaf/internal/base/machine"
 )
 
 // A Server is a server whose path is to be tested. The zero value means none.
@@ -141,6 +142,6 @@ func (d *doctor) reportTrial(to netip.AddrPort, t *engine.Trial) {
 
 // isSite reports whether this gateway is the hub of a peer, as far as the configuration shows that.
 func (d *doctor) isSite(peer string) bool {
-	isHub := d.cfg.Enrol != nil || d.cfg.Sites != nil
+	isHub := machine.EnrolsSites(d.cfg) || d.cfg.Sites != nil
 	return isHub && peer != d.cfg.SettingsFrom
 }

@@ -15,9 +15,6 @@ const declinedFix = `packets for a declined route can leave the site unencrypted
 
 // checkSettings reports whether a site uses its hub's settings, and whether a hub's sites do.
 func (d *doctor) checkSettings() {
-	if !d.isRunning() {
-		return
-	}
 	switch s := d.running.Settings; {
 	case view.DeclinesRoute(s):
 		d.warn(subjectHubSettings, plain(declinedFix), "this site %s", s.Why)

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
+	"sheaf/engine/config"
 	"sheaf/internal/base/advice"
 	"sheaf/internal/base/system"
 	"sheaf/tools/sheaf/internal/base/display"
@@ -21,12 +23,7 @@ import (
 
 // transports returns the configured transports, or the default ones.
 func (d *doctor) transports() []tunnel.Carrier {
-	var all []tunnel.Carrier
-	for _, name := range d.cfg.Carrier {
-		if c, err := tunnel.ParseCarrier(name); err == nil {
-			all = append(all, c)
-		}
-	}
+	all, _ := config.Transports(d.cfg) // The configuration is valid.
 	if len(all) == 0 {
 		return tunnel.DefaultCarriers
 	}
@@ -152,14 +149,10 @@ func (d *doctor) checkUserspace(ctx context.Context) {
 	if d.cfg.Terminate == nil {
 		return
 	}
-	var servers []string
-	for _, to := range d.cfg.Terminate.Map {
-		if !slices.Contains(servers, to) && !strings.HasPrefix(to, "vsock:") { // Only the gateway can reach guests.
-			servers = append(servers, to)
+	for _, to := range slices.Compact(slices.Sorted(maps.Values(d.cfg.Terminate.Map))) {
+		if strings.HasPrefix(to, "vsock:") { // Only the gateway can reach guests.
+			continue
 		}
-	}
-	slices.Sort(servers)
-	for _, to := range servers {
 		dialer := net.Dialer{Timeout: dialTimeout}
 		c, err := dialer.DialContext(ctx, "tcp", to)
 		if err != nil {

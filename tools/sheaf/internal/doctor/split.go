@@ -8,7 +8,7 @@ import (
 
 // checkSplit reports whether the running gateway applies the configuration's [split] table.
 func (d *doctor) checkSplit() {
-	if !d.isRunning() || d.cfg.Split == nil {
+	if d.cfg.Split == nil {
 		return
 	}
 	switch peers := d.running.Peers; { // A peer that has not connected yet has no report.

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
 	"sheaf/tools/sheaf/internal/view"
 	"sheaf/tunnel"
 )
@@ -57,14 +58,10 @@ func (d *doctor) verify(ctx context.Context, hub *engine.Peer) error {
 	if d.key == nil {
 		return errNoKey
 	}
-	keys, err := hub.Fingerprint.Parse()
-	if err != nil {
-		return err
-	}
 	t, err := tunnel.New(tunnel.Config{Key: *d.key, Carriers: d.transports(), Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		return err
 	}
 	defer t.Close()
-	return t.Verify(ctx, tunnel.PeerConfig{Name: hub.Name, Fingerprints: keys, Endpoint: hub.Endpoint})
+	return t.Verify(ctx, config.TunnelPeer(hub))
 }

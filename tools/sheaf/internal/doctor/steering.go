@@ -18,7 +18,7 @@ import (
 
 // checkSteering reports which path a site's connections to each adopted server take.
 func (d *doctor) checkSteering(ctx context.Context) {
-	if !d.isRunning() || len(d.running.Steering) == 0 {
+	if len(d.running.Steering) == 0 {
 		return
 	}
 	rules := d.host.firewall().Read(ctx)
@@ -78,8 +78,7 @@ func (d *doctor) steeredLANs(s *status.Steering) []netip.Prefix {
 
 // hasOnlyGuests reports whether a prefix lies in the running gateway's guest networks, whose packets pass no firewall.
 func (d *doctor) hasOnlyGuests(p netip.Prefix) bool {
-	covers := func(network netip.Prefix) bool { return cidr.Covers(network, p) }
-	return d.running.Guests != nil && slices.ContainsFunc(d.running.Guests.Networks, covers)
+	return d.running.Guests != nil && cidr.AnyCovers(d.running.Guests.Networks, p)
 }
 
 // isContainerNetwork reports whether a prefix is that of the host's own containers. It may well have no client, and the
