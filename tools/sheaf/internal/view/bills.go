@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"math"
 	"slices"
 	"time"
 
@@ -20,13 +19,10 @@ const maxSetupLoss = 100_000
 
 // Saved formats a month's savings. An early loss gets no figure if it may only be the tunnel's set-up.
 func Saved(u status.Usage) string {
-	switch {
-	case u.Saved >= 0:
-		return display.Size(float64(u.Saved))
-	case u.Pending, u.Early && u.Saved >= -maxSetupLoss:
+	if u.Saved < 0 && (u.Pending || u.Early && u.Saved >= -maxSetupLoss) {
 		return "nothing yet"
 	}
-	return "-" + display.Size(math.Abs(float64(u.Saved)))
+	return signedSize(float64(u.Saved))
 }
 
 // qualifyForecast marks the figures of a forecast that is early, and replaces those of one that is pending.

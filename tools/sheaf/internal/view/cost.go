@@ -57,10 +57,7 @@ func DescribeTariff(cfg *engine.Config) string {
 // counters only if s holds all peers.
 func writeMonth(w io.Writer, s *engine.Status, allPeers bool) {
 	link := s.Link.Sent + s.Link.Received
-	var peers engine.Traffic
-	for _, p := range s.Peers {
-		peers = sumTraffic(peers, sumTraffic(p.Sent, p.Received))
-	}
+	peers := bothWays(sumPeers(s.Peers))
 	if allPeers && link > peers.BytesWire {
 		fmt.Fprintf(w, "  %s exchanged in joins, in other connection attempts or with removed peers\n", display.Size(float64(link-peers.BytesWire)))
 	}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"sheaf/engine"
@@ -17,12 +16,8 @@ func writeGuests(w io.Writer, s *engine.Status, now time.Time, v *Options) {
 	if g == nil {
 		return
 	}
-	var networks []string
-	for _, n := range g.Networks {
-		networks = append(networks, n.String())
-	}
 	if len(g.Ports) == 0 {
-		fmt.Fprintf(w, "  no VM ports in %s\n", strings.Join(networks, ", "))
+		fmt.Fprintf(w, "  no VM ports in %s\n", display.List(g.Networks))
 		return
 	}
 	t := display.NewTable("guest", "state", "for", "addresses", "MAC", "\tsent", "\treceived", "\tdropped", "socket")
