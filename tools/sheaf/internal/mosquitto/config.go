@@ -36,9 +36,6 @@ type Option struct{ File, Name, Value string }
 // Is reports whether the option has a name and a value.
 func (o Option) Is(name, value string) bool { return o.Name == name && o.Value == value }
 
-// Line returns the option as it is written in a file.
-func (o Option) Line() string { return o.Name + " " + o.Value }
-
 // Options holds lines in the order in which mosquitto reads them.
 type Options []Option
 
@@ -74,7 +71,7 @@ func (all Options) only(names []string) Options {
 
 func (all Options) lines() (lines []string) {
 	for _, o := range all {
-		lines = append(lines, o.Line())
+		lines = append(lines, o.Name+" "+o.Value)
 	}
 	return lines
 }

@@ -2,6 +2,7 @@ package privilege
 
 import (
 	"fmt"
+	"syscall"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -36,4 +37,9 @@ func dropCapabilities(keep uint32) error {
 		return fmt.Errorf("capset: %w", e)
 	}
 	return nil
+}
+
+// ForNetworkTool returns the attributes with which a gateway passes CAP_NET_ADMIN to a program that it starts.
+func ForNetworkTool() *syscall.SysProcAttr {
+	return &syscall.SysProcAttr{AmbientCaps: []uintptr{CapNetAdmin}}
 }

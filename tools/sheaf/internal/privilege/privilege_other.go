@@ -2,7 +2,10 @@
 
 package privilege
 
-import "errors"
+import (
+	"errors"
+	"syscall"
+)
 
 // dropCapabilities does nothing, because only Linux has capabilities.
 func dropCapabilities(uint32) error { return nil }
@@ -18,3 +21,6 @@ func (u User) Do(f func()) error {
 	f()
 	return nil
 }
+
+// ForNetworkTool returns nil, because this system has no capabilities.
+func ForNetworkTool() *syscall.SysProcAttr { return nil }
