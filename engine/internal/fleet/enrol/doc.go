@@ -20,6 +20,5 @@
 // [Token] and [Store] describe their formats.
 //
 // Replicas may share a store. Each holds the store's lock for all those steps, and first reads the peer files
-// that have changed. In a large directory, an edit in place counts once the gateway has noticed it.
-// A site may repeat its request at any replica.
+// that have changed. A site may repeat its request at any replica.
 package enrol

@@ -1,15 +1,18 @@
 package enrol
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"sheaf/engine/internal/host/tabledir"
 	"sheaf/tunnel"
 )
 
-// oldSites is more than the number of files that a gateway checks at every change.
+// oldSites is more than the number of files that a gateway checks every second.
 const oldSites = 250
 
 // oldSiteText returns the file of an old site, with further prefixes.
@@ -29,7 +32,7 @@ func newLargeHub(t *testing.T) *testHub {
 func (h *testHub) newSettledReplica() *testReplica {
 	r := h.newReplica()
 	r.poll(2)
-	must(h.t, r.followFiles(h.t.Context()))
+	must(h.t, r.withLock(h.t.Context(), r.updateLeaseLog))
 	return r
 }
 
@@ -55,6 +58,7 @@ func TestFilesByHandCountAtALargeHub(t *testing.T) {
 			h.replaceFile("old-7", oldSiteText(7, first))
 			h.writeFile("by-hand", peerText(9, "'10.1.0.0/16'"))
 		},
+		"edited in place": func(h *testHub, _ *testReplica) { h.writeFile("old-99", oldSiteText(99, first)) },
 		"made invalid in place": func(h *testHub, r *testReplica) {
 			h.writeFile("old-7", oldSiteText(7, first)+"oops")
 			r.poll(6)
@@ -62,7 +66,7 @@ func TestFilesByHandCountAtALargeHub(t *testing.T) {
 		"come and gone": func(h *testHub, r *testReplica) {
 			h.writeFile("by-hand", peerText(9, first))
 			r.poll(1)
-			must(h.t, r.followFiles(h.t.Context()))
+			must(h.t, r.withLock(h.t.Context(), r.updateLeaseLog))
 			must(h.t, os.Remove(tabledir.Path(h.cfg.PeersDir, "by-hand")))
 			*r = *h.newReplica()
 		},
@@ -79,23 +83,49 @@ func TestFilesByHandCountAtALargeHub(t *testing.T) {
 	}
 }
 
-func TestJoinChecksNoOldFileAtALargeHub(t *testing.T) {
+func TestOtherReplicasFollowOnlyFilesByHand(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newLargeHub(t)
+		a, b := h.newSettledReplica(), h.newReplica()
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		go b.Watch(ctx)
+		follows := func(name string) bool {
+			time.Sleep(3 * leaseLogPoll)
+			synctest.Wait()
+			b.mu.Lock()
+			defer b.mu.Unlock()
+			return b.leaseLog.wasUsed(name)
+		}
+		if !follows("old-7") {
+			t.Error("the replica has not read the old files")
+		}
+		a.mustJoin(t, h.invite(terms("pump", 1, "", "")), 1)
+		if follows("pump") {
+			t.Error("the replica has updated the lease log after another's join")
+		}
+		h.writeFile("by-hand", peerText(9, "'10.1.0.0/16'"))
+		if !follows("by-hand") {
+			t.Error("the replica has not recorded a file that was added by hand")
+		}
+	})
+}
+
+// Other processes write these files while a join waits for the lock.
+func TestReadingCatchesUp(t *testing.T) {
 	h := newLargeHub(t)
-	token := h.invite(terms("pump", 2, "", ""))
-	a, b := h.newSettledReplica(), h.newSettledReplica()
-	// This edit in place shows who has checked the file. The sweep reaches it last.
-	h.writeFile("old-99", "")
-	a.mustJoin(t, token, 1)
-	b.poll(1)
-	must(t, b.followFiles(t.Context()))
-	if _, hasDecoded := b.leaseLog.assigned.Names["pump-1"]; hasDecoded {
-		t.Error("the other replica has decoded the lease log after the join")
+	r := readPeers(h.cfg.PeersDir, reading{})
+	h.writeFile("old-99", "") // This edit in place shows whether the file has been checked.
+	h.writeFile("new", peerText(9, "'10.1.0.0/16'"))
+	r = r.withNewFiles(h.cfg.PeersDir)
+	if len(r.files["new"].keys) != 1 || r.files["old-99"].guessed {
+		t.Error("the new file has not been read alone")
 	}
-	if got := b.mustJoin(t, token, 2); got != "{pump-2 [10.99.0.3] []}" {
-		t.Errorf("got %s", got)
-	}
-	if a.leaseLog.files["old-99"].guessed || b.leaseLog.files["old-99"].guessed {
-		t.Error("a replica has checked an old file")
+	h.replaceFile("old-7", oldSiteText(7, "'10.2.0.0/16'"))
+	h.writeFile("newer", peerText(8, "'10.3.0.0/16'"))
+	r = r.withNewFiles(h.cfg.PeersDir)
+	if len(r.files["old-7"].prefixes) != 2 {
+		t.Error("a new file has hidden a replaced one")
 	}
 }
 

@@ -14,7 +14,6 @@ import (
 	"slices"
 	"time"
 
-	"sheaf/engine/internal/host/tabledir"
 	"sheaf/internal/base/boundedfile"
 	"sheaf/internal/base/cidr"
 	"sheaf/internal/base/durable"
@@ -34,14 +33,9 @@ const (
 // peers, so it also covers those that were added by hand. It is not safe for concurrent use.
 type leaseLog struct {
 	store    Store
-	peersDir string
 	assigned assigned
-	// files holds the last reading of the peer directory. It is nil if the directory is missing or has not been read.
+	// files holds the last reading of the peer directory.
 	files map[string]holding
-	// added names the files that are new since the last refresh. It is nil if anything else may have changed.
-	added map[string]bool
-	// doubtful names the files that were invalid or not in effect at the last refresh. The roster may not know them.
-	doubtful map[string]bool
 	// text is the stored form that was last read or written. It shows whether another replica has written since.
 	text    []byte
 	unsaved bool
@@ -64,8 +58,8 @@ func (t tenure) held() bool { return t.Released.IsZero() }
 
 // openLeaseLog reads the lease log of a store, and adds the assignments of the store's invitations.
 // Those are all that a hub without a lease log knows of its removed sites.
-func openLeaseLog(store Store, peersDir string) (*leaseLog, error) {
-	l := &leaseLog{store: store, peersDir: peersDir}
+func openLeaseLog(store Store) (*leaseLog, error) {
+	l := &leaseLog{store: store}
 	l.assigned = assigned{map[string]tenure{}, map[netip.Prefix]tenure{}}
 	for a := range store.assignments() {
 		for _, p := range slices.Concat(hostPrefixes(a.Addresses), a.Mapped) {
@@ -79,11 +73,9 @@ func openLeaseLog(store Store, peersDir string) (*leaseLog, error) {
 	return l, nil
 }
 
-func (l *leaseLog) path() string { return filepath.Join(string(l.store), leaseLogFile) }
-
 // load takes over the stored entries, unless the file is unchanged.
 func (l *leaseLog) load() error {
-	path := l.path()
+	path := filepath.Join(string(l.store), leaseLogFile)
 	text, err := boundedfile.Read(path, maxLeaseLogSize)
 	if err == nil && len(text) > 0 && bytes.Equal(text, l.text) {
 		return nil
@@ -103,90 +95,42 @@ func (l *leaseLog) load() error {
 	return nil
 }
 
-// readAllFiles checks every file of the peer directory.
-func (l *leaseLog) readAllFiles() error {
-	files, err := readHoldings(l.peersDir, l.files)
-	l.files = files
-	l.added = nil
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	return err
-}
-
-// readFiles checks the files of the named peers, and the doubtful ones.
-func (l *leaseLog) readFiles(names []string) {
-	for _, name := range slices.AppendSeq(names, maps.Keys(l.doubtful)) {
-		before, wasKnown := l.files[name]
-		if _, err := os.Lstat(tabledir.Path(l.peersDir, name)); errors.Is(err, fs.ErrNotExist) {
-			delete(l.files, name)
-			l.added = nil
-			continue
-		}
-		f := checkHolding(l.peersDir, name, before)
-		l.files[name] = f
-		switch {
-		case wasKnown && f.info == before.info:
-		case wasKnown, f.guessed:
-			l.added = nil
-		case l.added != nil:
-			l.added[name] = true
-		}
-	}
-}
-
-// skipUpdate reports whether an update has nothing to record, because the only changes are new files that another
-// replica has stored already. It searches the stored text, because decoding it would cost far more than the join did.
-func (l *leaseLog) skipUpdate() bool {
-	if l.added == nil || l.unsaved {
-		return false
-	}
-	if len(l.added) == 0 {
-		return true
-	}
-	text, _ := boundedfile.Read(l.path(), maxLeaseLogSize) // The update reports the error.
-	for name := range l.added {
-		if !hasEntry(text, name, tenure{}) {
+// hasRecorded reports whether the stored lease log has all these names as held. It searches the text, because
+// decoding it would cost far more than a join does.
+func (s Store) hasRecorded(names []string) bool {
+	text, _ := boundedfile.Read(filepath.Join(string(s), leaseLogFile), maxLeaseLogSize) // An update reports the error.
+	for _, name := range names {
+		object, _ := json.Marshal(map[string]tenure{name: {}}) // This type cannot fail.
+		if !bytes.Contains(text, object[1:len(object)-1]) {
 			return false
 		}
-		for _, p := range l.files[name].prefixes {
-			if !hasEntry(text, p.String(), tenure{Peer: name}) {
-				return false
-			}
-		}
 	}
-	clear(l.added)
 	return true
 }
 
-// hasEntry reports whether the stored form of a lease log has a tenure for a name or a prefix.
-func hasEntry(text []byte, key string, t tenure) bool {
-	object, _ := json.Marshal(map[string]tenure{key: t}) // This type cannot fail.
-	return bytes.Contains(text, object[1:len(object)-1])
-}
-
-// update brings the lease log in line with the files that have been read and with the prefixes that are
-// in effect, and saves it. After an error, what is free is not known.
-func (l *leaseLog) update(now time.Time, inEffect iter.Seq2[netip.Prefix, string]) error {
+// update brings the lease log in line with the peer directory and with the prefixes that are in
+// effect, and saves it. After an error, what is free is not known.
+func (l *leaseLog) update(now time.Time, peers reading, inEffect iter.Seq2[netip.Prefix, string]) error {
 	if err := l.load(); err != nil {
 		return err
 	}
-	err := l.refresh(now, inEffect)
+	err := l.refresh(now, peers, inEffect)
 	return errors.Join(err, l.save())
 }
 
 // refresh is like update, but does not save. Commands use it, because only the gateway writes the lease log.
-func (l *leaseLog) refresh(now time.Time, inEffect iter.Seq2[netip.Prefix, string]) error {
-	files := l.files
-	missing := files == nil
-	l.added = map[string]bool{}
-	l.doubtful = make(map[string]bool, len(files))
+func (l *leaseLog) refresh(now time.Time, peers reading, inEffect iter.Seq2[netip.Prefix, string]) error {
+	missing := errors.Is(peers.err, fs.ErrNotExist)
+	if peers.err != nil && !missing {
+		return peers.err
+	}
+	files := peers.files
+	l.files = files
 	names := make(map[string]tenure, len(l.assigned.Names))
 	prefixes := make(map[netip.Prefix]tenure, len(l.assigned.Prefixes))
 	var unknown error
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		f := files[name]
-		l.doubtful[name] = true
 		if before, known := l.assigned.Names[name]; f.err != nil && (!known || !before.held()) {
 			unknown = f.err
 			continue
@@ -200,9 +144,6 @@ func (l *leaseLog) refresh(now time.Time, inEffect iter.Seq2[netip.Prefix, strin
 	}
 	for p, name := range inEffect {
 		names[name], prefixes[p] = tenure{}, tenure{Peer: name}
-		if !files[name].guessed {
-			delete(l.doubtful, name)
-		}
 	}
 	// A peer keeps what it had while its file is invalid, or while the whole directory is away.
 	undecided := func(name string) bool { return missing || files[name].guessed }

@@ -79,10 +79,6 @@ func (r *testReplica) ReplaceKey(p *config.Peer, key tunnel.Fingerprint) error {
 	return r.sync(p.Name)
 }
 
-func (r *testReplica) TakeChanged() ([]string, bool) { return r.dir.TakeChanged() }
-
-func (r *testReplica) Relist() { r.dir.Relist() }
-
 func (r *testReplica) join(token Token, site byte) (*Grant, error) {
 	message, _ := json.Marshal(request{Secret: token.secret[:]})
 	return parseReply(r.Handle(netip.AddrFrom4([4]byte{192, 0, 2, site}), tunnel.Fingerprint{site}, message))

@@ -37,11 +37,6 @@ type Roster interface {
 	FilePeer(name string) (*config.Peer, error)
 	// ReplaceKey durably gives a peer from FilePeer one new key and revokes its others, or changes nothing.
 	ReplaceKey(*config.Peer, tunnel.Fingerprint) error
-	// TakeChanged returns the names of the peers whose files the gateway has found changed since the
-	// last call. It reports false if any file may have changed.
-	TakeChanged() (names []string, isComplete bool)
-	// Relist makes the next TakeChanged cover all files that have been added, replaced or removed until now.
-	Relist()
 }
 
 // A Server redeems tokens at the hub.
@@ -55,6 +50,7 @@ type Server struct {
 	mu       sync.Mutex
 	cfg      *config.Config // It is nil until the gateway is ready.
 	leaseLog *leaseLog      // It is nil until it has been read.
+	peers    reading        // It is the last reading of the peer directory.
 	throttle throttle
 	// locker serialises the enrolments of all replicas, so that no use or address is given out twice.
 	locker *replica.Locker
@@ -96,7 +92,7 @@ func (s *Server) Configure(cfg *config.Config) {
 	if cfg.Enrol == nil {
 		return
 	}
-	if l := s.leaseLog; l != nil && (l.store != s.store() || l.peersDir != cfg.PeersDir) {
+	if l := s.leaseLog; l != nil && l.store != s.store() {
 		s.leaseLog = nil
 	}
 	all, err := s.store().List()
@@ -135,6 +131,7 @@ const (
 // between two enrolments. It returns at once if enrolment is not configured.
 func (s *Server) Watch(ctx context.Context) {
 	var seen fs.FileInfo
+	var listing tabledir.Listing
 	var updated time.Time
 	for tick, first := time.Tick(leaseLogPoll), true; ; first = false {
 		s.mu.Lock()
@@ -144,9 +141,19 @@ func (s *Server) Watch(ctx context.Context) {
 		if enabled {
 			info, _ := os.Stat(cfg.PeersDir) // The update reports the error.
 			changed := (info != nil || seen != nil) && !tabledir.Unchanged(seen, info)
+			if changed {
+				previous := listing
+				listing = tabledir.ReadListing(cfg.PeersDir)
+				// A join records its own file, so the replicas need not queue for the lock after each join.
+				added, _ := listing.AddedSince(previous)
+				if len(added) > 0 && Store(cfg.Enrol.Directory).hasRecorded(added) {
+					seen = info
+					changed = false
+				}
+			}
 			// The gateway applies a removal within a second, so a change is looked at twice.
 			if changed || time.Since(updated) >= leaseLogSweep {
-				err := s.followFiles(ctx) // It has logged the error.
+				err := s.withLock(ctx, s.updateLeaseLog) // It has logged the error.
 				seen, updated = info, time.Now()
 				if changed || err == errNoLock {
 					updated = time.Time{}
@@ -164,24 +171,23 @@ func (s *Server) Watch(ctx context.Context) {
 	}
 }
 
-// followFiles enters the changed peer files into the lease log. It reads them before it takes the store's lock,
-// so that joins at other replicas need not wait for that.
-func (s *Server) followFiles(ctx context.Context) error {
+// readPeers checks every peer file, because an edit in place does not show in the directory. It holds no lock meanwhile.
+func (s *Server) readPeers() reading {
 	s.mu.Lock()
-	if s.cfg.Enrol != nil {
-		_ = s.readPeerFiles() // The update tries again, and logs the error.
-	}
+	directory := s.cfg.PeersDir
+	previous := s.peers
 	s.mu.Unlock()
-	return s.withLock(ctx, func() error {
-		if s.leaseLog != nil && s.leaseLog.skipUpdate() {
-			return nil
-		}
-		return s.updateLeaseLog()
-	})
+	peers := readPeers(directory, previous)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.peers = peers
+	return peers
 }
 
 // withLock calls change with the store's lock and mu held. Without the lock, it returns a temporary refusal.
+// It first reads the peer files, so that other joins need not wait for that.
 func (s *Server) withLock(ctx context.Context, change func() error) error {
+	peers := s.readPeers()
 	s.mu.Lock()
 	locker := s.locker
 	s.mu.Unlock()
@@ -200,35 +206,22 @@ func (s *Server) withLock(ctx context.Context, change func() error) error {
 	if s.locker != locker || s.cfg.Enrol == nil { // A reload has changed the store.
 		return errBusy
 	}
+	s.peers = peers // A reading that began earlier may have finished later.
 	s.lock = lock
 	defer func() { s.lock = nil }()
 	replica.Revalidate(string(s.store()))
 	return change()
 }
 
-// readPeerFiles opens the lease log if necessary, and makes it read the peer files that may have changed.
-// The caller holds mu.
-func (s *Server) readPeerFiles() (err error) {
+// updateLeaseLog reads the lease log if necessary, and updates it. If that fails, it logs the cause and
+// returns a temporary refusal. The caller holds mu and the lock.
+func (s *Server) updateLeaseLog() (err error) {
 	if s.leaseLog == nil {
-		if s.leaseLog, err = openLeaseLog(s.store(), s.cfg.PeersDir); err != nil {
-			return err
-		}
+		s.leaseLog, err = openLeaseLog(s.store())
 	}
-	names, isComplete := s.roster.TakeChanged()
-	if !isComplete || s.leaseLog.files == nil {
-		return s.leaseLog.readAllFiles()
-	}
-	s.leaseLog.readFiles(names)
-	return nil
-}
-
-// updateLeaseLog brings the lease log up to date. If that fails, it logs the cause and returns a temporary
-// refusal. The caller holds mu and the lock.
-func (s *Server) updateLeaseLog() error {
-	s.roster.Relist()
-	err := s.readPeerFiles()
 	if err == nil {
-		err = s.leaseLog.update(time.Now(), s.roster.Prefixes)
+		s.peers = s.peers.withNewFiles(s.cfg.PeersDir)
+		err = s.leaseLog.update(time.Now(), s.peers, s.roster.Prefixes)
 	}
 	return s.refuseWithoutLeases(err)
 }

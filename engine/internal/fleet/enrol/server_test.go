@@ -117,10 +117,6 @@ func (h *testHub) ReplaceKey(p *config.Peer, key tunnel.Fingerprint) error {
 	return nil
 }
 
-func (h *testHub) TakeChanged() ([]string, bool) { return nil, false }
-
-func (h *testHub) Relist() {}
-
 func terms(name string, uses int, subnets, mapped string) Invitation {
 	return Invitation{Name: name, Uses: uses, Expires: time.Now().Add(time.Hour), Subnets: prefixes(subnets), Map: prefixes(mapped)}
 }

@@ -33,15 +33,12 @@ func AssignSubnet(cfg *config.Config, peers []config.Peer, attached []netip.Pref
 	if err != nil {
 		return netip.Prefix{}, err
 	}
-	l, err := openLeaseLog(Store(cfg.Enrol.Directory), cfg.PeersDir)
+	l, err := openLeaseLog(Store(cfg.Enrol.Directory))
 	if err != nil {
 		return netip.Prefix{}, err
 	}
-	if err := l.readAllFiles(); err != nil {
-		return netip.Prefix{}, err
-	}
 	now := time.Now()
-	if err := l.refresh(now, allowedPrefixes(peers)); err != nil {
+	if err := l.refresh(now, readPeers(cfg.PeersDir, reading{}), allowedPrefixes(peers)); err != nil {
 		return netip.Prefix{}, err
 	}
 	return allocator{leaseLog: l, now: now}.place(s.Site, terms.HubPrefixes()[0], s.Subnet.Bits())

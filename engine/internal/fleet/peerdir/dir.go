@@ -5,7 +5,6 @@
 // its own peer keeps its last valid settings, and so does every other peer.
 //
 // The directory is polled, because change notifications miss other clients of a network file system.
-// Any change makes a poll check every file, except that a new file in a large directory is read alone.
 package peerdir
 
 import (
@@ -56,12 +55,6 @@ type Dir struct {
 	err       error
 	scanned   time.Time
 	unsettled bool
-
-	// These fields serve a large directory. unswept has the names that the present sweep has yet to check.
-	listing tabledir.Listing
-	unswept []string
-	// changed has the names for [Dir.TakeChanged]. It is nil if any file may have changed.
-	changed map[string]bool
 }
 
 // Open reads a directory and adds its peers to index. An empty path stands for an empty directory.
@@ -82,12 +75,8 @@ func Open(path, recordPath string, index *config.PeerIndex) *Dir {
 func (d *Dir) Poll() (c Change, scanned bool) {
 	replica.Revalidate(d.path)
 	info, _ := os.Stat(d.path) // The scan reports the error.
-	isQuiet := !d.unsettled && tabledir.Unchanged(d.info, info)
-	if d.isLarge() {
-		return d.pollLarge(isQuiet)
-	}
 	sweep := max(minSweep, time.Duration(len(d.files))*sweepPerFile)
-	if isQuiet && time.Since(d.scanned) < sweep {
+	if !d.unsettled && tabledir.Unchanged(d.info, info) && time.Since(d.scanned) < sweep {
 		return Change{}, false
 	}
 	return d.scan(false), true
@@ -183,7 +172,6 @@ func (d *Dir) scan(final bool) Change {
 	if d.path == "" {
 		return Change{}
 	}
-	d.changed = nil
 	previous := d.info
 	var present map[string]fs.FileInfo
 	d.info, d.err = statDirectory(d.path)
@@ -222,7 +210,6 @@ func (d *Dir) read(f *file, info fs.FileInfo, final bool) {
 	f.settled = final || !changed
 	d.unsettled = d.unsettled || !f.settled
 	d.pending[f.name] = f
-	d.noteChanged(f.name)
 }
 
 // statDirectory refuses a directory in which any user could add a peer.

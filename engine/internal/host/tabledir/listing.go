@@ -1,56 +1,40 @@
 package tabledir
 
 import (
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 )
 
+// maxEntries limits the memory of a [Listing].
+const maxEntries = 250_000
+
 // A Listing holds the entries of a directory at one moment. Unlike [List], it needs no system call for each file.
 type Listing struct {
-	// Info describes the directory just before its entries were read. It is nil in the zero Listing.
-	Info fs.FileInfo
+	// info describes the directory just before its entries were read. It is nil in the zero Listing.
+	info fs.FileInfo
 	// inodes has the inode number of each entry, including "." and hidden ones. It is empty on systems other than Linux.
 	inodes map[string]uint64
 }
 
-// ReadListing lists a directory. It refuses one with more than limit entries.
-func ReadListing(directory string, limit int) (Listing, error) {
+// ReadListing lists a directory. It returns the zero Listing if that fails, or if there are more than maxEntries.
+func ReadListing(directory string) Listing {
 	// The final separator keeps a named pipe from blocking, and lets an NFS client revalidate the directory.
 	dir, err := os.Open(directory + string(filepath.Separator))
 	if err != nil {
-		return Listing{}, err
+		return Listing{}
 	}
 	defer dir.Close()
 	info, err := dir.Stat()
 	if err != nil {
-		return Listing{}, err
+		return Listing{}
 	}
-	inodes, err := readInodes(dir, limit)
+	inodes, err := readInodes(dir, maxEntries)
 	if err != nil {
-		return Listing{}, fmt.Errorf("listing %s: %w", directory, err)
+		return Listing{}
 	}
-	return Listing{Info: info, inodes: inodes}, nil
-}
-
-// Has reports whether a peer or port has an entry.
-func (l Listing) Has(name string) bool {
-	_, has := l.inodes[name+Suffix]
-	return has
-}
-
-// Names returns the names of the peers or ports that have an entry, in order.
-func (l Listing) Names() (names []string) {
-	for entry := range l.inodes {
-		if name, isTable := NameOf(entry); isTable {
-			names = append(names, name)
-		}
-	}
-	slices.Sort(names)
-	return names
+	return Listing{info: info, inodes: inodes}
 }
 
 // AddedSince returns the names of the peers or ports that are new since an earlier listing. It reports false unless
@@ -58,7 +42,7 @@ func (l Listing) Names() (names []string) {
 //
 // A file that is deleted and written again can get its old inode back. That goes unnoticed beside a new entry.
 func (l Listing) AddedSince(earlier Listing) (names []string, ok bool) {
-	if len(earlier.inodes) == 0 || !os.SameFile(earlier.Info, l.Info) || earlier.Info.Mode() != l.Info.Mode() {
+	if len(earlier.inodes) == 0 || !os.SameFile(earlier.info, l.info) || earlier.info.Mode() != l.info.Mode() {
 		return nil, false
 	}
 	for entry, before := range earlier.inodes {
@@ -80,7 +64,7 @@ func (l Listing) AddedSince(earlier Listing) (names []string, ok bool) {
 			names = append(names, name)
 		}
 	}
-	return names, hasGrown || Unchanged(earlier.Info, l.Info)
+	return names, hasGrown || Unchanged(earlier.info, l.info)
 }
 
 // NameOf returns the name of the peer or port that a directory entry stands for. It reports false for other entries.

@@ -190,20 +190,6 @@ func (r *Roster) syncLocked(name string) error {
 	return errors.Join(err, r.unrouted[name])
 }
 
-// Relist is [peerdir.Dir.Relist].
-func (r *Roster) Relist() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.dir.Relist()
-}
-
-// TakeChanged is [peerdir.Dir.TakeChanged].
-func (r *Roster) TakeChanged() (names []string, isComplete bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.dir.TakeChanged()
-}
-
 // Lookup returns the settings of a peer, which must not be modified, or nil. It reads the peer's
 // file first, because another hub may just have written it.
 func (r *Roster) Lookup(name string) *config.Peer {
