@@ -65,8 +65,6 @@ func TestLibvirtPortRemembersItsUser(t *testing.T) {
 func TestSavedPortIsGivenToLibvirt(t *testing.T) {
 	g := startGuestGateway(t)
 	g.addForLibvirt(qemuUser, "m1", "sheaf port add --save --libvirt m1")
-	g.wantAdmitted("s/m1", true)
-	g.run("reload", 0)
 	g.wantAdmitted("s/m1", false)
 	g.addForLibvirt(qemuUser, "--save m1")
 	g.run("reload", 0)

@@ -44,7 +44,12 @@ func (c *portAddCommand) addForLibvirt(cmd *cobra.Command, client *engine.Client
 			return settings, err
 		}
 	}
-	access.grant(cmd.Context(), client, p)
+	// A user that the saved port lacks would make the next reload replace the port, and disconnect its guest.
+	if len(places) == 0 && saved != nil && saved.User == "" && p.User == "" && !p.Dial && access.isForeign() {
+		access.note("To admit QEMU's user, %s, run:\n    %s", access.qemuUser, cli.Shell(cmd).Here("sudo sheaf port add --save --libvirt", p.Name))
+	} else {
+		access.grant(cmd.Context(), client, p)
+	}
 	switch {
 	case len(places) > 0 && isDefined:
 		if err := configedit.SetPortUser(placeOf(p.Name, places), p.Name, p.User); err != nil {
@@ -52,8 +57,6 @@ func (c *portAddCommand) addForLibvirt(cmd *cobra.Command, client *engine.Client
 		}
 	case len(places) > 0:
 		err = engine.SavePort(placeOf(p.Name, places), p)
-	case saved != nil && saved.User == "" && p.User != "":
-		access.note("To keep this access when the gateway restarts, run:\n    %s", cli.Shell(cmd).Here("sudo sheaf port add --save --libvirt", p.Name))
 	}
 	settings.Notes = append(access.notes, settings.Notes...)
 	return settings, explainUnsaved(err)
