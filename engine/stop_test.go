@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/engine/status"
 	"sheaf/internal/testbed/memnet"
 )
 
@@ -57,7 +58,7 @@ func startStoppingFleet(t testing.TB, transport, tables string) *stoppingFleet {
 	head := func(name string) string {
 		return fmt.Sprintf("key = %q\ncontrol = 'off'\ncarrier = [%q]\nsplit = {}\n", filepath.Join(dir, name), transport)
 	}
-	list := fmt.Sprintf("[{name = 'a', fingerprint = %q, endpoint = '192.0.2.1:4747'}, {name = 'b', fingerprint = %q, endpoint = '192.0.2.2:4747'}]", keys["a"], keys["b"])
+	list := fmt.Sprintf("[{name = 'a', fingerprint = %q, endpoint = %q}, {name = 'b', fingerprint = %q, endpoint = %q}]", keys["a"], addresses["a"], keys["b"], addresses["b"])
 	tables = strings.NewReplacer("$HUBS", list, "$DIR", t.TempDir()).Replace(tables)
 	startHub := func(name string) *site {
 		return start(t, head(name)+fmt.Sprintf(`listen = %q
@@ -75,6 +76,9 @@ allowed = "10.99.0.1/32"
 	}
 	startSite := func(name string, number int, hubs ...string) *site {
 		text := head(name) + fmt.Sprintf("address = '10.99.0.%d'\nforward = [{from = 'tcp:%s', to = '10.2.0.%[1]d:1883'}]\n", number, addresses[name])
+		if len(hubs) > 1 {
+			text += fmt.Sprintf("settings_from = 'a'\nsettings_replace = ['hubs']\nstate_file = %q\n", filepath.Join(dir, "state"))
+		}
 		for _, hub := range hubs {
 			text += fmt.Sprintf("[[peer]]\nname = %q\ngroup = 'hubs'\nfingerprint = %q\nendpoint = %q\nallowed = '10.2.0.0/24'\n", hub, keys[hub], addresses[hub])
 		}
@@ -88,6 +92,10 @@ allowed = "10.99.0.1/32"
 		return f.quick.g.path.peers.ByName("a").Split.Active() && f.quick.g.Status().Peers[1].Standby()
 	})
 	startHub("b")
+	eventually(t, "the quick site has confirmed any settings", func() bool {
+		s := f.hub.g.path.peers.ByName("quick").Settings.Status()
+		return s == nil || s.State == status.SettingsCurrent
+	})
 	if f.hub.g.cfg.Enrol != nil {
 		eventually(t, "hub a has seen its replica", func() bool { return f.hub.g.hub.replicas.Others() == 1 })
 	}
@@ -152,6 +160,16 @@ func TestSingleHubKeepsItsSitesWhileItStops(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		if !f.quick.g.Status().Peers[0].Up {
 			t.Errorf("the quick site is disconnected; the hub has stopped: %v", f.stopped.Load())
+		}
+	})
+}
+
+// The hub lists two hubs, but a site without settings_from knows only those of its own file.
+func TestStoppingHubKeepsASiteThatLacksItsList(t *testing.T) {
+	inMemory(t, func(t *memoryTest) {
+		f := startStoppingFleet(t, "quic", fleetWithTwoHubs)
+		if all := f.hub.g.path.peers; f.hub.g.hasOtherHub(all.ByName("slow")) || !f.hub.g.hasOtherHub(all.ByName("quick")) {
+			t.Error("only the quick site has taken the list of hubs")
 		}
 	})
 }
