@@ -14,6 +14,7 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/aggregate"
 	"sheaf/engine/wire"
+	"sheaf/internal/base/advice"
 	"sheaf/internal/base/usertext"
 	"sheaf/parsers"
 	"sheaf/parsers/builtin"
@@ -59,6 +60,7 @@ type options struct {
 	gaps                   timegap.Policy
 
 	layout layout
+	shell  advice.Shell
 	given  func(flag string) bool // given reports whether a flag is on the command line.
 }
 

@@ -41,6 +41,7 @@ type runner struct {
 // newRunner completes and checks the options of a command. The caller must clear the runner's key logs.
 func newRunner(cmd *cobra.Command, o *options, files []string) (*runner, error) {
 	o.given = cmd.Flags().Changed
+	o.shell = cli.Shell(cmd)
 	if err := o.load(cmd.ErrOrStderr()); err != nil {
 		return nil, err
 	}

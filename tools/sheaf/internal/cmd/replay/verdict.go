@@ -225,7 +225,7 @@ func (o *options) settingsLabel() string {
 func nextStep(v *verdict, o *options) string {
 	switch {
 	case o.path != "":
-		return `Next: "sudo sheaf set" shows and changes the settings; see docs/lower-the-bill.md.`
+		return fmt.Sprintf(`Next: "%s" shows and changes the settings; see docs/lower-the-bill.md.`, o.shell.Here("sudo sheaf set"))
 	case v.remedy != nil:
 		return setupAdvice(v.broker) + "\n" + v.remedy.step()
 	case v.Helps || v.isEncrypted:
