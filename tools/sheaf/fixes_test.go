@@ -153,7 +153,7 @@ func (v textValues) ofCall(e *ast.CallExpr) string {
 	switch name[strings.LastIndex(name, ".")+1:] {
 	case "asRoot":
 		return "sudo " + strings.Join(words, " && sudo ")
-	case "ShellQuote", "Here":
+	case "ShellQuote", "Here", "run":
 		return strings.Join(words, " ")
 	case "On":
 		return strings.Join(words[1:], " ")
