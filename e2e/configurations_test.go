@@ -139,8 +139,10 @@ func documentedSamples(t *testing.T) map[string]map[string]string {
 		return fits
 	}
 	pages := repositoryFiles(t, "docs/*.md")
-	for name, text := range repositoryFiles(t, "docs/development/*.md") {
-		pages["development/"+name] = text
+	for _, folder := range []string{"reference/", "development/"} {
+		for name, text := range repositoryFiles(t, "docs/"+folder+"*.md") {
+			pages[folder+name] = text
+		}
 	}
 	for page, text := range pages {
 		for i, found := range block.FindAllStringSubmatch(text, -1) {

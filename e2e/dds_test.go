@@ -47,7 +47,7 @@ func wantSamples(t *testing.T, recipe string, from, to ddsHost) {
 
 // ddsRecipe returns the manual's configuration.
 func ddsRecipe(t *testing.T) string {
-	_, rest, _ := strings.Cut(lab.RepositoryFile(t, "docs/routing.md"), "```xml\n")
+	_, rest, _ := strings.Cut(lab.RepositoryFile(t, "docs/reference/routing.md"), "```xml\n")
 	recipe, _, _ := strings.Cut(rest, "```")
 	return recipe
 }

@@ -105,7 +105,7 @@ func (h demoHost) testRoundTrip() {
 }
 
 func (h demoHost) testPage() {
-	for _, in := range pagesInstructions(h.t, "docs/demo.md", "README.md#Try a tunnel on one machine") {
+	for _, in := range pagesInstructions(h.t, demoSection, "README.md#Try a tunnel on one machine") {
 		h.want(asDemoUser+in.text, 0, "with sheaf:")
 	}
 }

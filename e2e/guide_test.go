@@ -23,7 +23,7 @@ var (
 // device has an address in both of the site's LANs, and the guide removes the second.
 const publishReadings = `for i in $(seq 1000); do echo "{\"temperature\":21.$((i*7%10)),\"seq\":$i}"; done | mosquitto_pub -A 192.168.1.10 -h 10.2.0.10 -q 1 -t site/plant-7/sensor-1 -l`
 
-// quickStartHosts returns the hosts of "Getting started", with the LANs that "Route a subnet" adds.
+// quickStartHosts returns the hosts of "Getting started", with the LANs that its later sections add.
 func quickStartHosts(l *lab.Lab) map[string][]*userhost.Host {
 	return withSecondLANs(twoLANs(l, "192.168.1", 24), "192.168.2")
 }
@@ -58,7 +58,6 @@ func TestGuideOutput(t *testing.T) {
 	}
 	followSteps(t, hosts, []instruction{{"install " + lab.Sheaf(t) + " /usr/bin/sheaf", "both gateways"}})
 	follow(startPage)
-	follow(subnetPage)
 	followSteps(t, hosts, []instruction{{publishReadings, "a device"}})
 	follow("docs/lower-the-bill.md")
 	follow("docs/store-and-forward.md")
@@ -72,7 +71,7 @@ const hostState = `nft -s list ruleset; ip -4 route show table all; ip -4 rule; 
 	ip -brief -4 address; sysctl net.ipv4.ip_forward net.ipv4.ip_nonlocal_bind net.ipv6.conf.all.forwarding
 	find /run -iname '*sheaf*' ! -type c | sort`
 
-// TestGuideRemove checks that the last section of the quick start leaves each host as it was before the first.
+// TestGuideRemove checks that the section "Remove" leaves each host as it was before the quick start.
 // The site is a router that has forwarded before, and must still do so.
 func TestGuideRemove(t *testing.T) {
 	lab.Parallel(t)
@@ -86,12 +85,12 @@ func TestGuideRemove(t *testing.T) {
 		return all
 	}
 	before := states()
-	_, setUp := cutSteps(t, pagesInstructions(t, startPage), "make build")
+	setUp := pagesInstructions(t, createSection, inviteSection, joinSection, verifySection)
 	followSteps(t, hosts, []instruction{{"install " + lab.Sheaf(t) + " /usr/bin/sheaf", "both gateways"}})
 	runSteps(t, hosts, setUp)
 
 	// Follow would start a gateway again after "sheaf down".
-	for _, in := range separateSteps(t, startPage) {
+	for _, in := range pagesInstructions(t, removeSection) {
 		for _, h := range hosts[in.on] {
 			pasteUndo(h, h.Sh(in.text))
 		}

@@ -35,7 +35,7 @@ func promtool(t *testing.T, args ...string) {
 // Each alert has a test and is listed in the manual. So are its metrics, and that list is checked
 // against the program.
 func TestAlertsAreTestedAndDocumented(t *testing.T) {
-	for path, names := range map[string]string{monitoringExample("alerts_test.yml"): `Sheaf\w+`, "../docs/monitoring.md": `Sheaf\w+|sheaf_\w+`} {
+	for path, names := range map[string]string{monitoringExample("alerts_test.yml"): `Sheaf\w+`, "../docs/reference/monitoring.md": `Sheaf\w+|sheaf_\w+`} {
 		text := monitoringText(t, path)
 		for _, name := range regexp.MustCompile(names).FindAllString(monitoringText(t, monitoringExample("alerts.yml")), -1) {
 			if !regexp.MustCompile(strings.Replace(name, "sheaf_", "`", 1) + `\b`).MatchString(text) {

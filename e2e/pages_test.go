@@ -114,7 +114,7 @@ func TestPages(t *testing.T) {
 
 // TestPagesEnrolment follows the guides that set up the hosts with a token.
 func TestPagesEnrolment(t *testing.T) {
-	followPages(t, quickStartHosts(pagesLab(t)), startPage, subnetPage, enrolmentPage, "docs/operations.md", "docs/hubs.md#Drain a hub")
+	followPages(t, quickStartHosts(pagesLab(t)), startPage, operationsPage, "docs/hubs.md#Drain a hub")
 }
 
 // TestPagesNewBroker follows the section in which the client and the broker run on the gateways' hosts.
@@ -143,10 +143,10 @@ func TestWarningLine(t *testing.T) {
 	}
 }
 
-// withToolchain gives each build the variable that the README exports, because every step runs in a new shell.
+// withToolchain gives "make build" the variable that the README exports, because every step runs in a new shell.
 func withToolchain(t *testing.T, steps []instruction) []instruction {
 	for i, step := range steps {
-		if step.text == "make demo" || step.text == "make build" {
+		if step.text == "make build" {
 			steps[i].text = packageToolchain(t) + " " + step.text
 		}
 	}

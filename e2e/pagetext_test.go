@@ -13,26 +13,30 @@ import (
 // guides lists the pages whose commands TestPages runs, in order. The first sets up the hosts
 // for the others. The packaging tests cover installation, and package vm covers virtual machines.
 var guides = []string{
-	"docs/routing.md#Manual set-up", "docs/routing.md", "docs/adoption.md", "docs/tuning.md", "docs/monitoring.md",
-	"docs/troubleshooting.md", "docs/replay.md",
+	"docs/reference/routing.md#Manual set-up", "docs/reference/routing.md", "docs/existing-fleet.md#The four ways",
+	"docs/reference/tuning.md#Batching", "docs/reference/tuning.md#Memory", operationsPage + "#Monitor the gateways", "docs/reference/monitoring.md",
+	"docs/troubleshooting.md", "docs/replay.md#Capture and replay", "docs/replay.md#Devices that use TLS", "docs/replay.md#Message logs",
+	"docs/reference/recordings.md#Replay",
 }
 
 const (
-	startPage     = "docs/getting-started.md"
-	subnetPage    = "docs/route-a-subnet.md"
-	enrolmentPage = "docs/enrolment.md"
+	startPage = "docs/getting-started.md"
 	// These sections have the commands to which other pages link.
 	createSection = startPage + "#2. Create the hub"
 	inviteSection = startPage + "#3. Invite the site"
 	joinSection   = startPage + "#4. Join"
+
+	demoSection      = startPage + "#Try it on one machine"
+	verifySection    = startPage + "#Verify"
+	newBrokerSection = startPage + "#A broker on the hub"
+	removeSection    = startPage + "#Remove"
 )
 
-// separateSections maps a page to its section that undoes or replaces other steps, and so needs hosts of its own.
-var separateSections = map[string]string{startPage: "Remove", enrolmentPage: "A broker on the hub"}
-
-// separateSteps returns the commands of a page's separate section.
-func separateSteps(t *testing.T, page string) []instruction {
-	return pagesInstructions(t, page+"#"+separateSections[page])
+// separateSections maps a page to its sections that undo or replace other steps, or that need other hosts.
+// Their tests name them, and the commands of the whole page leave them out.
+var separateSections = map[string][]string{
+	startPage:      {"Try it on one machine", "A broker on the hub", "Remove"},
+	operationsPage: {"Monitor the gateways"},
 }
 
 // An instruction is a command on a page.
@@ -80,10 +84,10 @@ func pagesInstructions(t *testing.T, paths ...string) (all []instruction) {
 		if isSection {
 			page = pageSection(page, heading)
 		}
-		if path == operationsPage {
+		if part == operationsPage {
 			page = withoutTestedSections(t, page)
 		}
-		if separate, ok := separateSections[part]; ok {
+		for _, separate := range separateSections[part] {
 			page = strings.Replace(page, pageSection(page, separate), "", 1)
 		}
 		found := instructions(page)
@@ -116,8 +120,8 @@ func TestPagesStaticChecks(t *testing.T) {
 	if !strings.Contains(lab.RepositoryFile(t, "README.md"), "Go "+version+" or newer") {
 		t.Errorf("README does not ask for Go %s", version)
 	}
-	if export := "export " + packageToolchain(t); all[0].text != export {
-		t.Errorf("README does not begin with %q, so it compiles twice or warns of an older Go", export)
+	if export := "export " + packageToolchain(t); !slices.Contains(pagesInstructions(t, "README.md#Install"), instruction{text: export}) {
+		t.Errorf("README's Install lacks %q, so its build warns of an older Go", export)
 	}
 }
 

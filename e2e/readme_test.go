@@ -34,7 +34,7 @@ func installedGateways(t *testing.T) (plant, hub *userhost.Host) {
 
 // newBrokerSteps returns the guide's commands for a broker on the hub, including those to which that section links.
 func newBrokerSteps(t *testing.T) []instruction {
-	hub, test := cutSteps(t, separateSteps(t, enrolmentPage), "sheaf up")
+	hub, test := cutSteps(t, pagesInstructions(t, newBrokerSection), "sheaf up")
 	return slices.Concat(hub, pagesInstructions(t, joinSection), test)
 }
 

@@ -67,8 +67,8 @@ func repairMosquitto(h *userhost.Host) {
 	if fix == nil {
 		h.Lab.T.Fatalf("doctor has no repair:\n%s", out)
 	}
-	if !strings.Contains(lab.RepositoryFile(h.Lab.T, "docs/upgrading-before-0.6.md"), fix[1]) {
-		h.Lab.T.Errorf("docs/upgrading-before-0.6.md lacks %s", fix[1])
+	if !strings.Contains(lab.RepositoryFile(h.Lab.T, "docs/reference/upgrading-before-0.6.md"), fix[1]) {
+		h.Lab.T.Errorf("docs/reference/upgrading-before-0.6.md lacks %s", fix[1])
 	}
 	h.Sh(fix[1])
 	h.RestartMosquitto()

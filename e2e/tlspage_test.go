@@ -24,12 +24,12 @@ func tlsExample(t *testing.T, page, section string) string {
 func TestTLSPageAfterNewBroker(t *testing.T) {
 	lab.ParallelUnlimited(t)
 	const overTLS = "-p 8883 --cafile /etc/sheaf/ca.crt"
-	atHub := tlsExample(t, "docs/tls.md", "Terminate TLS in the gateway")
+	atHub := tlsExample(t, "docs/reference/termination.md", "Terminate TLS in the gateway")
 	onlyServer, _, _ := strings.Cut(atHub, "to =")
 	for name, test := range map[string]struct{ hub, site, reach, flags string }{
 		"hub":      {hub: atHub, site: onlyServer, reach: "8883", flags: overTLS},
-		"site":     {site: tlsExample(t, "docs/tls.md", "Terminate TLS at the site"), flags: overTLS},
-		"upstream": {hub: tlsExample(t, "docs/cloud.md", "Connect to a managed broker"), flags: "-u site -P " + userhost.BrokerPassword},
+		"site":     {site: tlsExample(t, "docs/reference/termination.md", "Terminate TLS at the site"), flags: overTLS},
+		"upstream": {hub: tlsExample(t, "docs/reference/termination.md", "Connect to a managed broker"), flags: "-u site -P " + userhost.BrokerPassword},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := deployment.New(t, deployment.Setup{Broker: deployment.BrokerOnHub, Port: deployment.StandardPort, Clients: deployment.ClientsOnGateway, IP: deployment.OverIPv4})

@@ -35,7 +35,7 @@ func changeRelease(h *userhost.Host, program, number string) {
 	h.WantOutput("sheaf version", number)
 }
 
-// TestUpgradeAndRollBack follows docs/upgrading.md and docs/upgrading-before-0.6.md on a metered hub and site that
+// TestUpgradeAndRollBack follows docs/upgrading.md and docs/reference/upgrading-before-0.6.md on a metered hub and site that
 // an earlier release has set up. It upgrades one gateway at a time, uses the new commands, and returns to that release.
 func TestUpgradeAndRollBack(t *testing.T) {
 	lab.ParallelUnlimited(t)

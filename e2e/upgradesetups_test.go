@@ -255,7 +255,7 @@ func TestUpgradeAndRollBackWithSlimSite(t *testing.T) {
 }
 
 // An earlier release has installed a bridge. It delivers with every pair of releases, and the messages that it has
-// queued outlast the steps of docs/upgrading-before-0.6.md, and the way back.
+// queued outlast the steps of docs/reference/upgrading-before-0.6.md, and the way back.
 func TestUpgradeAndRollBackWithBridge(t *testing.T) {
 	forEachOrder(t, commit050, "0.5.0", testUpgradeWithBridge)
 }

@@ -21,7 +21,7 @@ import (
 type (
 	// Config is a gateway's configuration file. For its fields and methods, and those of the types
 	// below, see [config.Config] or run "go doc sheaf/engine/config Config".
-	// docs/configuration.md describes every key.
+	// docs/reference/configuration.md describes every key.
 	Config = config.Config
 	// TUN is the [tun] table.
 	TUN = config.TUN

@@ -17,7 +17,7 @@ const (
 )
 
 // limitMemory applies the configured limits. A connection that ends in the gateway counts in two of them, and
-// the buffers of a busy one add up to 2 MiB. The figures for sizing a hub in docs/tuning.md derive from these:
+// the buffers of a busy one add up to 2 MiB. The figures for sizing a hub in docs/hubs.md derive from these:
 //
 //	connection                                       counts in memory.process  reserves in memory.connections
 //	split mode (and 20 KiB of memory.peer)           56 KiB                    about 100 KiB

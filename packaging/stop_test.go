@@ -18,7 +18,7 @@ func seconds(t *testing.T, path, pattern string) (all []int) {
 
 // Every supervisor allows the longest drain that the manual promises, and as long again for the gateway to close.
 func TestSupervisorsWaitForTheDrain(t *testing.T) {
-	drain := seconds(t, "../docs/guarantees.md", `in both directions, for up to `)
+	drain := seconds(t, "../docs/reference/guarantees.md", `in both directions, for up to `)
 	if len(drain) != 1 {
 		t.Fatalf("the manual gives the drain %v s", drain)
 	}

@@ -18,7 +18,7 @@ import (
 )
 
 // Config is a gateway's configuration file. The zero value of a field selects its default.
-// docs/configuration.md describes every key.
+// docs/reference/configuration.md describes every key.
 type Config struct {
 	Key        string     `toml:"key"` // Key is the path of the private key.
 	Listen     string     `toml:"listen"`

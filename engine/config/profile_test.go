@@ -13,10 +13,10 @@ func TestProfile(t *testing.T) {
 	if metered.Window <= usual.Window || metered.AckWait != usual.AckWait || metered.PingWait != time.Second {
 		t.Errorf("metered: %v; default: %v", metered, usual)
 	}
-	page, _ := os.ReadFile("../../docs/tuning.md")
+	page, _ := os.ReadFile("../../docs/reference/tuning.md")
 	for p, v := range map[Profile]Times{ProfileDefault: usual, ProfileMetered: metered} {
 		if row := fmt.Sprintf("| `%s` | %v | %v | %v | %v |", p, v.Window, v.AckWait, v.PingWait, v.Keepalive); !strings.Contains(string(page), row) {
-			t.Errorf("docs/tuning.md has no row %s", row)
+			t.Errorf("docs/reference/tuning.md has no row %s", row)
 		}
 	}
 	for lines, want := range map[string][3]time.Duration{

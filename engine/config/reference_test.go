@@ -11,7 +11,7 @@ import (
 	"sheaf/engine/aggregate"
 )
 
-// A referenceRow is the description of one key in docs/configuration.md.
+// A referenceRow is the description of one key in docs/reference/configuration.md.
 type referenceRow struct{ header, key, typ, def, example, reload string }
 
 // config decodes a file that sets only this key, or only has its table if value is empty.
@@ -30,7 +30,7 @@ func (r referenceRow) config(t *testing.T, value string) *Config {
 
 // readReference returns the documented keys by their dotted names.
 func readReference(t *testing.T) map[string]referenceRow {
-	page, err := os.ReadFile("../../docs/configuration.md")
+	page, err := os.ReadFile("../../docs/reference/configuration.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-# Prometheus alerting rules. They expect a scrape job named "sheaf"; see docs/monitoring.md.
+# Prometheus alerting rules. They expect a scrape job named "sheaf"; see docs/operations.md.
 # The dashboard needs the series that these rules record.
 groups:
   - name: sheaf

@@ -1,6 +1,8 @@
 package repotest
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -12,6 +14,7 @@ import (
 var namedPages = map[string][]string{
 	"adoption.md":          {"VPNs and policy rules"},
 	"cloud.md":             {"Other services", "Upstream failures"},
+	"commands.md":          nil,
 	"configuration.md":     nil,
 	"enrolment.md":         nil,
 	"existing-fleet.md":    {"A gateway beside the router"},
@@ -19,39 +22,55 @@ var namedPages = map[string][]string{
 	"guarantees.md":        nil,
 	"hubs.md":              nil,
 	"install.md":           nil,
+	"kubernetes.md":        nil,
 	"lower-the-bill.md":    nil,
+	"manual.md":            nil,
+	"metrics.md":           nil,
 	"monitoring.md":        nil,
 	"operations.md":        nil,
+	"protocols.md":         nil,
 	"replay.md":            nil,
 	"rootless.md":          nil,
 	"routing.md":           {"DDS and ROS 2", "Userspace mode"},
+	"security.md":          nil,
 	"set-ups.md":           nil,
+	"slow-links.md":        nil,
 	"split.md":             {"The slim build"},
 	"store-and-forward.md": nil,
 	"tls.md":               {"Cipher suites", "Site identities", "Upstream failures"},
 	"troubleshooting.md":   nil,
 	"tuning.md":            {"CPU", "Memory", "Size a hub"},
 	"vm.md":                nil,
+	"watching.md":          nil,
 }
 
-// removedPages lists the other pages that releases name. Release 0.7.0 already lacked them.
-var removedPages = []string{"commands.md", "kubernetes.md", "manual.md", "metrics.md", "protocols.md", "security.md", "slow-links.md", "watching.md"}
-
-// TestDocsNamedByReleases checks that the reader of an earlier release's message finds the subject that it names.
-// TestEveryPageIsInstalled checks that the packages have these pages too.
+// TestDocsNamedByReleases checks that the reader of an earlier release's message finds the subject that it names,
+// on that page or through its row in "Pages that have moved". TestEveryPageIsInstalled checks that the packages
+// have these pages too.
 func TestDocsNamedByReleases(t *testing.T) {
+	_, moved, _ := strings.Cut(read(t, "docs", "upgrading.md"), "\n## Pages that have moved\n")
 	for name, sections := range namedPages {
-		page := strings.ToLower(read(t, "docs", name))
+		text := movedRow(moved, name)
+		if page, err := os.ReadFile(filepath.Join("docs", name)); err == nil {
+			text = string(page)
+		}
+		if text == "" {
+			t.Errorf("docs/upgrading.md does not say where the subject of %s is", name)
+		}
 		for _, section := range sections {
-			if !strings.Contains(page, strings.ToLower(section)) {
-				t.Errorf("docs/%s neither has the section %q nor says where it is", name, section)
+			if !strings.Contains(strings.ToLower(text), strings.ToLower(section)) {
+				t.Errorf("the manual does not say where the section %q of %s is", section, name)
 			}
 		}
 	}
-	_, moved, _ := strings.Cut(read(t, "docs", "upgrading.md"), "\n## Pages that have moved\n")
-	for _, name := range removedPages {
-		if !strings.Contains(moved, "`"+name+"`") {
-			t.Errorf("docs/upgrading.md does not say where the subject of %s is", name)
+}
+
+// movedRow returns the row of the table that names a page, or "" if there is none.
+func movedRow(table, name string) string {
+	for row := range strings.Lines(table) {
+		if strings.Contains(row, "`"+name+"`") {
+			return row
 		}
 	}
+	return ""
 }

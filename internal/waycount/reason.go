@@ -27,7 +27,7 @@ var remedies = map[string]string{
 	ClosesAfterHandshake: "if it is a check of the port, " + ownAddress,
 	LoginRefused: "correct the client's password, or " + ownAddress +
 		"; if it gets in directly, let the broker accept the address that it sees through the tunnel",
-	LoginHidden:     "if it is a health check, or the broker's log shows a wrong password, " + ownAddress + "; see docs/adoption.md for other devices",
+	LoginHidden:     "if it is a health check, or the broker's log shows a wrong password, " + ownAddress + "; see docs/existing-fleet.md for other devices",
 	LoginUnfinished: "correct the cause that the broker's log names, or " + ownAddress,
 	HandshakeFails:  "check that the client trusts the broker's certificate, or " + ownAddress,
 	TurnedAway:      "correct the cause that the broker's log names, such as a wrong password or a missing client certificate",

@@ -173,11 +173,11 @@ const detail = " -- "
 
 // upgradeGuide returns the text of the pages that the users of a release read before they upgrade.
 func upgradeGuide(t *testing.T, r release) string {
-	guide := readFile(t, "../../docs/upgrading.md")
+	guide := readFile(t, "../../docs/reference/upgrade-steps.md")
 	if r.wire11 { // That is 0.6.0 or later.
 		return guide
 	}
-	return guide + readFile(t, "../../docs/upgrading-before-0.6.md") + readFile(t, "../../docs/development/old-releases.md")
+	return guide + readFile(t, "../../docs/reference/upgrading-before-0.6.md") + readFile(t, "../../docs/development/old-releases.md")
 }
 
 // acceptedBreaks returns the deliberate breaks of a release by the name of their check.

@@ -63,8 +63,8 @@
 // Separate tests check that split mode and site settings do not disturb a release that has neither.
 //
 // A deliberate break is listed in testdata/COMMIT.accepted, below the heading of the section of
-// docs/upgrading.md that explains it. For a release before 0.6.0, that section may be in
-// docs/upgrading-before-0.6.md or docs/development/old-releases.md instead.
+// docs/reference/upgrade-steps.md that explains it. For a release before 0.6.0, that section may be in
+// docs/reference/upgrading-before-0.6.md or docs/development/old-releases.md instead.
 // A new release is added to the releases table.
 //
 // The API is compared for the host's GOOS only. Gateways with traffic run in userspace mode on loopback.

@@ -64,5 +64,5 @@ func printSite(w io.Writer, figures siteFigures) {
 	for i, f := range figures {
 		row(siteModes[i].name, f.Crossed, f.Delivered)
 	}
-	fmt.Fprintln(w, "\nSet-up is not included. Longer windows save more: see docs/split.md.")
+	fmt.Fprintln(w, "\nSet-up is not included. Longer windows save more: see docs/lower-the-bill.md.")
 }

@@ -31,9 +31,9 @@ func TestSampleOutput(t *testing.T) {
 	t.Chdir("../..")
 	pages, err := filepath.Glob("docs/*.md")
 	clitest.Must(t, err)
-	forDevelopers, err := filepath.Glob("docs/development/*.md")
+	inFolders, err := filepath.Glob("docs/*/*.md")
 	clitest.Must(t, err)
-	pages = append(pages, forDevelopers...)
+	pages = append(pages, inFolders...)
 	samples := 0
 	for _, path := range append(pages, "README.md") {
 		page := clitest.ReadText(t, path)

@@ -52,7 +52,7 @@ func brokenProgram(d defect) deviceSpec {
 }
 
 // hasFailingTwin reports whether the gateways may take a device for a program on its host that fails on a cheaper way.
-// docs/guarantees.md promises such a device only that it gets in.
+// docs/reference/guarantees.md promises such a device only that it gets in.
 func (c *adoptionCase) hasFailingTwin(device int) bool {
 	return slices.ContainsFunc(c.neighboursOf(device), func(other deviceSpec) bool {
 		_, needsTrials := c.cheapestWay(&other)
@@ -62,7 +62,7 @@ func (c *adoptionCase) hasFailingTwin(device int) bool {
 }
 
 // failsLikeABrokenTwin reports whether a device rejects a gateway's handshake, beside two programs that look the same. One
-// rejects every handshake, and the other keeps logging in. docs/guarantees.md lists that under "Limits of adoption".
+// rejects every handshake, and the other keeps logging in. docs/reference/guarantees.md lists that under "Limits of adoption".
 func (c *adoptionCase) failsLikeABrokenTwin(device int) bool {
 	d := &c.Devices[device]
 	twins := slices.DeleteFunc(c.neighboursOf(device), func(other deviceSpec) bool { return !c.lookTheSame(d, &other) })

@@ -19,7 +19,7 @@ var recordsTable = flag.Bool("table.record", false, "make TestTableOfWays store 
 
 const (
 	tableFile = "testdata/ways.txt"
-	// maxLostInARow is the promise of docs/guarantees.md for a lone client that waits for an answer.
+	// maxLostInARow is the promise of docs/reference/guarantees.md for a lone client that waits for an answer.
 	maxLostInARow = 3
 )
 

@@ -83,7 +83,7 @@ func (c *adoptionCase) cheapestWay(d *deviceSpec) (_ adoptedWay, needsTrials boo
 	return best, false
 }
 
-// hidesItsFailure reports whether a device fails on a cheaper way just as a working meter ends its visit. docs/guarantees.md
+// hidesItsFailure reports whether a device fails on a cheaper way just as a working meter ends its visit. docs/reference/guarantees.md
 // lists that under "Limits of adoption".
 func (c *adoptionCase) hidesItsFailure(d *deviceSpec) bool {
 	if c.Broker.TurnsHubAway && d.isHasty() {
@@ -95,7 +95,7 @@ func (c *adoptionCase) hidesItsFailure(d *deviceSpec) bool {
 }
 
 // hidesItsSuccess reports whether a device sends its login and its message at once, inside TLS that the site cannot read.
-// docs/guarantees.md says that such a device may stay on the direct path.
+// docs/reference/guarantees.md says that such a device may stay on the direct path.
 func (c *adoptionCase) hidesItsSuccess(d *deviceSpec) bool {
 	way, _ := c.cheapestWay(d)
 	return d.Kind == sleepingDevice && d.Pipelines && c.Broker.TLS != noTLS && way != decryptedAtSite

@@ -189,7 +189,7 @@ func (a *attempt) meetsInstallation(until time.Duration) bool {
 }
 
 // mayChangePath reports whether a site may have reset an adopted connection to move its device to the other path.
-// docs/guarantees.md lists those resets under "Limits of adoption".
+// docs/reference/guarantees.md lists those resets under "Limits of adoption".
 func (p *party) mayChangePath() bool {
 	if p.Adoption == nil {
 		return false
@@ -207,7 +207,7 @@ func (p *party) mayChangePath() bool {
 }
 
 // meetsRelease reports whether a site without memory has given the party's server back to its host during the party's
-// lifetime. docs/guarantees.md lists the resets that follow under "Limits of adoption".
+// lifetime. docs/reference/guarantees.md lists the resets that follow under "Limits of adoption".
 func (p *party) meetsRelease() bool {
 	isShortage := func(f fault) bool { return f.name == "memory-limit" && f.site == p.Site }
 	return slices.ContainsFunc(p.releases, func(r serverRelease) bool {
@@ -273,7 +273,7 @@ func gatewayReset(device, server *sendProgress) time.Duration {
 	return onlyIf(resetAt != 0 && (server.resetBeforeEnding() != 0 || !server.hasEndedBy(resetAt)), resetAt)
 }
 
-// returnPause is how long docs/adoption.md leaves a connection on a costlier way.
+// returnPause is how long docs/existing-fleet.md leaves a connection on a costlier way.
 const returnPause = 3 * minute
 
 // isReturnDue reports whether a site may reset a connection at a time, to return its device to the tunnel. The

@@ -1,5 +1,5 @@
 // Package simulate runs complete gateways in one process and in virtual time
-// ([testing/synctest]). It checks the promises of docs/guarantees.md under faults, and measures
+// ([testing/synctest]). It checks the promises of docs/reference/guarantees.md under faults, and measures
 // the targets for slow links. The package consists of tests and runs on Linux.
 //
 //	go test ./tools/simulate                 as with -short: fewer seeds, a sample of each wide sweep, and no long test

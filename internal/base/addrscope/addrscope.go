@@ -12,7 +12,7 @@ func IsPublic(a netip.Addr) bool {
 }
 
 // MapCaution accompanies all advice to use a map, which does not translate the addresses inside messages.
-const MapCaution = "DDS and OPC UA need a setting under a map, as docs/routing.md explains"
+const MapCaution = "DDS and OPC UA need a setting under a map, as docs/reference/routing.md explains"
 
 // MapRange returns a private range in which a hub can give a site's subnet another prefix. It serves as an example in
 // advice, and holds 256 IPv4 subnets of the usual size.

@@ -5,7 +5,7 @@
 //
 //	text -> Reader -> Message -> Synthesiser -> pcap.Packet
 //
-// A log is JSON, CSV, or the output of mosquitto_sub or "nats sub". docs/replay.md lists the forms.
+// A log is JSON, CSV, or the output of mosquitto_sub or "nats sub". docs/reference/recordings.md lists the forms.
 // The Reader sorts the messages by time, and leaves out retained ones.
 //
 // # Limits

@@ -87,11 +87,11 @@ func (e Access) permitServer(a monitor.Attempt) remedy {
 	case !isKnown && slices.Contains(e.Named, a.Server.Addr()):
 		return fixf(`if the client wants another service under the broker's name, such as HTTPS, see "Other services" in docs/cloud.md; otherwise leave the port closed`)
 	case !isKnown:
-		return fixf("no broker is known there, so find out why the client tries, and leave it closed unless that is intended; docs/routing.md explains reach")
+		return fixf("no broker is known there, so find out why the client tries, and leave it closed unless that is intended; docs/reference/routing.md explains reach")
 	case a.Direction == tunnel.Sent:
 		return fixf(`run "sheaf doctor" on the peer, which shows how to permit it there`)
 	case e.IsBehindPeer(a.Server.Addr()) && !isSite:
-		return fixf(`the server is behind another peer; if the two should reach each other, add "peers" to the reach of both, and reload; see docs/routing.md`)
+		return fixf(`the server is behind another peer; if the two should reach each other, add "peers" to the reach of both, and reload; see docs/reference/routing.md`)
 	case isDDS:
 		fix, command := permit.Fix(a.Server.Addr().String(), e.Peer, isSite)
 		return remedy{advice.Textf("this is DDS (RTPS), whose ports vary, so it needs every port of that address; %s", fix), command}

@@ -57,7 +57,7 @@ func (e Reachability) Judge() []status.Verdict {
 		a.no(remedy{}, "clients have had at least %s", count(more, "more failure"))
 	}
 	if host := e.Misleading; host.Own.IsValid() {
-		a.no(fixf(`make it announce %v as its external address, or give its LAN addresses that need no map; see "DDS and ROS 2" in docs/routing.md`, host.Mapped),
+		a.no(fixf(`make it announce %v as its external address, or give its LAN addresses that need no map; see "DDS and ROS 2" in docs/reference/routing.md`, host.Mapped),
 			"DDS (RTPS) at %v announces its own address %v, which the map does not translate inside messages, so no replies reach it", host.Mapped, host.Own)
 	}
 	judgeBridge(&a, e.OwnBridge, "")

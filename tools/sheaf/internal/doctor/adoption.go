@@ -56,7 +56,7 @@ func (d *doctor) checkAdoptedServers(ctx context.Context) {
 				continue
 			}
 			if fault == a.LimitFault {
-				d.warn(subjectAdoption, plain(`raise that limit, or add a hub; see "Size a hub" in docs/tuning.md`), "%s: further devices take a costlier way, because %s", a.Server, fault)
+				d.warn(subjectAdoption, plain(`raise that limit, or add a hub; see "Size a hub" in docs/hubs.md`), "%s: further devices take a costlier way, because %s", a.Server, fault)
 				continue
 			}
 			d.warn(subjectAdoption, plain(`check the broker, and this host's DNS and firewall; then repeat the "sheaf set" command that adopted it, which tests the connection`),

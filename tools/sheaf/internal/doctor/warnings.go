@@ -14,7 +14,7 @@ var topicFixes = map[view.Topic]string{
 	view.TopicBudget:    "see docs/lower-the-bill.md, or raise the budget",
 	view.TopicTransport: "allow the tunnel's port for UDP, and check that the path passes packets of " + quicPacketSize + "; if TCP is intended, put it first in carrier",
 	view.TopicFallback:  "restore the tunnel to that peer",
-	view.TopicLimits:    `see "Memory" and "CPU" in docs/tuning.md`,
+	view.TopicLimits:    `see "Memory" and "CPU" in docs/reference/tuning.md`,
 	view.TopicSuites:    `see "Cipher suites" in docs/tls.md`,
 	view.TopicGuests:    "check the guests' addresses; see docs/vm.md",
 }

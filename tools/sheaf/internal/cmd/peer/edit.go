@@ -29,7 +29,7 @@ are the keys of a [[peer]] table. If the peer conflicts with another, or its fil
 with other settings, nothing changes. Adding the same peer again succeeds.
 
 DDS and OPC UA send their own addresses, so they need a setting under --map: see
-docs/routing.md.
+docs/reference/routing.md.
 
 To add a site without copying its fingerprint, use "sheaf invite" instead.`,
 		Example: `  sudo sheaf peer add plant-7 --fingerprint FINGERPRINT --allowed 10.1.0.0/16`,

@@ -32,7 +32,7 @@ If several sites have the same LAN, use --map. The hub then sees this site's LAN
 free prefix of the same size in that range. All sites can share one range. Also use
 --map for a LAN without NAT, as is usual with IPv6. Its devices could otherwise not
 reach this host while the tunnel is down. DDS and OPC UA send their own addresses, so
-they need a setting under a map: see docs/routing.md.
+they need a setting under a map: see docs/reference/routing.md.
 
 Afterwards, "sheaf join --refresh" on the site sets up its forwarding and firewall.`,
 		Example: `  sudo sheaf peer add-subnet plant-7 10.1.0.0/16

@@ -19,7 +19,7 @@ func (r *runner) qualify(res *result, capture *forecast.Capture) {
 	v.isUnrouted = b == nil && 2*capture.Local().Unrouted > crossing
 	v.setBroker(b, res.Report, &r.forecast)
 	if b != nil && !b.UsesTLS && r.opts.path == "" && float64(capture.Other()) >= minSaving*float64(crossing) {
-		v.Assumptions = append(v.Assumptions, fmt.Sprintf("Other traffic than the broker's (%s of %s) uses the tunnel too, which needs a route (see docs/route-a-subnet.md).",
+		v.Assumptions = append(v.Assumptions, fmt.Sprintf("Other traffic than the broker's (%s of %s) uses the tunnel too, which needs a route (see docs/getting-started.md).",
 			display.Size(float64(capture.Other())), display.Size(float64(crossing))))
 	}
 	recommendsCertificate := v.isEncrypted && brokeraddr.Provider(b.Name) == "" && r.opts.path == ""

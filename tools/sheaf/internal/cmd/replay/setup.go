@@ -16,7 +16,7 @@ const (
 func setupAdvice(b *forecast.Broker) string {
 	switch {
 	case b == nil || !brokeraddr.IsRemote(b.Address.Addr()):
-		return "Next, choose a set-up in docs/set-ups.md. If devices already dial your broker, begin on its host with:\n  " + initCommand
+		return "Next, choose a set-up in docs/getting-started.md. If devices already dial your broker, begin on its host with:\n  " + initCommand
 	case brokeraddr.Provider(b.Name) != "":
 		return cloudAdvice(b)
 	case b.UsesTLS:

@@ -53,7 +53,7 @@ func TestVerdictRecommendsASetUp(t *testing.T) {
 		{"provider", helloCapture(aws, 8883), "AWS IoT Core (see docs/cloud.md)", "--broker mqtts://" + aws + "\n"},
 		{"provider on port 443", helloCapture(aws, 443), "docs/cloud.md", "--broker mqtts://" + aws + "\n"},
 		{"provider with AMQP", helloCapture(azure, 5671), "docs/cloud.md", "--broker amqps://" + azure + "\n"},
-		{"log", sensorLog(1, 10, 30), "docs/set-ups.md", "init --metered --endpoint PUBLIC_NAME\n"},
+		{"log", sensorLog(1, 10, 30), "docs/getting-started.md", "init --metered --endpoint PUBLIC_NAME\n"},
 	} {
 		_, advice, _ := strings.Cut(replayText(t, c.input), "\nNext")
 		if !strings.Contains(advice, c.page) || !strings.Contains(advice, c.command) {

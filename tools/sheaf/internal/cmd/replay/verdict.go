@@ -231,7 +231,7 @@ func nextStep(v *verdict, o *options) string {
 	case v.Helps || v.isEncrypted:
 		return setupAdvice(v.broker)
 	}
-	return "Next: docs/guarantees.md describes the traffic that gains little, and why."
+	return "Next: docs/reference/guarantees.md describes the traffic that gains little, and why."
 }
 
 // writeSites writes the most expensive sites, the median one and the fleet. v may be nil.

@@ -124,7 +124,7 @@ func (c *command) examine(ctx context.Context, server string) (_ *adoptee, err e
 		a.isUnreachable = true
 		a.note("Warning: the hub cannot connect to %s: %v.", server, err)
 		a.note("The sites will connect their devices directly. Correct that, and repeat this command.")
-		a.note("If a router forwards that port, name the broker's private address as to in an [[adoption]] table (docs/configuration.md).")
+		a.note("If a router forwards that port, name the broker's private address as to in an [[adoption]] table (docs/reference/configuration.md).")
 		return a, nil
 	}
 	defer conn.Close()
