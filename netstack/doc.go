@@ -33,6 +33,18 @@
 //
 // A Stack needs no gateway. The example connects two of them, and relays a connection between them.
 //
+// # Connections that wait through an outage
+//
+// In userspace mode, a gateway discards the bytes of a device that gives up while the gateway is connecting for it, and
+// logs that. A close within 0.5 s of connecting only ends a message or a request, so it does not count as giving up.
+// The gateway's own attempt to connect decides which devices it discards:
+//
+//   - If the attempt fails, or has no answer for 30 s, it discards every device that gives up. It also resets a device
+//     that sends over 256 KiB, or over 4 KiB while memory is short, because that device's close would stay hidden.
+//   - If the attempt succeeds after 5 s or more, and the tunnel was down meanwhile, it discards every device that was
+//     seen to give up.
+//   - If the attempt succeeds sooner, or the link or the broker was only slow, it discards none.
+//
 // # Limits
 //
 // TUN works only on Linux, and does not take over an existing persistent interface. The slim build

@@ -21,6 +21,17 @@
 //   - Survey tries other windows, and counts the bytes by device and over time.
 //   - Split predicts split mode for several windows.
 //
+// # The remedy that the verdict offers
+//
+// Replay repeats the verdict's forecast with windows of 1 s, with windows of 4 s, and with store and forward. Each must
+// save 10 % more than the best one before it. Longer windows come only with store and forward, because common client
+// libraries time out with a confirm_window of 5 s or more.
+//
+// For store and forward, the model moves the messages and acknowledgements of all unencrypted MQTT clients to one
+// connection with windows of 10 s, and leaves out their logins and subscriptions. It keeps each message's QoS, and
+// sends a command once for each of its receivers. For the sites of the benchmarks that send regularly, the result is
+// within 20 % of the measured bill.
+//
 // # Limits
 //
 //   - The link has no delay, loss or limit on its rate.

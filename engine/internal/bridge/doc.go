@@ -44,6 +44,9 @@
 // The gateway stores no message, and never reports a device's message as delivered unless the central broker has
 // acknowledged it. The only messages that the relay acknowledges itself are the site's copies of retained commands.
 //
+// When the relay drops a message, it answers mosquitto with an error code, and doctor names the topic and the broker
+// that refuses it.
+//
 // # Limitations
 //
 //   - A bridge with TLS is not relayed. The hub learns of its delays only if the gateway can decrypt its connection.

@@ -19,6 +19,14 @@
 //
 // The hub never dials a loopback address, whose listener and clients a broker may trust.
 //
+// # The test of the devices' addresses
+//
+// A policy rule, a bound interface or a proxy's list of addresses can turn a device's address away, and the firewall's
+// rules show none of those. Before set turns device_addresses on, the running hub must therefore complete a TLS
+// handshake with the broker from the addresses of connected sites. It uses the first address of up to four subnets, and
+// one tunnel address. If the test fails or no site is connected, the hub keeps its own address. While the key is on,
+// doctor repeats the test, and warns if only the hub's own address gets in.
+//
 // # Limitations
 //
 //   - Without device_addresses, a relayed server sees all devices at one address of the hub.

@@ -30,6 +30,39 @@
 //
 // The code in race.go and history.go has no goroutine, clock or I/O.
 //
+// # The fallback
+//
+// The site keeps a copy of the device's first message. If the tunnel brings no answer, the site sends that copy over
+// the direct path, so the device normally notices only the delay. It does so only for a TLS ClientHello, an MQTT or
+// STOMP CONNECT, an AMQP protocol header, or the request that opens a WebSocket, because those are safe to send twice.
+//
+// The site notices a dead tunnel about 3 s after a device has sent something. In split mode, it can take a minute
+// longer if the devices send only at QoS 0, or if TLS hides their pings. If the tunnel runs over TCP, the site notices
+// a frozen hub only at the next heartbeat or ping.
+//
+// A direct connection follows the route of the device's own packet. If that route has another interface or next hop
+// than the router's own, the connection comes from the router's address in the device's LAN. The broker's replies must
+// take the direct path too. If the broker runs on the hub's host, that host routes all packets for a site's subnet into
+// the tunnel. A direct connection from an address of that subnet would therefore get no reply, which is why a site
+// without NAT needs a map.
+//
+// # The head start of the direct path
+//
+// The direct path is only a guess until it has worked, and stays one if the device may also work in the tunnel. A guess
+// gets a head start of 250 ms and a round trip, or only 250 ms if the previous direct connection has failed. Otherwise,
+// a guess that has worked gets at least 1.25 s, which covers one lost SYN. It does not get the whole head start,
+// because a device may give up sooner than that if the path has died. If the tunnel wins, the site lets the direct dial
+// go on for about 2 s, and closes that connection unused. A path that is only slow thereby gets a longer head start
+// next time.
+//
+// Each program at an address has its own breaker. While one program needs the direct path, each new connection of its
+// neighbours also opens a direct one, because the site does not yet know which program has connected. The site closes
+// that connection unused once the first bytes have identified a neighbour.
+//
+// A breaker counts an unclear outcome on the direct path as a success, but the status uses the evidence of package
+// dialogue itself. An address is turned away after four refusals in a row, the last of them on the direct path. The
+// site tells its hub through the reason that accompanies its count of direct devices.
+//
 // # Limitations
 //
 //   - A direct leg comes from the address of the site's host, and ends with the gateway.

@@ -1,6 +1,3 @@
-// Package tlsterm terminates TLS in the gateway. As the clients' TLS server, the gateway has the
-// session keys, so lanes can compress the messages inside. As a TLS client, it relays connections
-// to brokers that accept nothing else.
 package tlsterm
 
 import (

@@ -14,6 +14,9 @@
 // The firewall must accept the listening port from the interface. The reflector tests that with SYNs of its own, and
 // takes no client while they get no answer, or while the process is short of file descriptors.
 //
+// With the key redirect, NAT rules send the devices to a port of the gateway instead, so the kernel accepts their
+// connections before the gateway sees them.
+//
 // # Limitations
 //
 //   - The interface needs an address of the connection's IP version.

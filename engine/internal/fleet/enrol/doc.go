@@ -21,4 +21,8 @@
 //
 // Replicas may share a store. Each holds the store's lock for all those steps, and first reads the peer files
 // that have changed. A site may repeat its request at any replica.
+//
+// The hub avoids giving a new site the name or address of an old one, because brokers and firewalls may still refer to
+// the old site. If no unused address is left, a site gets one that has been free for at least a day. A site with the
+// same name as a removed one can get that site's address at once.
 package enrol

@@ -1,10 +1,3 @@
-// Package verdict judges the result that the tunnel to a peer achieves, whatever the cause of a bad one.
-// Doctor, status and the page only display its verdicts.
-//
-// Each question has its own file and its own type of evidence. The evidence is recent or current, and
-// never a total since start-up, so that a warning ends after the repair.
-//
-// The package has no goroutine, clock or I/O.
 package verdict
 
 import (
