@@ -32,7 +32,9 @@ func newRoot() *cobra.Command {
 }
 
 // captured returns the path of a capture in the repository.
-func captured(name string) string { return filepath.Join("..", "..", "..", "..", "..", "testdata", name) }
+func captured(name string) string {
+	return filepath.Join("..", "..", "..", "..", "..", "testdata", name)
+}
 
 // classic returns a pcap file of a link type, with packets.
 func classic(linkType uint32, packets ...[]byte) []byte {
