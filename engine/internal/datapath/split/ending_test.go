@@ -11,6 +11,7 @@ import (
 	"sheaf/internal/core/split/conncore"
 	"sheaf/internal/core/split/stream"
 	"sheaf/netstack"
+	"sheaf/tunnel"
 )
 
 // A drain closes the connections of a protocol that it does not know, unless that may be TLS.
@@ -484,6 +485,42 @@ func TestDrainWaitsOnlyForAPeerThatWasPresent(t *testing.T) {
 			}
 		})
 	}
+}
+
+// When both gateways stop together, the news of the first one's stop arrives during the other's drain.
+func TestDrainDoesNotWaitForAPeerThatHasShutDown(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		client, _ := l.connect(connect)
+		client.send(publish0)
+		l.slowDown(100 * ms)
+		time.AfterFunc(ms, func() { l.site.End(tunnel.ReasonShutdown) })
+		began := l.now()
+		l.site.Drain()
+		if took := l.now() - began; took > ms {
+			t.Errorf("the drain took %v", took)
+		}
+	})
+}
+
+func TestResetOverTCPIsAShutdownOnlyWithADrain(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		isShutdown := func() bool {
+			l.hub.mu.Lock()
+			defer l.hub.mu.Unlock()
+			return l.hub.isShutdown(&tunnel.ResetError{Remote: true})
+		}
+		l.connect(connect)
+		time.Sleep(3 * sec)
+		if isShutdown() {
+			t.Error("a reset counts as a shutdown, although the peer may hold bytes of a connection")
+		}
+		time.AfterFunc(300*ms, func() {
+			if !isShutdown() {
+				t.Error("a reset during the peer's drain does not count as a shutdown")
+			}
+		})
+		l.site.Drain()
+	})
 }
 
 func TestDrainResetsTLSAfterItsBytes(t *testing.T) {

@@ -125,8 +125,8 @@ func (l *link) up() {
 	l.stop = func() {
 		cancel()
 		ends.Wait()
-		site.End()
-		hub.End()
+		site.End(nil)
+		hub.End(nil)
 	}
 }
 
