@@ -2,9 +2,11 @@ package bench
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -13,6 +15,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"sheaf/internal/testbed/lab"
 )
@@ -159,7 +163,7 @@ func (c cell) run(t *testing.T) *cost {
 	start := time.Now()
 	fmt.Fprintln(clients.Stdin)
 	if w.bulk {
-		m.Delivered = bulkDownload(l, c.length) / 1000
+		m.Delivered = bulkDownload(l, c.length, w.megabits) / 1000
 		m.Seconds = time.Since(start).Seconds()
 	}
 	for at := time.Second; at <= c.length; at += time.Second {
@@ -202,12 +206,18 @@ func (c cell) keep(captures ...*lab.Capture) {
 }
 
 // bulkDownload sends random data to the clients' site for the given time, and returns the byte count once all has
-// arrived. iperf3 is unsuitable because it repeats one block, which sheaf would compress.
-func bulkDownload(l *lab.Lab, length time.Duration) int {
+// arrived. iperf3 is unsuitable because it repeats one block, which sheaf would compress. Unless megabits is zero,
+// it limits the rate.
+func bulkDownload(l *lab.Lab, length time.Duration, megabits int) int {
 	t := l.T
 	t.Helper()
 	server := l.Broker().LAN.Listen(netip.AddrPortFrom(l.Broker().Host4, 0))
 	defer server.Close()
+	if megabits > 0 {
+		// The sender sizes its bursts by the rate alone, as it does on a distant link.
+		l.Broker().LAN.Sysctl("net.ipv4.tcp_tso_rtt_log=0")
+		limitRate(t, server.(*net.TCPListener), megabits)
+	}
 	sent := make(chan int64, 1)
 	go func() {
 		defer close(sent)
@@ -229,4 +239,20 @@ func bulkDownload(l *lab.Lab, length time.Duration) int {
 		t.Fatalf("the download broke off after %d bytes: %v", n, err)
 	}
 	return int(n)
+}
+
+// limitRate makes the kernel pace the connections that a listener accepts.
+func limitRate(t *testing.T, listener *net.TCPListener, megabits int) {
+	t.Helper()
+	raw, err := listener.SyscallConn()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var refused error
+	err = raw.Control(func(fd uintptr) {
+		refused = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_MAX_PACING_RATE, megabits*1e6/8)
+	})
+	if err := errors.Join(err, refused); err != nil {
+		t.Fatal(err)
+	}
 }

@@ -19,7 +19,8 @@ type workload struct {
 	qos      byte
 	feeds    func(*rand.Rand) []feed // may be nil
 	idle     int                     // MQTT clients that only ping
-	bulk     bool                    // one TCP stream towards the clients, as fast as it goes
+	bulk     bool                    // one TCP stream towards the clients
+	megabits int                     // megabits is the rate of that stream in Mbit/s. Zero means as fast as it goes.
 	// offloads turns the NICs' offloads on, as real hosts have them. Such a workload measures CPU
 	// time or throughput, and not bytes.
 	offloads bool
@@ -45,6 +46,8 @@ var workloads = []workload{
 	{name: "cpu-telemetry-200", protocol: "mqtt", length: 20 * time.Second, qos: 1, feeds: readings(200, 2*time.Second), offloads: true},
 	{name: "lone-message", protocol: "mqtt", length: 10 * time.Second, qos: 1, feeds: readings(1, 100*time.Millisecond), offloads: true},
 	{name: "throughput", length: 5 * time.Second, bulk: true, offloads: true},
+	{name: "download-20", length: 10 * time.Second, bulk: true, megabits: 20, offloads: true},
+	{name: "download-100", length: 10 * time.Second, bulk: true, megabits: 100, offloads: true},
 	{name: "telemetry-20", protocol: "mqtt", length: sparseLength, qos: 1, feeds: readings(20, 10*time.Second)},
 	{name: "telemetry-10", protocol: "mqtt", length: sparseLength, qos: 1, feeds: readings(10, 5*time.Second)},
 	{name: "idle-1000", protocol: "mqtt", length: sparseLength, idle: 1000},
