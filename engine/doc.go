@@ -20,4 +20,21 @@
 //	reporter.go     assembles the status
 //
 // docs/development/architecture.md shows how the parts fit together.
+//
+// # Memory
+//
+// A connection that ends in the gateway reserves room for its buffers, so an idle device uses less memory than the
+// figures in docs/hubs.md allow. The comment of limitMemory lists what each kind of connection reserves.
+//
+// The history and the statistical model grow on demand. The model starts at 32 KiB, but a site with large or
+// hard-to-predict messages always gets a large one, even if its messages are rare.
+//
+// While many devices reconnect again and again, a gateway's memory rises for some minutes and then levels off. Most of
+// it returns within ten minutes of calm. A closed connection leaves about 1 KiB of compression state, within
+// memory.peer, until a new one reuses it.
+//
+// # Limitations
+//
+// While the gateway has no file descriptors, it cannot answer status requests, reload, or open new [terminate]
+// connections. A slim gateway then leaves new devices in packet mode.
 package engine

@@ -30,6 +30,12 @@
 // packets until it answers. Package internal/liveness describes the states and their timers.
 // A QUIC connection also follows its initiator to a new address. The Roamer in internal/socket gives the conditions.
 //
+// A hub that was paused or overloaded keeps its tunnels.
+//
+// While traffic is waiting, the gateway notices the link's return within a tenth of the outage's length. If the hub has
+// 100 sites or more, a short outage can delay traffic for three times its length. After a fallback to TLS, the gateway
+// usually returns to QUIC within 5 minutes of UDP working again.
+//
 // # Internal packages
 //
 //	liveness   the connection state machine, without I/O
@@ -59,4 +65,10 @@
 //   - TCP cannot carry the reason for a reset. The other end sees [ReasonUnknown] or io.EOF.
 //   - A TCP connection with unacknowledged data follows the kernel's retransmission backoff.
 //     If the link returns long before the next retransmission, the connection is replaced.
+//   - Behind a policer that drops a transfer's packets, small messages wait for about 2 s over QUIC at 16 kbit/s, and
+//     for 6 s over TCP. Transfers start slowly for up to a minute after the throttle has ended.
+//   - Small messages go ahead of transfers in the tunnel. Over TCP, they still wait for the link's own buffer, as they
+//     would without sheaf, and on systems other than Linux also for the socket's buffer.
+//   - Over QUIC, a transfer in the tunnel gets less than an equal share of a large buffer beside a TCP transfer outside
+//     it.
 package tunnel

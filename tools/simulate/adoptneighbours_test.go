@@ -62,7 +62,7 @@ func (c *adoptionCase) hasFailingTwin(device int) bool {
 }
 
 // failsLikeABrokenTwin reports whether a device rejects a gateway's handshake, beside two programs that look the same. One
-// rejects every handshake, and the other keeps logging in. docs/reference/guarantees.md lists that under "Limits of adoption".
+// rejects every handshake, and the other keeps logging in. Package ways lists that among its limitations.
 func (c *adoptionCase) failsLikeABrokenTwin(device int) bool {
 	d := &c.Devices[device]
 	twins := slices.DeleteFunc(c.neighboursOf(device), func(other deviceSpec) bool { return !c.lookTheSame(d, &other) })

@@ -48,6 +48,18 @@
 //	header.go     parsing and rebuilding of headers
 //	trace.go      the record of a frame's parts and their costs, for "sheaf inspect"
 //
+// # CPU time
+//
+// The statistical model needs much more CPU time than zstd, and the gateway uses it for as long as it keeps up with the
+// traffic. It can take a few tenths of a second for a large message. The gateway therefore works on such a message in
+// slices of about 5 ms, and sends the small messages of other connections between them. After each slice, large
+// messages wait until a slower peer has decoded it, for at most 0.3 s.
+//
+// Beyond a message's first 32 KiB, the model continues only while it needs at most 62 % of the bytes that zstd is
+// estimated to need on that flow. Records pass this test, and arrays of noisy numbers do not. A smaller gain is enough
+// under the metered profile, where such a message then takes about twice as long. It is also enough while the model is
+// new, and while a frame could wait 100 ms anyway, for a congested link or a long window.
+//
 // # Limits
 //
 // Every shared table is bounded by wire.Limits. The state refers to table entries by index. The one exception is a
@@ -57,4 +69,9 @@
 // counters that predict their values.
 //
 // The package has no goroutine, clock, log or I/O. It learns about protocols and time only from its caller.
+//
+// In the worst case, a frame is longer than the packets in it, by 16 bytes plus 40 bytes for each packet.
+//
+// IP options, TCP signatures, the sequence numbers of multipath TCP and headers of more than 240 bytes are sent in
+// full.
 package codec

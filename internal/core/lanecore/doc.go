@@ -28,6 +28,11 @@
 // Every frame acknowledges the peer's frames that have been decoded. A frame that has no packets and
 // only does that is called a report. All instants are readings of the driver's monotonic clock.
 //
+// # Old packets
+//
+// An outage is a silence of more than 3 s, and of more than twice the maximum age. A link that is only slow, distant or
+// lossy drops nothing in this way, and neither does a modem that holds its packets briefly.
+//
 // # Limitations
 //
 //   - The records that are not frames, such as echoes, belong to the driver. An End only puts them
@@ -40,4 +45,10 @@
 //     when the next frame is sent. Its age counts from then.
 //   - A frame that is begun before a suspend, and is sent or repaired after it, also counts as new.
 //   - The package imports tunnel only for its plain data types, such as [tunnel.Path].
+//   - The gateways' clocks need not agree, and setting them has no effect. Their rates may differ by 200 ppm, which is
+//     0.7 s an hour. A host's suspend counts as time, except on FreeBSD.
+//   - If the clocks drift further apart than that by 3 s, fresh packets can be dropped until they have been arriving
+//     for 5 s. The same happens after a pause that a host cannot measure, as in some virtual machines.
+//   - A large message yields to the small messages of other connections, which can double its time in the gateway. If
+//     either gateway is as slow as a router, large messages get zstd instead while other connections are active.
 package lanecore

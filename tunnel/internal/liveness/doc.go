@@ -60,6 +60,8 @@
 // An answer from a server that has not proved the pinned key, such as a captive portal, is an
 // ordinary failure and not a refusal.
 //
+// An idle gateway probes rarely, because some operators bill packets that are sent into a dead link.
+//
 // # Keepalives
 //
 // The initiator keeps the path open, and the listener pings only after the
@@ -67,6 +69,15 @@
 // A lost binding shortens the interval below the configured one only if it happens twice in a row.
 // The interval stays between a quarter of the configured one and 8 times that, or 18 times on a metered link.
 // Over TCP the interval doubles until a mapping is lost, and then stays shorter for a day.
+//
+// On systems other than Linux, the interval does not grow over TCP.
+//
+// If a NAT shortens its timeout but gives each new mapping the same port, the gateway can need 25 minutes to notice.
+//
+// Over TCP, one type of firewall makes the site choose an interval that is too long. After its idle timeout, such a
+// firewall drops the hub's packets, but lets them in again as soon as the site sends one. Every keepalive therefore
+// gets its answer, and the site lengthens the interval to as much as 18 times keepalive. Messages to the site then
+// regularly wait for its next keepalive.
 //
 // # Restarts and address changes
 //

@@ -17,6 +17,9 @@
 // stream takes over for a while. A [marker] keeps a policer from being mistaken for that, and a
 // [notice] keeps a slow transfer from being mistaken for a lane that has stalled.
 //
+// Over QUIC, sheaf slows down when the link's buffer starts to fill. Behind CoDel, or a policer such as
+// that of a throttled SIM, it backs off after losses as TCP does.
+//
 // # Limitations
 //
 //   - Each direction buffers at most 4 MiB, which limits the rate to that much per round trip.

@@ -52,4 +52,9 @@
 // Unless a comment says otherwise, the trade-offs beside the constants were measured on the
 // captures in testdata, without the encrypted and the bulk one, at 45 bytes of transport overhead
 // per frame. A replay shows what a delay saves, but not how hosts react to it.
+//
+// Outside the pub-sub ports, requests and replies wait for at most 25 ms. A long window still applies there to messages
+// whose topics sheaf can read, and to flows that have sent for 2 s without a reply, such as syslog. When the gateway
+// notices that a sender waits for each acknowledgement, it stops batching that connection until the sender has caught
+// up.
 package schedule

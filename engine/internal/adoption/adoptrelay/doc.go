@@ -32,4 +32,6 @@
 //   - Without device_addresses, a relayed server sees all devices at one address of the hub.
 //   - Relayed connections end with the gateway.
 //   - The slim build has no stack. It therefore serves only the host's own addresses.
+//   - With device_addresses, a device whose address the broker or its firewall refuses takes the direct path, because
+//     the hub does not try its own address instead.
 package adoptrelay

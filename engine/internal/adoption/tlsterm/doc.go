@@ -55,4 +55,17 @@
 // other re-encrypts them to exactly the same bytes, with package seal. The keys travel inside the tunnel, which is why
 // [[tls]] cannot be combined with the plain transport. With empty = true, the gateway erases the keys that it has read
 // by punching holes into the file.
+//
+// # Limitations
+//
+//   - If a host closes its connection in the middle of a TLS record, the gateway cannot decrypt that record, and resets
+//     the other host. A host should therefore finish its writes before it closes.
+//   - If more devices connect at once than the site's CPU can serve, the hub terminates the TLS of the remaining ones,
+//     and moves them to the site some minutes later.
+//   - If a site has a keylog of its own, the connections whose TLS ends at the hub are compressed only if you also list
+//     the adopted server in that site's [[tls]] table.
+//   - The gateway keeps data records within a device's max_fragment_length or record_size_limit. It does not do so in
+//     the handshake, so the certificate chain must fit into the device's buffer.
+//   - A device may share its address with a program that presents a new certificate. The hub then terminates its new
+//     connections for a while, instead of the site. sheaf set --reconnect ends that wait.
 package tlsterm

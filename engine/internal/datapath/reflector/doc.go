@@ -21,4 +21,10 @@
 //
 //   - The interface needs an address of the connection's IP version.
 //   - Each packet passes the interface once more than with a stack.
+//   - A hub splits only the IP versions of its tunnel addresses, and of the [[peer]] tables in its main file.
+//   - A host that stops reading and drops bytes without closing its TCP window, as gVisor can, counts as dead after a
+//     minute.
+//   - With redirect, the router's kernel accepts a device before the server has accepted it, and the device bypasses
+//     the router's forwarding rules. If the router's own file selects split mode for a server in the router's LAN, that
+//     server sees the gateway's address instead of the device's.
 package reflector

@@ -17,4 +17,8 @@
 //
 //   - A site does not test a hub that is only added, nor whether a route leads anywhere.
 //   - A hub does not store the sites' reports, so it knows nothing of absent sites after a restart.
+//   - A site postpones a new adoption if it loses the hub while it is still trying those settings. The devices keep
+//     their direct connections. Other changes, such as adopt-=, a widened subnet or adding or removing a certificate,
+//     can reset the devices when the try begins, and again if it fails. The site's settings show as fell-back until a
+//     later try succeeds.
 package settings

@@ -30,4 +30,25 @@
 //
 // For AMQP, STOMP and MQTT over WebSocket, the gateway reads the negotiated keepalive, and ends every wait before the
 // other host would time out.
+//
+// # Urgent topics
+//
+// A topic is unknown in these cases:
+//
+//   - The topic has 256 bytes or more.
+//   - An MQTT 5 topic alias is above 64, or lies beyond the message's first 1,024 bytes. After a message that may have
+//     assigned an alias there, each alias is unknown until it is assigned again.
+//   - An AMQP 1.0 link has no address, or a client that has logged in with SASL sends on a link without a target.
+//   - A ZeroMQ message has only one frame.
+//   - A Kafka request has several topics or, as from Kafka 4.1, a topic's ID.
+//
+// In STOMP and AMQP 1.0, the gateway compares a name both as it was sent and as brokers read it. It does not read the
+// to or subject of an AMQP 1.0 message.
+//
+//	reading                                 filter      also selects
+//	STOMP's escapes                         alarm:fire  /topic/alarm\cfire
+//	RabbitMQ's percent-encoding             alarm/#     /exchanges/amq.topic/alarm%2Ffire
+//	ActiveMQ's >, which includes the parent alarm.>     /topic/alarm
+//	ActiveMQ's lists                        alarms      /queue/alarms,/queue/log
+//	Artemis's fully qualified queue names   alarms      alarms::q1, plant::alarms
 package hold

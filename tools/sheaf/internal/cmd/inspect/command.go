@@ -45,6 +45,22 @@ are measured while the frame is decoded, and add up to its size. The first and t
 packet of each group are shown layer by layer, and --json has all of them. Packets have
 their numbers in the capture, as in Wireshark, and --packet opens the frame of one.
 
+Costs have fractions, because the coder spends much less than a bit on a value that it
+has predicted. These are the parts:
+
+  shared fields  the kind of header and the TCP flags; TLS session keys travel here too
+  sent once      one message, or the part of it that is in these packets; "similar by"
+                 says how the encoder found the earlier message
+  address list   the flows that get the message; a known flow costs far less than a new one
+  differences    the fields that each packet has for itself; a field is "as predicted" if
+                 it costs less than one bit for the whole group
+  packets        the numbers of the group's packets; for a message log, they count the
+                 packets that replay makes from it
+  framing, head, padding
+                 the parts that belong to no group
+  rounding       the bits that complete the last byte; negative if the final bits are
+                 zeros, which are not sent
+
 --topic lists only the frames that carry a topic, and explains what its messages cost:
 their bodies, their headers and their share of the link's packets. It takes the filters
 of the key urgent, or a topic as replay prints it. CoAP's notifications carry no path, so
