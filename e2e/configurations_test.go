@@ -123,8 +123,8 @@ func openWrtSample(t *testing.T) string {
 	return string(text)
 }
 
-// documentedSamples adds each TOML block of the manual to a small example with a TUN interface, and to one without,
-// if it is valid there. It groups the results by that example.
+// documentedSamples adds each TOML block of the manual, and each fragment in the folders of examples, to a small example
+// with a TUN interface, and to one without, if it is valid there. It groups the results by that example.
 func documentedSamples(t *testing.T) map[string]map[string]string {
 	block := regexp.MustCompile("(?s)```toml\n(.*?)```")
 	anyFingerprint := regexp.MustCompile(`(?m)^fingerprint = .*\n`)
@@ -144,14 +144,23 @@ func documentedSamples(t *testing.T) map[string]map[string]string {
 			pages[folder+name] = text
 		}
 	}
+	fragments := map[string]string{}
 	for page, text := range pages {
 		for i, found := range block.FindAllStringSubmatch(text, -1) {
-			name, fragment := fmt.Sprint(page, " block ", i+1), anyFingerprint.ReplaceAllString(found[1], "")
-			withTUN := add(name, fragment, "minimal-broker") || add(name, fragment, "minimal-clients")
-			without := add(name, fragment, "userspace-broker") || add(name, fragment, "userspace-clients")
-			if !withTUN && !without {
-				t.Errorf("%s fits no example:\n%s", name, found[1])
-			}
+			fragments[fmt.Sprint(page, " block ", i+1)] = found[1]
+		}
+	}
+	for _, folder := range []string{"hubs/", "routing/", "tls/"} {
+		for name, text := range repositoryFiles(t, "examples/"+folder+"*.toml") {
+			fragments[folder+name] = text
+		}
+	}
+	for name, text := range fragments {
+		fragment := anyFingerprint.ReplaceAllString(text, "")
+		withTUN := add(name, fragment, "minimal-broker") || add(name, fragment, "minimal-clients")
+		without := add(name, fragment, "userspace-broker") || add(name, fragment, "userspace-clients")
+		if !withTUN && !without {
+			t.Errorf("%s fits no example:\n%s", name, text)
 		}
 	}
 	return groups

@@ -47,9 +47,7 @@ func wantSamples(t *testing.T, recipe string, from, to ddsHost) {
 
 // ddsRecipe returns the manual's configuration.
 func ddsRecipe(t *testing.T) string {
-	_, rest, _ := strings.Cut(lab.RepositoryFile(t, "docs/reference/routing.md"), "```xml\n")
-	recipe, _, _ := strings.Cut(rest, "```")
-	return recipe
+	return lab.RepositoryFile(t, "examples/routing/cyclonedds.xml")
 }
 
 // ddsPrograms is the number of programs that the manual's configuration allows on a host.

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"regexp"
 	"strings"
 	"testing"
 
@@ -11,25 +10,16 @@ import (
 	"sheaf/netstack/certtest"
 )
 
-// tlsExample returns the first TOML block in a section of a page.
-func tlsExample(t *testing.T, page, section string) string {
-	m := regexp.MustCompile("(?s)```toml\n(.*?)```").FindStringSubmatch(pageSection(lab.RepositoryFile(t, page), section))
-	if m == nil {
-		t.Fatalf("the section %q has no example", section)
-	}
-	return m[1]
-}
-
 // TestTLSPageAfterNewBroker adds each example to the files that the set-up of a new broker has written.
 func TestTLSPageAfterNewBroker(t *testing.T) {
 	lab.ParallelUnlimited(t)
 	const overTLS = "-p 8883 --cafile /etc/sheaf/ca.crt"
-	atHub := tlsExample(t, "docs/reference/termination.md", "Terminate TLS in the gateway")
-	onlyServer, _, _ := strings.Cut(atHub, "to =")
+	atHub := lab.RepositoryFile(t, "examples/tls/at-hub.toml")
+	onlyServer, _, _ := strings.Cut(atHub, "\nto =")
 	for name, test := range map[string]struct{ hub, site, reach, flags string }{
 		"hub":      {hub: atHub, site: onlyServer, reach: "8883", flags: overTLS},
-		"site":     {site: tlsExample(t, "docs/reference/termination.md", "Terminate TLS at the site"), flags: overTLS},
-		"upstream": {hub: tlsExample(t, "docs/reference/termination.md", "Connect to a managed broker"), flags: "-u site -P " + userhost.BrokerPassword},
+		"site":     {site: lab.RepositoryFile(t, "examples/tls/at-site.toml"), flags: overTLS},
+		"upstream": {hub: lab.RepositoryFile(t, "examples/tls/upstream.toml"), flags: "-u site -P " + userhost.BrokerPassword},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := deployment.New(t, deployment.Setup{Broker: deployment.BrokerOnHub, Port: deployment.StandardPort, Clients: deployment.ClientsOnGateway, IP: deployment.OverIPv4})

@@ -45,10 +45,16 @@
 //     seen to give up.
 //   - If the attempt succeeds sooner, or the link or the broker was only slow, it discards none.
 //
+// While the server is unreachable, the Forwarder's port stays reserved, and the gateway probes the server at intervals
+// that grow to 5 s. A Unix socket keeps its file, with its mode and its bind mounts, for as long as the gateway runs.
+// If the gateway cannot listen again, it keeps trying. The log and the status name the cause, and doctor fails.
+//
 // # Limits
 //
 // TUN works only on Linux, and does not take over an existing persistent interface. The slim build
 // has no Stack. A Stack answers pings to its own addresses, but not to those of a Terminator.
+//
+// TCP urgent data is delivered as ordinary data. A TLSFront does not accept an incoming PROXY header.
 package netstack
 
 import "sheaf/netstack/internal/packet"

@@ -3,6 +3,23 @@
 // Each pair of client and server has a session with its own socket. UDP does not show when an exchange has finished,
 // so a session lasts until it has been idle for long, or is evicted. The sessions never hold more memory than is
 // still free, and so give all of it back as TCP connections fill the budget.
+//
+// # Limitations
+//
+//   - There are at most 8,192 sessions of 32 KiB each. They get at most a quarter of the open files, and half of the
+//     connections' memory that TCP leaves, so TCP can still use all of that memory.
+//   - At a limit, the longest-idle session ends. A peer with fewer sessions than the average loses none. "sheaf status
+//     --json" and the metric connections_total count such sessions as evicted.
+//   - Fragments may arrive in any order. Routers may fragment IPv4 replies of over 552 bytes. For IPv6 the gateway
+//     learns a smaller MTU, which costs one reply every 10 minutes.
+//
+// The relay differs from RFC 4787 in these ways:
+//
+//   - An evicted session may have been idle for less than the 2 minutes that the RFC requires.
+//   - Each server sees another source port for the same client, and only that server's address and port can answer.
+//     Hole punching and TFTP therefore do not work.
+//   - The DF bit and ICMP errors do not pass between client and server. A long datagram is fragmented even if its
+//     sender has set DF, and a closed port looks like a silent one.
 package udprelay
 
 import (

@@ -6,6 +6,12 @@
 // A problem with one port never affects another.
 //
 // Guests require Linux and are not part of the slim build.
+//
+// # Limitations
+//
+//   - A restarted gateway with [vm] does not reset the old connections of [[forward]] or [terminate]. Their devices
+//     notice the restart when they next send.
+//   - A guest that is paused or reconnects late gets its resets when it returns.
 package vm
 
 import (

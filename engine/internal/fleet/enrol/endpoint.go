@@ -38,5 +38,5 @@ func checkOwnEndpoint(cfg *config.Config, own tunnel.Fingerprint) error {
 		return nil
 	}
 	return fmt.Errorf("this is the hub %q, but its [enrol] table belongs to the hub %q at %s: invite the site there and copy its peer file here, "+
-		"or give this hub its own name, endpoint and pool in [enrol], as in docs/reference/fleet.md", this.Name, other.Name, other.Endpoint)
+		"or give this hub its own name, endpoint and pool in [enrol], as in examples/hubs/hub.toml", this.Name, other.Name, other.Endpoint)
 }

@@ -9,6 +9,9 @@
 // A file records these and the subnets in use, so that a gateway also notices what was removed
 // while it was stopped. A subnet inside one that is in use gets no unreachable route, because the
 // longer prefix would take packets away from the tunnel.
+//
+// A removed default route is released at once, because holding it would cut the host off. For the same reason, a site
+// that takes its settings from a hub releases a removed route at once if the route lies inside the site's own LAN.
 package refusal
 
 import (

@@ -13,6 +13,12 @@
 // The link also carries the site's count of devices on the direct path, and the hub's request to end that.
 // SPEC.md section 17 defines the messages.
 //
+// # Routes
+//
+// A site may decline a wide route, so a destination of reach+= inside one gets its own route too, while the site has
+// fewer than 32. The exceptions are a destination inside the routes of [enrol], and a single address inside a route no
+// wider than /24, or /64 for IPv6.
+//
 // # Limitations
 //
 //   - A site does not test a hub that is only added, nor whether a route leads anywhere.

@@ -1,4 +1,7 @@
 // Package underlay keeps the tunnel's own sockets out of the tunnel's routes.
+//
+// The gateway's own packets to its peers, and its own DNS queries, never enter the tunnel. Where necessary, it adds
+// policy rules with priority 32765 for them. These rules need Linux 4.17, and use no firewall mark.
 package underlay
 
 import (

@@ -20,9 +20,8 @@ var Substitutes = map[string]string{
 	// The hosts have no systemd: this is what it would do.
 	"systemctl reload sheaf": `eval "$(sed -n 's/^ExecReload=//p' packaging/systemd/sheaf.service)"`,
 	"sheaf doctor HOST:PORT": "sheaf doctor 10.2.0.10:1883",
-	// These need a subnet that was removed.
-	"sudo sheaf route release 10.3.0.0/24": releaseRemoved,
-	"sudo sheaf route release SUBNET":      releaseRemoved,
+	// This needs a subnet that was removed.
+	"sudo sheaf route release SUBNET": releaseRemoved,
 	// These record for minutes, or only name an output format.
 	`mosquitto_sub -t '#' -q 1 -R -F %j -W 300 > fleet.log`: `for i in 1 2; do sleep 2; ` + recordOne + `-t '#' -q 1 -R -F %j -W 300; done > fleet.log`,
 	`mosquitto_sub -v`: recordOne + `-t '#' -v > text.log && sheaf replay --rate 1 text.log`,

@@ -11,7 +11,7 @@ import (
 	"sheaf/tools/sheaf/internal/hypervisor"
 )
 
-const hypervisorManual = "see docs/vm.md and docs/reference/vm-ports.md for the hypervisor settings"
+const hypervisorManual = "see docs/vm.md and examples/vm.toml for the hypervisor settings"
 
 // checkGuests checks the ports of the [vm] table and their guests.
 func (d *doctor) checkGuests() {

@@ -60,6 +60,20 @@ mqtts://NAME, amqps://NAME or nats://NAME. The hub itself connects to a broker t
 a name or TLS, and clients find it at the hub's tunnel address, without TLS. init tests
 that connection first.
 
+  --broker                  the hub connects to            clients use port
+  mqtts://NAME, ssl://NAME  port 8883, over TLS            1883
+  NAME:8883                 port 8883, over TLS            1883
+  amqps://NAME              port 5671, over TLS            5672
+  tls://NAME                NATS on port 4222, over TLS    4222
+  mqtt://NAME, tcp://NAME   port 1883, unencrypted         1883
+  amqp://NAME               port 5672, unencrypted         5672
+  NAME                      port 1883, TLS if required     1883
+  nats://NAME               port 4222, TLS if required     4222
+
+You can add :PORT to any of these forms. A user name, password or path in the URL is
+ignored, because each device sends its own. WebSocket URLs are not supported. AWS on
+port 443 needs --broker-alpn x-amzn-mqtt-ca.
+
 --metered sets up the hub and all its sites for links that are billed by volume, with
 split mode and the metered profile. "sheaf set" changes that later. In a terminal, init
 asks unless --metered, --split or --yes is given.

@@ -107,7 +107,7 @@ func (f *relayFlags) checkFlags(brokers []broker) error {
 	for i, b := range brokers {
 		for j, other := range brokers {
 			if b.isRelayed() && i != j && other.takes(b.relayPort) {
-				return fmt.Errorf("--broker: %s and %s both need port %d of the hub's tunnel address: name one here, and add the other as an [[upstream]] (see docs/reference/termination.md)",
+				return fmt.Errorf("--broker: %s and %s both need port %d of the hub's tunnel address: name one here, and add the other as an [[upstream]] (see examples/tls/upstream.toml)",
 					b.address(), other.address(), b.relayPort)
 			}
 		}

@@ -26,7 +26,27 @@ func New() *cobra.Command {
 to the broker of an [[upstream]] table for the connections of one site. SITE is the
 name of a peer, or of an invited site that has not joined yet.
 
-Changes apply to new connections at once, without a reload. Open connections stay.`,
+Changes apply to new connections at once, without a reload. Open connections stay.
+
+The hub keeps the identities in a directory, called the store. Its path is that of
+peers_dir with .identities appended, which is usually /var/lib/sheaf/peers.identities.
+Only its owner can read it, and the gateway refuses a file that others can read. If a
+command creates the store as root, it gives the store to the owner of the parent
+directory. If that is not the gateway's user, change the owner of the store and its
+files once. Keep the store out of git.
+
+Identities belong to the site's tunnel key, so a later site with the same name or
+address never gets them. They are deleted when you remove the site or revoke its
+invitation, when that expires unused, or an hour after you delete the peer's file or
+overwrite its fingerprint. New hardware that joins with invite --replace inherits them,
+unless that invitation has its own certificates. When you rotate a site's key, keep both
+fingerprints for at least a minute, so that the gateway copies the identities to the new
+key.
+
+A second hub needs the same [[upstream]] table and a copy of the store. Copy it as root
+after each change, so that owners and modes are kept:
+
+  rsync -a --delete /var/lib/sheaf/peers /var/lib/sheaf/peers.identities hub-b:/var/lib/sheaf/`,
 		Example: `  sudo sheaf identity list
   sudo sheaf identity add plant-7 --certificate device.crt --key device.key`,
 		Args: cobra.ArbitraryArgs,

@@ -44,7 +44,22 @@ func newPortList(gateway *cli.Gateway) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List the VM ports",
 		Long: `List each port with its state, the guest's addresses, its socket and where it was
-defined. "sheaf status --verbose" shows the packet counters.`,
+defined. "sheaf status --verbose" shows the packet counters.
+
+It also counts what each port has dropped, by reason. A drop causes a warning for about
+five minutes, except for "no guest", "unresolved" and "foreign".
+
+  spoofed               the guest sent from an address that is not its own
+  isolated              the guest sent to another guest, and vm.between is off
+  queue full            the guest reads too slowly
+  no guest, unresolved  the destination is absent
+  too big               the packet exceeds vm.mtu
+  unserved              the guest asked for a service that the gateway does not provide
+  malformed, no frame, VLAN, foreign
+                        the Ethernet frame is invalid or unsupported
+  refused               a vsock connection found no listener, or the gateway had no room
+  violation, overdue, invalid
+                        the guest broke the vsock protocol`,
 		Args: cobra.NoArgs,
 		RunE: cli.ListRunE(gateway, &asJSON, (*engine.Client).Ports, listPorts),
 	}

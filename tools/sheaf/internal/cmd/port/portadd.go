@@ -42,9 +42,26 @@ func newPortAdd(gateway *cli.Gateway, host machine.Machine) *cobra.Command {
 KIND is one of these, and the first is the default:
 ` + strings.Join(engine.PortKinds, ", ") + `.
 
+  vhost-user  needs shared guest memory; QEMU's warning about
+              VHOST_USER_PROTOCOL_F_CONFIG is harmless
+  stream      needs QEMU 7.2 or later; with 7.2, only a port with --dial reconnects
+  dgram       needs QEMU 7.2 or later, net.unix.max_dgram_qlen above 10, and write
+              permission on QEMU's socket
+  passt       needs QEMU 10.1 or later, and a helper that no package installs; run
+              "make passt", and copy bin/passt to /usr/lib/sheaf/passt
+
 PATH is a Unix socket that the gateway creates, accessible only to its own user. With
 --libvirt, the user that runs libvirt's QEMU gets access too. The socket exists when the
 command returns. Reusing a name continues that port's counters.
+
+With --libvirt, the name of an existing port adds the user, and does not disconnect the
+guest. A saved port gets its user only with --save. For a QEMU before 10.0, the XML
+includes <qemu:override>, without which QEMU 7.2 crashes unless it uses KVM. That
+element needs libvirt 8.2 or later.
+
+With --libvirt and --dial, the port of a gateway that runs as root or as the service
+listens anyway, unless you have let QEMU's user create a socket beside the control
+socket. To dial, name a path in a directory for both users, as docs/vm.md describes.
 
 Without PATH, the command chooses a socket beside the control socket, and a unique MAC
 address or context ID. Its standard output is then only the arguments for the QEMU on
