@@ -12,13 +12,16 @@
 //	packetpath.go   carries packets, along outbound.go and inbound.go, between the ports of local.go and the peers
 //	routing.go      keeps the routes in step with the peers and the host
 //	termination.go  ends connections in the gateway, for split mode and TLS
-//	hub.go          enrols the sites, and sends them to other hubs
+//	liveconfig.go   applies a reload, a hub's settings and new addresses of adopted servers to the parts above
+//	hub.go          enrols the sites, keeps their identities, and sends them to other hubs
+//	adoption.go     connects the sites' devices to their adopted servers
 //	site.go         follows the hub's settings, and steers adopted servers through the detour of detour.go
 //	account.go      counts the month's bytes and the peers' bills
 //	bridge.go       relays the bridge of a site's own broker
 //	names.go        warns of an endpoint's name that leads into the tunnel
 //	reporter.go     assembles the status
 //
+// Only a gateway with listen or peers_dir has a hub's role, and only one with settings_from has a site's.
 // docs/development/architecture.md shows how the parts fit together.
 //
 // # Memory

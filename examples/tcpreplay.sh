@@ -112,7 +112,7 @@ pids="$pids $!"
 await grep listening "$dir/tcpdump.log" || fail "tcpdump did not start"
 ip netns exec $near tcpreplay --quiet --timer nano -i sheaf0 "$dir/sent.pcap" >"$dir/tcpreplay.log" 2>&1 || fail "tcpreplay failed"
 
-# 4. Compare the packets byte for byte.
+# 4. Compare the packets byte for byte. Their order is ignored, because a tunnel keeps it only within a flow.
 await all_arrived || true
 sent=$(wc -l <"$dir/sent")
 missing=$(wc -l <"$dir/missing")

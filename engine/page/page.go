@@ -11,6 +11,11 @@
 // Content-Security-Policy prevents it from doing anything else with them or loading anything.
 //
 // Limits: it changes nothing, and speaks no TLS.
+//
+// The page shows the saving of the billing month. "Other totals" has today's saving, and the ratio since the gateway
+// started. With several peers, the page opens on the fleet: who is down or failing, whose forecast is over budget, the
+// month's totals and the peer list. Each peer has its own view at /#NAME, with its subnets. The chart covers all peers
+// for the last day, and is kept in memory.
 package page
 
 import (

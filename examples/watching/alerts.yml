@@ -179,6 +179,12 @@ groups:
           summary: "A certificate has less than 14 days left. Renew it."
 
   # These rules add up the bills of a fleet's hubs, including the hubs that have gone during the month.
+  #   - A replaced pod's last minute or so is not counted. Its whole bill is lost if Prometheus or all hubs are down for
+  #     more than a day.
+  #   - A hub that keeps its state files must keep its instance label, or its bills count twice in that month.
+  #   - With summary metrics, a site's sum covers only the hubs on which it is among the 500 highest forecasts.
+  #   - A site's forecast is its bill plus the most that any one hub still expects. That is too low for a site that
+  #     keeps moving between the same hubs.
   - name: sheaf-bills
     interval: 1m
     rules:

@@ -130,6 +130,7 @@ spec:
     - {name: metrics, port: 9474}
 ---
 # The load balancer must choose a pod by the source address alone, because NATs change a site's port.
+# UDP and TCP have separate affinities, so a site that returns from TLS to QUIC may change its replica.
 #
 # The Service carries UDP and TCP on one port. If your load balancer cannot do that, remove the TCP
 # port. Sites then cannot connect from networks that block UDP. Two platforms need settings before

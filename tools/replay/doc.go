@@ -32,6 +32,13 @@
 // sends a command once for each of its receivers. For the sites of the benchmarks that send regularly, the result is
 // within 20 % of the measured bill.
 //
+// # The compressing bridge
+//
+// Compare models sheaf's strongest alternative: a second broker at the site, which forwards the messages over one
+// compressed TCP connection. This bridge sends only topics and payloads, sends a message only once even if it has many
+// subscribers, and batches messages for the window. It uses deflate or zstd, whichever gives fewer bytes. The model
+// charges it 52 bytes for each TCP segment and each ACK, and nothing for encryption, keepalives or PUBACKs.
+//
 // # Limits
 //
 //   - The link has no delay, loss or limit on its rate.
@@ -42,4 +49,11 @@
 //   - The order of packets from different flows is not compared.
 //   - If neither the ports, a SYN nor Config.Broker shows which end of a conversation is the client,
 //     replay guesses. UDP between two hosts keeps the ends that their first conversation gave them.
+//   - With segmentation offload, a sender's large TCP segments can have an IP length of 0. Replay uses their captured
+//     length, and counts them in a note.
+//   - In packet mode, a window of 500 ms or more makes TCP senders divide their data differently, so that replay can be
+//     off by 30 %. Many pings with the metered profile also add to the error.
+//   - Replay gives each message of a log its own TCP segment, so it overstates the bytes of a device with hundreds of
+//     messages per second.
+//   - On a live interface, replay tracks up to 16,384 connections. With more, it understates the savings.
 package replay

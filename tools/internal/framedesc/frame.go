@@ -11,6 +11,18 @@
 //
 // Users publish this output, so it has only the bodies of the messages that are known to carry an application's data.
 // Describer.AllBytes lifts that rule.
+//
+// # Limitations
+//
+//   - Only packets are numbered. Wireshark's numbers are higher if it also lists other records of a pcapng file, such
+//     as journal entries.
+//   - A message that crosses TCP segments has its type and topic under "sent once", but its packets are not dissected
+//     further.
+//   - A topic is the one by which the codec compares messages. For example, all inboxes of NATS count as _INBOX. The
+//     responses of Kafka have no topic, so --topic does not count what consumers fetch.
+//   - zstd compresses the literal bytes of a frame together, so their cost is divided by length, among the messages and
+//     between header and body.
+//   - The frames of split mode are not shown.
 package framedesc
 
 // A Frame describes one frame. All costs are in bytes, rounded to hundredths. Those of Overhead and of the Groups

@@ -1,5 +1,12 @@
 // Package hubs moves sites between hubs. At a site, [Failover] selects one hub of each group and
 // makes the routes follow it. At a hub, a [Drainer] sends the sites away during a drain or a failure.
+//
+// A hub that has failed cannot close its connections to the broker. In split mode, the site therefore reports these
+// connections to its next hub, which resets them at the broker before it forwards a new CONNECT. That is not possible
+// if the site's gateway has crashed too.
+//
+// A hub that has lost its WAN keeps announcing an idle site. It stops when it fails to deliver a packet, or when the
+// site's next keepalive is overdue.
 package hubs
 
 import (

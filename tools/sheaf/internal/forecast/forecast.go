@@ -7,11 +7,33 @@
 // A capture of a single link needs no spool. A Capture also finds its busiest [Broker], and leaves out
 // the [LocalTraffic].
 //
+// # The range for TLS
+//
+// The ends of the range assume the following:
+//
+//   - Topics and bodies shrink to 1/32 of their size at the low end, as in a typical recorded feed. At the high end,
+//     they do not compress at all.
+//   - The signature of each full handshake has 64 bytes, as with Ed25519, or 512 bytes, as with RSA-4096.
+//   - Unless the user gives a keepalive, the NAT needs one every 100 s, or every 25 s.
+//
+// The low end also allows 10 % for the error of the model. The capture may have TLS 1.2 or 1.3, resumed sessions,
+// client certificates, and connections that began before it. The range has these limits:
+//
+//   - It assumes MQTT with a keepalive of about a minute, and that the site can terminate each device's TLS. Replay
+//     gives no range for the broker of a known cloud provider.
+//   - An idle site whose devices have a shorter keepalive can cost a few MB a month more than the high end.
+//   - Pings count as messages if they are padded by TLS 1.3, or if a connection with a CBC cipher began before the
+//     capture. The low end is then too high.
+//   - It assumes that you adopt every broker in the capture. Other traffic, such as DNS or another protocol inside TLS,
+//     counts in full.
+//
 // # Limits
 //
 //   - Every site is taken to be connected for the whole recording.
 //   - The compression starts without history, so a short recording overstates the bytes with sheaf.
 //   - A server is judged by the packets up to a few MB ahead. What a long capture shows later changes no earlier packet.
+//   - A site accepts an adopted broker's client without TLS only after the hub has connected to the broker, which costs
+//     two packets for each connection.
 package forecast
 
 import (

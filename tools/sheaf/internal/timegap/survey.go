@@ -3,11 +3,16 @@
 //	first reading:  times -> Survey -> Timeline
 //	second reading: times -> Timeline.At -> times without the closed gaps, and a Finding
 //
-// A forecast scales a recording to a month, so one wrong time could decide it. Several similar gaps are traffic. A step
-// back and a gap of more than a year are not. The user's [Policy] decides about the other dominant gaps. Without one:
+// A forecast scales a recording to a month, so one wrong time could decide it. Gaps within a factor of two of each
+// other are traffic. A step back of more than a minute and a gap of more than a year are not. The user's [Policy]
+// decides about the other dominant gaps. It can close up to eight gaps of a minute or more, from the longest down to
+// the first that has a similar one. Without a policy:
 //
-//   - A gap that is longer than the month of a forecast is closed, and so is one to a single distant record.
-//   - A gap that would decide the forecast is doubtful. It is closed too, because idle time costs CPU time.
+//   - A gap of more than 32 days is closed. So is one that separates only the first record by more than three hours, or
+//     only the last by more than 36, if it would otherwise be doubtful.
+//   - A gap is doubtful if it lasts more than three hours, and ten times as long as the rest of the recording. So is
+//     one of more than 45 minutes that separates a few records from the recording, and is longer than the recording. It
+//     is closed too, because idle time costs CPU time.
 //   - Any other one stays, and is reported as a pause.
 //
 // # Limits

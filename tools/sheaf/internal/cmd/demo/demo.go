@@ -38,6 +38,12 @@ exits with the command's code, or with 2 if the set-up failed. This needs Linux,
 sudo only where users may not create user namespaces or open /dev/net/tun. It changes
 nothing on the host, and ends every process that was started inside.
 
+Your programs read and write your own files. They see the user as root, but gain no
+rights on the host. Under sudo they do run as root, and a container must be privileged.
+They reach only the demo's hosts, and not the internet or the ports of your machine.
+sheaf's commands select the site's gateway. The configurations and logs are in
+/run/sheaf/site and /run/sheaf/hub, which exist only inside the demo.
+
 demo starts the program sheaf-demo, from the directory of sheaf or from PATH.
 The slim packages and the container image do not include that program.`,
 		Example: `  sheaf demo

@@ -74,6 +74,10 @@ You can add :PORT to any of these forms. A user name, password or path in the UR
 ignored, because each device sends its own. WebSocket URLs are not supported. AWS on
 port 443 needs --broker-alpn x-amzn-mqtt-ca.
 
+For a mosquitto on this host, init prints the commands that add a listener at the tunnel
+address. If mosquitto is in use, the new listener gets the users, ACL and mount point of
+the listener that remote devices use.
+
 --metered sets up the hub and all its sites for links that are billed by volume, with
 split mode and the metered profile. "sheaf set" changes that later. In a terminal, init
 asks unless --metered, --split or --yes is given.
@@ -84,6 +88,12 @@ brokers itself, so they see this host's address. docs/rootless.md has the steps.
 With --up, init runs the hub itself, and does not set up the host. The other flags then
 apply only if there is no configuration yet. Several containers may start at once on one
 volume, and become replicas of one hub. docs/hubs.md has the steps.
+
+With -c NAME.toml, init and join choose names that no other gateway has. If the file
+"key" in that directory belongs to another configuration, the gateway gets NAME.key, and
+its own directories for peers and state. In /etc/sheaf, that name is reserved for the
+service. If they find another gateway, they also set control, and name in [tun]. The
+first gateway then keeps its socket and sheaf0, whichever starts first.
 
 init offers to enable IP forwarding and the service, and prints the firewall rules,
 broker settings and LAN routes that remain. Without a terminal and without --yes, it

@@ -62,9 +62,12 @@ has predicted. These are the parts:
                  zeros, which are not sent
 
 --topic lists only the frames that carry a topic, and explains what its messages cost:
-their bodies, their headers and their share of the link's packets. It takes the filters
+their bodies, their headers and their share of the link's packets. Subscribers that get a
+message at the same time share its body. The sum is the figure in replay's table of topics,
+and leaves out the hosts' acknowledgements, which have no topic. --topic takes the filters
 of the key urgent, or a topic as replay prints it. CoAP's notifications carry no path, so
-a path does not select them. In an opened frame, --topic hides the other groups.
+a path does not select them. Give their token instead, which replay prints as their topic.
+In an opened frame, --topic hides the other groups.
 
 FILE is anything that replay takes: a pcap or pcapng capture or a message log,
 optionally compressed with gzip or zstd. Use - for standard input. The output shows the

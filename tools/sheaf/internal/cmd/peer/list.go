@@ -42,7 +42,10 @@ behind also finds the sites that have not connected since the hub started.
 removed peers that had traffic. The other sort keys imply it, and list first the most
 link bytes (month), bytes saved (saved), cost, forecast, or forecast per budget (budget).
 "forecast" is the bill at the end of this month. "per 30 days" is a whole month at the
-recent rate, which you can compare with the verdict of "sheaf replay".`,
+recent rate, which you can compare with the verdict of "sheaf replay".
+
+A site is marked "forecast over budget", or "over budget" once it has used more than its
+budget. --over-budget lists both kinds.`,
 		Example: `  sudo sheaf peer list
   sudo sheaf peer list pump --state down --sort seen
   sudo sheaf peer list --sort bytes --top 20

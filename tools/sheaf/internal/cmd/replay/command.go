@@ -82,6 +82,16 @@ and forward would save more, it adds the better of those months, with its delay.
 recommends the set-up that suits the busiest broker of a capture, and leaves out the
 traffic that stays within the site. The traffic of --broker always counts.
 
+The traffic within the site consists of broadcasts, traffic within one /24 or /64
+subnet, and traffic between private addresses that are at most one router apart. If the
+capture has no more distant broker, as in a trial on a desk, the local traffic counts,
+and the verdict says so. The tables include all traffic.
+
+Replay offers no better month with --sites or -c, beside the range for TLS, or for a
+capture of more than about 16 MB. Trying windows takes most of its time. It needs
+--split if the file has more than 50,000 packets, or consists mostly of messages of more
+than about 6 kB, which gain little from a window.
+
 Tables follow the verdict, and their headings name their settings. On a terminal they
 need --verbose, or a flag that changes them: --compare, --split, --guests or --events.
 
@@ -114,6 +124,11 @@ ambiguous, replay names the cause and gives no verdict. These flags decide then:
   --fields payload=  each whole record is a payload
   --gaps keep        a long gap is part of the traffic
   --gaps close       it is a wrong clock or a break; similar gaps still stay
+
+A log of more than two days is sparse if its clients would send more than 100,000 pings,
+and more than ten for each message. The verdict then calculates the cost of long
+silences from a sample. The tables leave out the pings and the tunnel's keepalives, and
+show no months. --split replays them all.
 
 "Without sheaf" counts the original IP packets. "With sheaf" counts the tunnel's IP
 packets, including transport headers, ACKs and keepalives, but not tunnel set-up.

@@ -35,6 +35,15 @@ That is refused while any site may still need it.
 Both steps reload the gateway, or restart the packaged systemd service, which reads its
 key only at start-up. Both can be repeated.
 
+Three cases need more work:
+
+  - If a peer does not take the hub's settings, put the new fingerprint into its file
+    and reload it, before --finish.
+  - If a site joined with its own --endpoint, set that address as the site's
+    hub.endpoint before you begin.
+  - With several hubs, rotate one key at a time, and copy that hub's [sites] table to
+    the others.
+
 The exit code is 0 if the step is in effect, 1 if sites are not ready or the gateway has
 not applied everything, and 2 after an error.`,
 		Example: `  sudo sheaf rotate-key
