@@ -216,13 +216,15 @@ func bulkDownload(l *lab.Lab, length time.Duration, megabits int) int {
 	if megabits > 0 {
 		// The sender sizes its bursts by the rate alone, as it does on a distant link.
 		l.Broker().LAN.Sysctl("net.ipv4.tcp_tso_rtt_log=0")
-		limitRate(t, server.(*net.TCPListener), megabits)
 	}
 	sent := make(chan int64, 1)
 	go func() {
 		defer close(sent)
 		if conn, err := server.Accept(); err == nil {
 			defer conn.Close()
+			if err := limitRate(conn.(*net.TCPConn), megabits); err != nil {
+				t.Error(err)
+			}
 			_ = conn.SetDeadline(time.Now().Add(length))
 			n, _ := io.Copy(conn, rand.NewChaCha8([32]byte{})) // until the deadline
 			sent <- n
@@ -241,18 +243,18 @@ func bulkDownload(l *lab.Lab, length time.Duration, megabits int) int {
 	return int(n)
 }
 
-// limitRate makes the kernel pace the connections that a listener accepts.
-func limitRate(t *testing.T, listener *net.TCPListener, megabits int) {
-	t.Helper()
-	raw, err := listener.SyscallConn()
+// limitRate makes the kernel pace what a connection sends, unless megabits is zero.
+func limitRate(conn *net.TCPConn, megabits int) error {
+	if megabits == 0 {
+		return nil
+	}
+	raw, err := conn.SyscallConn()
 	if err != nil {
-		t.Fatal(err)
+		return err
 	}
 	var refused error
 	err = raw.Control(func(fd uintptr) {
 		refused = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_MAX_PACING_RATE, megabits*1e6/8)
 	})
-	if err := errors.Join(err, refused); err != nil {
-		t.Fatal(err)
-	}
+	return errors.Join(err, refused)
 }
