@@ -19,20 +19,21 @@
 //
 // # The tests of the manual
 //
-//   - TestPages: the pages' commands, on fresh hosts. A comment such as # on the hub selects the host.
-//   - TestRootlessPage: the commands of A tunnel without root, as a user who cannot write to /run
-//   - TestStockGuestsFollowThePage: the commands and the firewall rule of Virtual machines, with two Linux guests in
-//     QEMU
-//   - TestReadOnlyCommands: that doctor and the other read-only commands answer for every shipped configuration and
-//     toml block, with and without a running gateway
-//   - TestGuideOutput: that the guide's commands print what its output blocks show, apart from the numbers
-//   - TestGuideRemove: that the quick start's last section leaves each host as it was before
-//   - TestBrokerRecipe, TestStoreAndForward, TestBridgeBesideTheTunnel: the mosquitto recipes, on Debian's release and
-//     a newer one. E2E_MOSQUITTO names the directory of another.
-//   - TestOrdinarySetups, TestMoreOrdinarySetups: that every pair of ordinary choices saves bytes, and passes doctor
-//     until something is broken at the broker or on the way
-//   - TestProviderSDKs: that AWS's and Azure's SDKs connect to a mock after the steps of Cloud brokers. make sdks
-//     installs them from npm.
-//   - TestTLSLibrariesAfterAdoption, TestTLSLibrariesAfterJoinWithTLS: that devices with mbedTLS, BearSSL or OpenSSL,
-//     and with small buffers, keep working
+//   - TestPages runs the pages' commands on fresh hosts. A comment such as "# on the hub" selects
+//     the host.
+//   - TestRootlessPage follows docs/rootless.md, as a user who cannot write to /run.
+//   - TestStockGuestsFollowThePage follows docs/vm.md, with two Linux guests in QEMU.
+//   - TestReadOnlyCommands runs doctor and the other read-only commands for every shipped
+//     configuration and toml block, with and without a running gateway.
+//   - TestGuideOutput checks that the guide's commands print what its output blocks show, apart
+//     from the numbers.
+//   - TestGuideRemove checks that the quick start's last section leaves each host as it was before.
+//   - TestBrokerRecipe, TestStoreAndForward and TestBridgeBesideTheTunnel try the mosquitto recipes
+//     on Debian's release and a newer one. E2E_MOSQUITTO names the directory of another.
+//   - TestOrdinarySetups and TestMoreOrdinarySetups check that every pair of ordinary choices saves
+//     bytes, and passes doctor until something is broken at the broker or on the way.
+//   - TestProviderSDKs connects the SDKs of AWS and Azure to a mock after the steps of
+//     docs/cloud.md.
+//   - TestTLSLibrariesAfterAdoption and TestTLSLibrariesAfterJoinWithTLS check that devices with
+//     mbedTLS, BearSSL or OpenSSL, and with small buffers, keep working.
 package e2e

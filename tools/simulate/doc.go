@@ -140,6 +140,41 @@
 // same packets at the same nanoseconds. The first such build takes a minute or two. The faults
 // sigstop and clock-jump need the overlay, and so does a gateway's wrong clock in a case of ways.
 //
+// # When a seed fails
+//
+// A failure of TestDifferential names its check, and prints the command that replays it. KEEP=NAME stores the scenario
+// in tools/simulate/testdata/scenarios. CI runs those, and the first seeds of each generator.
+//
+//   - SAFETY: Bytes were lost or changed, a connection ended wrongly, or a gateway did not stop cleanly. Fix the
+//     product, and keep the scenario. An exception needs a sentence in "Limits of split mode" or "Limits of adoption"
+//     in docs/reference/guarantees.md that a user can act on, or in the limitations of a package to which they link. It
+//     must permit only that.
+//   - RECOVERY: A client was not served within 15 minutes of the last fault, or a host was left waiting. Find the state
+//     in which the gateway is stuck, fix it, and keep the scenario. Do not raise the deadline.
+//   - RECOVERY in TestDifferential/ways or neighbours: Ten minutes after one fault, a device was not on the cheapest
+//     way that works for it, or it was disturbed there too often. Find the attempt that the gateway has misjudged, fix
+//     that, and keep the scenario.
+//   - The bound of a kept scenario: A fault that cost time or a will has returned. Fix it. The scenario's line in
+//     keptbounds_test.go says what the fault was.
+//
+// New seeds are a search, and a release does not wait for them. When a rare one fails, fix the fault if the fix is
+// simple or users would meet it, and otherwise report it. Add no exception for it.
+//
+// Never make a generator avoid a failure, and add no bound on time or wills to these two checks. If one scenario shows
+// such a regression, keep it with a bound of its own.
+//
+// # When quality falls
+//
+// make quality fails if chance cannot explain how many scenarios of a class have become worse. Do not run it again to
+// get it to pass.
+//
+//   - The failure names the scenarios that have lost most. Trace one with make quality CASE=fleet-12 TRACE=2.
+//   - Fix the cause, and keep it as a scripted test with its own bound. If the loss is the intended price of a gain,
+//     run make quality-record, and put both figures in the commit.
+//   - If the failure says that the control has changed, you have changed the simulated hosts or links. Copy
+//     tools/simulate into a checkout of the release, run make quality-record there, and commit its
+//     testdata/quality.json.gz.
+//
 // # Limitations
 //
 // Computation takes no virtual time, so only a queue can stand for overload. On the stock runtime,

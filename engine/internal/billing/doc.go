@@ -7,6 +7,6 @@
 // status, the page, the metrics and the two files are views of it. Package calendar decides when its
 // month ends. The ledger warns when a budget runs low, but it never holds traffic back.
 //
-// If you change billing_day, and the new day has passed since the count started, the whole count becomes last month's
-// bill. For the first ten minutes, only JSON, CSV and the metrics have a forecast, and it is far too low.
+// If billing_day changes, and the new day has passed since the count started, the whole count becomes last month's
+// bill. In a site's first ten minutes, only JSON, CSV and the metrics have a forecast, and it is far too low.
 package billing

@@ -5,6 +5,16 @@
 // The gateway uses the originals if it can, and otherwise that copy.
 //
 // A copy is a PEM file with the chain and the key. It has no version, because PEM is a standard.
+//
+// # The names of a certificate
+//
+// A hub signs for a site only if that site has adopted all the names of the certificate, as [CheckNames] decides.
+//
+// Loopback names do not count, because no site can attract them. They are localhost and the names below it, aliases
+// such as ip6-localhost, and the loopback and unspecified addresses. If the certificate has only one host name, that
+// name counts as adopted while the hub's DNS resolves it to an adopted address. Two names for that address both count,
+// because one may belong to a web site. If the certificate has no DNS name, its common names count as names too. A mere
+// description, such as Plant Broker, does not count if the certificate has an IP address.
 package brokercert
 
 import (

@@ -30,8 +30,9 @@
 //
 // # Old packets
 //
-// An outage is a silence of more than 3 s, and of more than twice the maximum age. A link that is only slow, distant or
-// lossy drops nothing in this way, and neither does a modem that holds its packets briefly.
+// The receiver drops a packet that is not TCP if an outage has made it older than the queue's maximum age. An outage is
+// a silence of more than 3 s, and of more than twice that age. A link that is only slow, distant or lossy drops nothing
+// in this way, and neither does a modem that holds its packets briefly.
 //
 // # Limitations
 //

@@ -34,4 +34,6 @@
 //   - The slim build has no stack. It therefore serves only the host's own addresses.
 //   - With device_addresses, a device whose address the broker or its firewall refuses takes the direct path, because
 //     the hub does not try its own address instead.
+//   - If the broker drops bytes for about a minute, the hub resets its connection, and the bytes that were waiting are
+//     lost. A broker under gVisor can do that when it stops reading, instead of closing its TCP window.
 package adoptrelay

@@ -66,6 +66,6 @@
 //     the adopted server in that site's [[tls]] table.
 //   - The gateway keeps data records within a device's max_fragment_length or record_size_limit. It does not do so in
 //     the handshake, so the certificate chain must fit into the device's buffer.
-//   - A device may share its address with a program that presents a new certificate. The hub then terminates its new
-//     connections for a while, instead of the site. sheaf set --reconnect ends that wait.
+//   - If a device shares its address with a program that presents a new certificate, the hub terminates its new
+//     connections for a while, instead of the site. "sheaf set --reconnect" ends that wait.
 package tlsterm

@@ -6,7 +6,7 @@
 //
 // The directory is polled, because change notifications miss other clients of a network file system.
 //
-// An edit in place can take 5 s in a directory of 1,000 files.
+// In a directory of 1,000 files, it can take 5 s to notice a file that was edited in place.
 package peerdir
 
 import (

@@ -33,7 +33,7 @@
 //
 // # Urgent topics
 //
-// A topic is unknown in these cases:
+// A message counts as urgent if its topic is unknown, which it is in these cases:
 //
 //   - The topic has 256 bytes or more.
 //   - An MQTT 5 topic alias is above 64, or lies beyond the message's first 1,024 bytes. After a message that may have

@@ -17,6 +17,13 @@
 //  2. [Lab.Adopt] adopts the broker, and [Lab.StartDevices] connects the clients at both sites.
 //  3. [Lab.Compare] runs an event, such as [Lab.Gap], and returns the [Outcome] for each site.
 //
+// # Running the tests
+//
+// Adoption must leave no device worse off. The tests compare the two sites' logins, wills, lost messages, silence and
+// bills, and log these figures. make check runs only TestTwins itself, which takes the slim build, with TLS that ends
+// at the site, through the commonest events. To add an event, pass it to Compare, and tell WantNoWorse how many
+// connections it may reset.
+//
 // # Limitations
 //
 //   - The network has only IPv4, and one hub.

@@ -46,7 +46,7 @@ key.
 A second hub needs the same [[upstream]] table and a copy of the store. Copy it as root
 after each change, so that owners and modes are kept:
 
-  rsync -a --delete /var/lib/sheaf/peers /var/lib/sheaf/peers.identities hub-b:/var/lib/sheaf/`,
+  cd /var/lib/sheaf && rsync -a --delete peers peers.identities hub-b:$PWD/`,
 		Example: `  sudo sheaf identity list
   sudo sheaf identity add plant-7 --certificate device.crt --key device.key`,
 		Args: cobra.ArbitraryArgs,

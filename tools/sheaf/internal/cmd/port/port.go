@@ -46,7 +46,7 @@ func newPortList(gateway *cli.Gateway) *cobra.Command {
 		Long: `List each port with its state, the guest's addresses, its socket and where it was
 defined. "sheaf status --verbose" shows the packet counters.
 
-It also counts what each port has dropped, by reason. A drop causes a warning for about
+That status also counts what each port has dropped, by reason. A drop causes a warning for about
 five minutes, except for "no guest", "unresolved" and "foreign".
 
   spoofed               the guest sent from an address that is not its own

@@ -54,8 +54,7 @@ PATH is a Unix socket that the gateway creates, accessible only to its own user.
 --libvirt, the user that runs libvirt's QEMU gets access too. The socket exists when the
 command returns. Reusing a name continues that port's counters.
 
-With --libvirt, the name of an existing port adds the user, and does not disconnect the
-guest. A saved port gets its user only with --save. For a QEMU before 10.0, the XML
+For an existing port, --libvirt adds that user, and does not disconnect the guest. A saved port gets its user only with --save. For a QEMU before 10.0, the XML
 includes <qemu:override>, without which QEMU 7.2 crashes unless it uses KVM. That
 element needs libvirt 8.2 or later.
 

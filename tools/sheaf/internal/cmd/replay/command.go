@@ -87,10 +87,10 @@ subnet, and traffic between private addresses that are at most one router apart.
 capture has no more distant broker, as in a trial on a desk, the local traffic counts,
 and the verdict says so. The tables include all traffic.
 
-Replay offers no better month with --sites or -c, beside the range for TLS, or for a
-capture of more than about 16 MB. Trying windows takes most of its time. It needs
---split if the file has more than 50,000 packets, or consists mostly of messages of more
-than about 6 kB, which gain little from a window.
+The month with longer windows or store and forward is left out with --sites or -c,
+beside the range for TLS, and for a capture of more than about 16 MB. Trying windows
+takes most of replay's time. It needs --split if the file has more than 50,000 packets,
+or consists mostly of messages of more than about 6 kB, which gain little from a window.
 
 Tables follow the verdict, and their headings name their settings. On a terminal they
 need --verbose, or a flag that changes them: --compare, --split, --guests or --events.
