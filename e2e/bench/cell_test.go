@@ -243,7 +243,8 @@ func bulkDownload(l *lab.Lab, length time.Duration, megabits int) int {
 	return int(n)
 }
 
-// limitRate makes the kernel pace what a connection sends, unless megabits is zero.
+// limitRate makes the kernel pace what a connection sends, unless megabits is zero. It selects CUBIC, because BBR
+// would pace by its own estimate.
 func limitRate(conn *net.TCPConn, megabits int) error {
 	if megabits == 0 {
 		return nil
@@ -254,7 +255,9 @@ func limitRate(conn *net.TCPConn, megabits int) error {
 	}
 	var refused error
 	err = raw.Control(func(fd uintptr) {
-		refused = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_MAX_PACING_RATE, megabits*1e6/8)
+		refused = errors.Join(
+			unix.SetsockoptString(int(fd), unix.IPPROTO_TCP, unix.TCP_CONGESTION, "cubic"),
+			unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_MAX_PACING_RATE, megabits*1e6/8))
 	})
 	return errors.Join(err, refused)
 }
