@@ -15,10 +15,4 @@
 //
 // This package has the locks, goroutines and timers. The decisions are made without them, in
 // sheaf/internal/core/split/conncore and the packages beside it.
-//
-// # Stopping
-//
-// A gateway that stops first delivers what the hosts have sent (drain.go). The delivery continues after a gap of a few
-// seconds in the link. The gateway skips it if the tunnel was already disconnected when the stop began, or the other
-// gateway has stopped. It waits up to 10 s for a tunnel that disconnects later.
 package split

@@ -468,6 +468,35 @@ func TestDrainOutlastsAnEpoch(t *testing.T) {
 	}
 }
 
+// The backlog on a slow link keeps the drain's own deadline beyond the wait for an epoch.
+func TestDrainWaitsForAnEpochUpToItsBound(t *testing.T) {
+	for gap, goesOn := range map[time.Duration]bool{epochTimeout - ms: true, epochTimeout + ms: false} {
+		bubble(t, func(t *testing.T, l *link) {
+			client, server := l.connect(unknownProtocol)
+			l.slowDown(100 * ms)
+			backlog := strings.Repeat("x", 100<<10)
+			go client.Send([]byte(backlog))
+			time.Sleep(200 * ms)
+			drained := make(chan time.Duration, 1)
+			go func() {
+				l.site.Drain()
+				drained <- l.now()
+			}()
+			time.Sleep(300 * ms)
+			l.down()
+			time.Sleep(gap)
+			returnedAt := l.now()
+			l.up()
+			if endedAt := <-drained; (endedAt > returnedAt) != goesOn {
+				t.Errorf("after a gap of %v, the link returned at %v, and the drain ended at %v", gap, returnedAt, endedAt)
+			}
+			if goesOn {
+				server.want(backlog, io.EOF)
+			}
+		})
+	}
+}
+
 func TestDrainWaitsOnlyForAPeerThatWasPresent(t *testing.T) {
 	for wasPresent, limit := range map[bool]time.Duration{false: 0, true: 2 * drainStallTimeout} {
 		bubble(t, func(t *testing.T, l *link) {
