@@ -53,7 +53,7 @@ func TestReachOfAPeer(t *testing.T) {
 	probePort(a.LAN, false, b.Host4)
 }
 
-// The listening gateway changes its key by the manual's steps, and revokes a peer's.
+// The listening gateway changes its key by the steps that keygen --next prints, and revokes a peer's.
 func TestKeysChangeWhileRunning(t *testing.T) {
 	lab.Parallel(t)
 	l := lab.New(t, 2)

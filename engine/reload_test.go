@@ -41,7 +41,7 @@ func shutOut(t testing.TB, clients, broker *site) {
 	}
 }
 
-// The manual's four steps, under a connection that lives through them.
+// A connection lives through the steps that keygen --next prints.
 func TestKeyRotation(t *testing.T) {
 	for _, carrier := range []string{"quic", "tls"} {
 		runInMemory(t, carrier, func(t *memoryTest) {

@@ -32,9 +32,9 @@
 //
 // A hub that was paused or overloaded keeps its tunnels.
 //
-// While traffic is waiting, the gateway notices the link's return within a tenth of the outage's length. If the hub has
-// 100 sites or more, a short outage can delay traffic for three times its length. After a fallback to TLS, the gateway
-// usually returns to QUIC within 5 minutes of UDP working again.
+// While traffic is waiting, the gateway notices the link's return within a tenth of the outage's length, and within
+// about 30 s, or a minute on a metered link. After a fallback to TLS, the gateway usually returns to QUIC within 5
+// minutes of UDP working again.
 //
 // # Internal packages
 //

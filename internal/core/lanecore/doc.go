@@ -46,8 +46,8 @@
 //     when the next frame is sent. Its age counts from then.
 //   - A frame that is begun before a suspend, and is sent or repaired after it, also counts as new.
 //   - The package imports tunnel only for its plain data types, such as [tunnel.Path].
-//   - The gateways' clocks need not agree, and setting them has no effect. Their rates may differ by 200 ppm, which is
-//     0.7 s an hour. A host's suspend counts as time, except on FreeBSD.
+//   - The gateways' clocks need not agree, and setting them has no effect. Their rates may differ by 200 ppm.
+//     A host's suspend counts as time, except on FreeBSD.
 //   - If the clocks drift further apart than that by 3 s, fresh packets can be dropped until they have been arriving
 //     for 5 s. The same happens after a pause that a host cannot measure, as in some virtual machines.
 //   - A large message yields to the small messages of other connections, which can double its time in the gateway. If

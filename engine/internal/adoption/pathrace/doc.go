@@ -70,11 +70,6 @@
 //   - A device that has sent more than its first message, such as its CONNECT, loses that attempt in a fallback. The
 //     broker may have received those bytes, so the site resets the connection instead of repeating them on the direct
 //     path.
-//   - A device can fall back for some minutes although the tunnel is healthy, if it connects during or just after a gap
-//     in the link, or just as the broker starts.
-//   - The policer of a throttled SIM can block the tunnel, if other traffic leaves no room for QUIC's packets of 1,200
-//     bytes. The site then logs "peer disconnected" or "peer is not answering", and its devices move to the direct
-//     path.
 //   - A device may send its login and its message at once, inside TLS that the site cannot read. If a firewall drops
 //     its direct path, it stays in the tunnel, but each login takes about 250 ms and one or two round trips longer.
 //   - If a device works only on the direct path, and that path loses its SYN or is much slower than the tunnel, the

@@ -49,8 +49,6 @@
 //     therefore asks for its state at intervals.
 //   - A host that stops reading keeps its connection for as long as it answers TCP's probes, unless an MQTT keepalive
 //     expires. If it dies meanwhile, TCP takes up to half an hour to notice.
-//   - A gateway cannot insert a ping or its answer into a half-delivered message. A stall that is longer than the
-//     keepalive interval therefore ends that connection.
 //   - If a broker closes a connection while an outage holds up the device's DISCONNECT, the device can get a reset
 //     instead of that close. Treat the device's unconfirmed messages as lost.
 package conncore

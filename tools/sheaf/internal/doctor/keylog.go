@@ -61,7 +61,7 @@ func (d *doctor) checkKeyLog(t *engine.TLS) {
 		d.warn(subjectKeyLog, plain("restart the gateway"), "the running gateway does not read %s", t.KeyLog)
 		return
 	case known != nil && known.Fault != "":
-		d.fail(subjectKeyLog, plain(`check the gateway's log; docs/tls.md lists the required permissions`), "the running gateway cannot use the file: %s", known.Fault)
+		d.fail(subjectKeyLog, plain(`check the gateway's log; examples/tls/key-log.toml lists the required permissions`), "the running gateway cannot use the file: %s", known.Fault)
 		return
 	}
 	if owner, err := ownerOf(t.KeyLog); err == nil && !d.isRunning() && d.account.UID == 0 && owner != 0 {

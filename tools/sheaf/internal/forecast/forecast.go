@@ -21,7 +21,6 @@
 //
 //   - It assumes MQTT with a keepalive of about a minute, and that the site can terminate each device's TLS. Replay
 //     gives no range for the broker of a known cloud provider.
-//   - An idle site whose devices have a shorter keepalive can cost a few MB a month more than the high end.
 //   - Pings count as messages if they are padded by TLS 1.3, or if a connection with a CBC cipher began before the
 //     capture. The low end is then too high.
 //   - It assumes that you adopt every broker in the capture. Other traffic, such as DNS or another protocol inside TLS,

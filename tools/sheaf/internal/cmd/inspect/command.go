@@ -56,6 +56,8 @@ has predicted. These are the parts:
                  it costs less than one bit for the whole group
   packets        the numbers of the group's packets; for a message log, they count the
                  packets that replay makes from it
+  first packet, last packet
+                 the rebuilt packets, which cost nothing more
   framing, head, padding
                  the parts that belong to no group
   rounding       the bits that complete the last byte; negative if the final bits are

@@ -49,14 +49,17 @@ KIND is one of these, and the first is the default:
               permission on QEMU's socket
   passt       needs QEMU 10.1 or later, and a helper that no package installs; run
               "make passt", and copy bin/passt to /usr/lib/sheaf/passt
+  vhost-user-vsock
+              is for a guest without a NIC; see examples/vm.toml
 
 PATH is a Unix socket that the gateway creates, accessible only to its own user. With
 --libvirt, the user that runs libvirt's QEMU gets access too. The socket exists when the
 command returns. Reusing a name continues that port's counters.
 
-For an existing port, --libvirt adds that user, and does not disconnect the guest. A saved port gets its user only with --save. For a QEMU before 10.0, the XML
-includes <qemu:override>, without which QEMU 7.2 crashes unless it uses KVM. That
-element needs libvirt 8.2 or later.
+For an existing port, --libvirt adds that user, and does not disconnect the guest. A
+saved port gets its user only with --save. For a QEMU before 10.0, the XML includes
+<qemu:override>, without which QEMU 7.2 crashes unless it uses KVM. That element needs
+libvirt 8.2 or later.
 
 With --libvirt and --dial, the port of a gateway that runs as root or as the service
 listens anyway, unless you have let QEMU's user create a socket beside the control
