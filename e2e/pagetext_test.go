@@ -56,10 +56,11 @@ var (
 )
 
 // instructions returns a page's commands in order: the lines of sh blocks, the lines of console
-// blocks that have a prompt, and inline code that starts with a known program.
+// blocks that have a prompt, and inline code that starts with a known program. A reference to the help is not a step.
 func instructions(page string) (all []instruction) {
 	for _, m := range pagePart.FindAllStringSubmatch(page, -1) {
-		if span := strings.Join(strings.Fields(m[3]), " "); invocation.MatchString(span) {
+		span := strings.Join(strings.Fields(m[3]), " ")
+		if invocation.MatchString(span) && !strings.HasPrefix(span, "sheaf help ") {
 			all = append(all, instruction{text: span})
 		}
 		language, on := m[1], ""
@@ -100,7 +101,7 @@ func pagesInstructions(t *testing.T, paths ...string) (all []instruction) {
 }
 
 func TestInstructions(t *testing.T) {
-	got := instructions("Try `sheaf\nstatus`, not `no secrets`.\n```sh\nfrob \\\n  -x   # why\n```\n```console\n$ make demo\nits output\n```\n" +
+	got := instructions("Try `sheaf\nstatus`, not `no secrets` or `sheaf help up`.\n```sh\nfrob \\\n  -x   # why\n```\n```console\n$ make demo\nits output\n```\n" +
 		"```toml\n[tun]\nmtu = 1400\n```\n```sh\n# on a client\ntee f <<EOF\na = 1\n\nEOF\n```\n")
 	want := []instruction{{"sheaf status", ""}, {"frob \\\n  -x", ""}, {"make demo", ""}, {"tee f <<EOF\na = 1\n\nEOF", "a client"}}
 	if !slices.Equal(got, want) {
