@@ -296,7 +296,7 @@ func TestAdoptedTLSFollowsRenewals(t *testing.T) {
 	wantDecrypted(hubAddress)
 	l.hub.WantOutput("sheaf doctor", `adoption +gw.example.net:8883: /etc/letsencrypt/live/gw/fullchain.pem expires on`)
 
-	l.hub.WantOutput("sheaf set adopt-=gw.example.net:8883; ls /etc/sheaf", "forgotten its certificate.*\nkey\nsheaf.toml\n")
+	l.hub.WantOutput("sheaf set adopt-=gw.example.net:8883; ls /etc/sheaf", "forgotten its certificate.*\nkey\nsheaf.join\nsheaf.toml\n")
 	l.hub.Finish(copier, false)
 	l.awaitSource(dial, siteAddress)
 }
