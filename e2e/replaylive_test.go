@@ -56,7 +56,7 @@ func TestReplayLive(t *testing.T) {
 		}
 	}
 	text, err := os.ReadFile(page)
-	for _, want := range []string{"plant/state", site.Host4.String(), "EUR", "current setting"} {
+	for _, want := range []string{"plant/state", site.Host4.String(), "EUR", "as in the other sections"} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("no %q in the page: %v", want, err)
 		}
