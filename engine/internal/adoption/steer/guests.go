@@ -54,13 +54,8 @@ func (s *Site) ignores(v *server, client netip.Addr) bool {
 // planGuests makes the packet path follow the guests of a server's plan. The caller holds the site's lock.
 func (s *Site) planGuests(v *server) {
 	var confined []netip.Prefix
-	hasGuests := false
 	for _, source := range v.plan.Sources {
-		if !v.guests.Cover(source) {
-			continue
-		}
-		hasGuests = true
-		if s.cfg.Paths != nil && s.cfg.Paths.IsConfined(source.Addr()) {
+		if v.guests.Cover(source) && s.cfg.Paths != nil && s.cfg.Paths.IsConfined(source.Addr()) {
 			confined = append(confined, source)
 		}
 	}
@@ -70,7 +65,6 @@ func (s *Site) planGuests(v *server) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.confined = confined
-	v.hasServedGuests = v.hasServedGuests || hasGuests
 }
 
 // carriesAlone reports whether a client uses the tunnel although the server has been given back to the host. That is so

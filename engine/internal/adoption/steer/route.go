@@ -75,12 +75,7 @@ func (s *Site) HasServers() bool { return s != nil && len(*s.servers.Load()) > 0
 // because the packets that end a connection arrive after a fall-back. The site may be nil.
 func (s *Site) Has(address netip.AddrPort) bool {
 	v := s.server(address)
-	if v == nil {
-		return false
-	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return v.sources != nil || v.hasServedGuests
+	return v != nil && v.hasHadSources.Load()
 }
 
 // Carries reports whether new connections to a server use the tunnel. The site may be nil.

@@ -71,6 +71,10 @@ type server struct {
 	rounds int
 	due    time.Duration
 
+	// hasHadSources is set once a plan has had sources. After a restart, the hub reports their lost connections at
+	// once, which may be before the server enters the tunnel.
+	hasHadSources atomic.Bool
+
 	// mu guards the fields below, which the packet path uses. Only the holder of the site's lock changes phase and sources.
 	mu      sync.Mutex
 	phase   phase
@@ -79,9 +83,6 @@ type server struct {
 	tried   time.Duration
 	// confined has the plan's sources whose guests lack a direct path. Only the holder of the site's lock changes it.
 	confined []netip.Prefix
-	// hasServedGuests is set once a plan has had guests. After a restart, the hub reports their lost connections at
-	// once, which may be before the server enters the tunnel.
-	hasServedGuests bool
 	// foreign is the source address of a SYN that no rule should have selected. foreignAt is when that SYN arrived.
 	foreign   netip.Addr
 	foreignAt time.Duration

@@ -124,6 +124,9 @@ func (s *Site) replan() {
 		}
 		v.isNew = v.isNew || s.ctx != nil && v.plan.Server != p.Server
 		v.plan, v.retired = p, 0
+		if len(p.Sources) > 0 {
+			v.hasHadSources.Store(true)
+		}
 	}
 	for _, v := range servers {
 		s.planGuests(v)

@@ -267,6 +267,21 @@ func TestWaitForALullIsBounded(t *testing.T) {
 	})
 }
 
+// A restarted site hears from its hub of the lost connections at once, which may be before the server has entered.
+func TestHubMaySendBeforeTheServerEnters(t *testing.T) {
+	for _, isDeclined := range []bool{false, true} {
+		s := New(Config{Clock: func() time.Duration { return 1 }, Log: slog.New(slog.DiscardHandler), OnProblem: func() {}})
+		survey := newSurvey(broker)
+		if isDeclined {
+			survey.Subnets = nil
+		}
+		s.Configure(survey)
+		if s.Has(broker) == isDeclined || s.Carries(broker) {
+			t.Errorf("declined: %v; the hub may send: %v; the tunnel carries: %v", isDeclined, s.Has(broker), s.Carries(broker))
+		}
+	}
+}
+
 func TestGivingBack(t *testing.T) {
 	runSite(t, nil, func(s *testSite) {
 		s.open()
