@@ -3,7 +3,6 @@ package doctor
 import (
 	"context"
 	"fmt"
-	"maps"
 	"net/netip"
 	"slices"
 
@@ -31,8 +30,7 @@ func (d *doctor) checkDirectReplies() {
 		p := &d.cfg.Peers[i]
 		for _, subnet := range config.List(p.Allowed) {
 			j := slices.IndexFunc(servers, func(s netip.AddrPort) bool { return s.Addr().Is4() == subnet.Addr().Is4() })
-			isMapped := slices.Contains(slices.Collect(maps.Values(p.Map)), subnet.String())
-			if j < 0 || p.Endpoint != "" || isMapped || !addrscope.IsPublic(subnet.Addr()) {
+			if j < 0 || p.Endpoint != "" || isMapped(p, subnet) || !addrscope.IsPublic(subnet.Addr()) {
 				continue
 			}
 			arguments := fmt.Sprint(display.ShellQuote(p.Name), " ", subnet)
