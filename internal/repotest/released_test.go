@@ -10,17 +10,17 @@ import (
 // namedPages lists the pages that released programs name in their messages, help, units and example files,
 // with the sections that those messages quote. This command finds the candidates of a release:
 //
-//	git grep 'docs/[a-z-]*\.md' COMMIT -- ':!*.md' ':!*_test.go'
+//	git grep 'docs/[a-z/-]*\.md' COMMIT -- ':!*.md' ':!*_test.go'
 var namedPages = map[string][]string{
 	"adoption.md":          {"VPNs and policy rules"},
 	"cloud.md":             {"Other services", "Upstream failures"},
 	"commands.md":          nil,
 	"configuration.md":     nil,
 	"enrolment.md":         nil,
-	"existing-fleet.md":    {"A gateway beside the router"},
-	"getting-started.md":   nil,
+	"existing-fleet.md":    {"A gateway beside the router", "VPNs and policy rules"},
+	"getting-started.md":   {"A broker on the hub"},
 	"guarantees.md":        nil,
-	"hubs.md":              nil,
+	"hubs.md":              {"Size a hub"},
 	"install.md":           nil,
 	"kubernetes.md":        nil,
 	"lower-the-bill.md":    nil,
@@ -42,6 +42,14 @@ var namedPages = map[string][]string{
 	"tuning.md":            {"CPU", "Memory", "Size a hub"},
 	"vm.md":                nil,
 	"watching.md":          nil,
+
+	"reference/configuration.md": nil,
+	"reference/fleet.md":         nil,
+	"reference/guarantees.md":    nil,
+	"reference/monitoring.md":    nil,
+	"reference/recordings.md":    nil,
+	"reference/routing.md":       {"DDS and ROS 2", "Userspace mode"},
+	"reference/tuning.md":        {"CPU", "Memory"},
 }
 
 // TestDocsNamedByReleases checks that the reader of an earlier release's message finds the subject that it names,
