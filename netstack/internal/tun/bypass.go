@@ -4,6 +4,7 @@ package tun
 
 import (
 	"cmp"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -125,7 +126,7 @@ func (b bypass) rules(e Exemption) (rules []*netlink.Rule) {
 			continue
 		}
 		r := netlink.NewRule()
-		r.Family, r.Table, r.Priority, r.IPProto = f, int(b.table), bypassPriority, int(e.Proto)
+		r.Family, r.Table, r.Priority, r.IPProto = f, int(b.table), bypassPriority, ruleProtocol(e.Proto)
 		r.IifName = "lo" // This excludes forwarded packets.
 		r.Src, r.Sport = selectEnd(e.Local)
 		r.Dst, r.Dport = selectEnd(e.Remote)
@@ -133,6 +134,10 @@ func (b bypass) rules(e Exemption) (rules []*netlink.Rule) {
 	}
 	return rules
 }
+
+// ruleProtocol returns the IPProto of a rule. Package netlink writes and reads that field as four bytes in the host's
+// order, but FRA_IP_PROTO has only one, so a big-endian kernel would otherwise get zero.
+func ruleProtocol(proto uint8) int { return int(binary.NativeEndian.Uint32([]byte{proto, 0, 0, 0})) }
 
 // inertRule matches nothing, because the local table comes first. The reverse path check sees ports
 // only if some rule needs them for incoming packets (fib_rule_requires_fldissect in the kernel).

@@ -138,7 +138,7 @@ func (p *policy) flows(af int) (flows []flow) {
 			continue
 		}
 		f := flow{proto: unix.IPPROTO_TCP}
-		if rule.IPProto == unix.IPPROTO_UDP {
+		if rule.IPProto == ruleProtocol(unix.IPPROTO_UDP) {
 			f.proto = unix.IPPROTO_UDP
 		}
 		if rule.Dport != nil {
