@@ -161,6 +161,28 @@ func TestMeteredLaneKeepsItsSlices(t *testing.T) {
 	}
 }
 
+// The model needs about 3 % of a slow core for these batches. A metered link is worth that, even if it delays a sensor.
+func TestMeteredRouterModelsBatchesBesideASensor(t *testing.T) {
+	cost := func(metered, hasSensor bool) (bytes int) {
+		s := newLargeSender(t)
+		s.pair = newPair(t, Config{Metered: metered})
+		s.perByte = 100 * time.Microsecond
+		r := rand.New(rand.NewPCG(1, 1))
+		for i := range 120 {
+			if hasSensor && i%60 == 0 {
+				s.small(0, 2)
+			}
+			bytes += s.publish(time.Second, readings(r, 7000))
+		}
+		return bytes
+	}
+
+	alone, beside, unmetered := cost(true, false), cost(true, true), cost(false, true)
+	if beside > alone*21/20 || unmetered < alone*11/10 {
+		t.Errorf("%d bytes alone, %d beside a sensor, and %d without the metered profile", alone, beside, unmetered)
+	}
+}
+
 func TestRouterSkipsChanceCopies(t *testing.T) {
 	const size = 60_000
 	noisy := func(r *rand.Rand) []byte { return samples(r, size, 5) }
