@@ -2,6 +2,7 @@ package aggregate
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -152,7 +153,10 @@ type EventStats struct {
 	LinkPackets float64
 
 	mergedInto *EventStats // mergedInto is the Rest entry that took over the counts, if the topic was evicted.
+	debit      uint64      // debit is the part of BytesIn that no longer protects the topic from eviction.
 }
+
+func (e *EventStats) credit() uint64 { return e.BytesIn - e.debit }
 
 func (e *EventStats) add(o *EventStats) {
 	e.Messages += o.Messages
@@ -178,15 +182,37 @@ func (s *Stats) of(key EventKey) *EventStats {
 		s.Messages = make(map[EventKey]*EventStats)
 	}
 	if len(s.Messages) >= maxEvents && key.Event != "" {
-		s.prune()
+		s.prune(keptEvents)
 	}
 	e := &EventStats{}
 	s.Messages[key] = e
 	return e
 }
 
-// prune evicts all but the keptEvents topics with the most bytes.
-func (s *Stats) prune() {
+// KeepTopics adds all but the n heaviest topics to the Rest of their message type, and frees their memory. It serves
+// a program that runs for long, and that needs a smaller bound than the built-in one of 16,384 topics.
+//
+// As in the Misra-Gries algorithm, each call lowers the weight of the remaining topics by that of the heaviest evicted
+// one, so old topics cannot keep a new one out for good. Their counters do not change.
+func (s *Stats) KeepTopics(n int) {
+	if len(s.Messages) <= n {
+		return
+	}
+
+	debit := s.prune(max(n, 0))
+	for k, e := range s.Messages {
+		if k.Event != "" {
+			e.debit += debit
+		}
+	}
+
+	// A map keeps its size after deletions, and so does a clone.
+	s.Messages = maps.Collect(maps.All(s.Messages))
+	s.parts = nil
+}
+
+// prune evicts all but the n topics with the most credit, and returns the highest credit among the evicted ones.
+func (s *Stats) prune(n int) (evicted uint64) {
 	keys := make([]EventKey, 0, len(s.Messages))
 	for k := range s.Messages {
 		if k.Event != "" {
@@ -194,15 +220,17 @@ func (s *Stats) prune() {
 		}
 	}
 	slices.SortFunc(keys, func(a, b EventKey) int { // Ties are broken, so that the result is deterministic.
-		return cmp.Or(cmp.Compare(s.Messages[b].BytesIn, s.Messages[a].BytesIn),
+		return cmp.Or(cmp.Compare(s.Messages[b].credit(), s.Messages[a].credit()),
 			cmp.Compare(a.Protocol, b.Protocol), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Event, b.Event))
 	})
-	for _, k := range keys[min(len(keys), keptEvents):] {
+	for _, k := range keys[min(len(keys), n):] {
 		rest := s.of(EventKey{Protocol: k.Protocol, Name: k.Name, Rest: true})
 		e := s.Messages[k]
+		evicted = max(evicted, e.credit())
 		rest.add(e)
 		*e = EventStats{mergedInto: rest}
 		delete(s.Messages, k)
 	}
 	clear(s.parts)
+	return evicted
 }

@@ -182,3 +182,35 @@ func TestKindsNeedNoPlace(t *testing.T) {
 		t.Errorf("%d kinds and two events", len(s.Messages))
 	}
 }
+
+func TestKeepTopicsLetsANewHeavyTopicIn(t *testing.T) {
+	const kept = 10
+	var s Stats
+	var want uint64
+	count := func(topic string, bytes uint64) {
+		s.of(EventKey{Event: topic}).BytesIn += bytes
+		want += bytes
+	}
+
+	for i := range kept {
+		count(fmt.Sprint("old/", i), 1000)
+	}
+	s.KeepTopics(kept)
+	if s.Messages[EventKey{Rest: true}] != nil {
+		t.Error("a topic was evicted at the bound")
+	}
+
+	// In no round does the new topic reach an old one.
+	for round := range 20 {
+		count("new", 100)
+		count(fmt.Sprint("numbered/", round), 1)
+		s.KeepTopics(kept)
+	}
+	var got uint64
+	for _, e := range s.Messages {
+		got += e.BytesIn
+	}
+	if e := s.Messages[EventKey{Event: "new"}]; e == nil || len(s.Messages) != kept+1 || got != want {
+		t.Errorf("%d rows have %d of %d bytes, and the new topic has %+v", len(s.Messages), got, want, e)
+	}
+}
