@@ -48,7 +48,8 @@ func TestSheddingConverges(t *testing.T) {
 		sites, waiting = append(sites, b), append(waiting, b)
 	}
 	for epochs := 0; len(waiting) > 0; epochs, waiting = epochs+1, waiting[1:] {
-		if epochs > len(sites)*(maxShrinks+1) {
+		// The first epoch that ends keeps the size of the tables.
+		if epochs > len(sites)*(maxShrinks+2) {
 			t.Fatalf("%d sites still wait after %d epochs", len(waiting), epochs)
 		}
 		b := waiting[0]
