@@ -121,6 +121,9 @@ type Memory struct {
 	RefusesPeers bool `json:"refuses_peers,omitempty"`
 	// RefusesSplit is set while split mode has no room for a further connection of any peer.
 	RefusesSplit bool `json:"refuses_split,omitempty"`
+	// FreesTables is set if a lack of memory has freed a peer's compression tables, or kept them small, in the last
+	// five minutes. More memory would then save bytes.
+	FreesTables bool `json:"frees_tables,omitempty"`
 }
 
 // Month reports the cost of all transports in both directions, across restarts. Its bytes are the sum of

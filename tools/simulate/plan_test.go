@@ -56,6 +56,8 @@ type plan struct {
 	// draining is how much longer a gateway may take to stop, for hosts with a backlog.
 	draining  time.Duration
 	unnoticed bool // unnoticed means that no epoch may end, and no packet may be dropped or refused.
+	// exceedsMemory means that a memory limit may end epochs.
+	exceedsMemory bool
 
 	tap func(at time.Duration, packet []byte) // tap, if set, borrows each packet that a host sends.
 	bug func(s *site, packet []byte)          // bug, if set, delivers packets in place of the gateway, to plant a violation.

@@ -193,7 +193,8 @@ func (p *process) Handle(_ context.Context, r slog.Record) error {
 	for _, err := range []error{
 		engine.ErrPeer, engine.ErrOwn, tunnel.ReasonCorrupt, tunnel.ReasonMalformed, tunnel.ReasonLimit, tunnel.ReasonVersion,
 	} {
-		if strings.Contains(line, err.Error()) {
+		isExpected := err == tunnel.ReasonLimit && p.site.w.plan.exceedsMemory
+		if strings.Contains(line, err.Error()) && !isExpected {
 			p.site.w.find(blame, "%s", line)
 		}
 	}

@@ -20,7 +20,28 @@ const marginShare = 32
 
 // A Pool is the memory that connections share. It is safe for concurrent use. A nil Pool has no limit
 // and counts nothing.
-type Pool struct{ limit, reserved, buffered atomic.Int64 }
+type Pool struct {
+	limit, reserved, buffered atomic.Int64
+	onDemand                  atomic.Pointer[func()]
+}
+
+// OnDemand sets a function that may raise the limit. It is called before a reservation is judged, and by StreamRoom.
+func (p *Pool) OnDemand(f func()) { p.onDemand.Store(&f) }
+
+func (p *Pool) demand() {
+	if p == nil {
+		return
+	}
+	if f := p.onDemand.Load(); f != nil {
+		(*f)()
+	}
+}
+
+// StreamLimit returns how much of a pool of the given size may be used before it refuses streams.
+func StreamLimit(size int64) int64 { return size - 2*size/marginShare }
+
+// connectionLimit is like StreamLimit for the other connections.
+func connectionLimit(size int64) int64 { return size - size/marginShare }
 
 // weigh returns how much of the limit reservations take. They cover a connection that is stalled in both
 // directions. A slow link or a host that does not read stalls only one, which needs two thirds of that.
@@ -33,33 +54,36 @@ func (p *Pool) SetLimit(bytes int64) { p.limit.Store(bytes) }
 func (p *Pool) Used() int64 { return weigh(p.reserved.Load()) + p.buffered.Load() }
 
 // Room returns the most that Reserve would grant now. It is negative if the pool is overfull.
-func (p *Pool) Room() int64 { return p.room(1) }
+func (p *Pool) Room() int64 { return p.room(connectionLimit) }
 
 // StreamRoom is like Room for ReserveStream.
-func (p *Pool) StreamRoom() int64 { return p.room(2) }
+func (p *Pool) StreamRoom() int64 {
+	p.demand()
+	return p.room(StreamLimit)
+}
 
-func (p *Pool) room(margins int64) int64 {
+func (p *Pool) room(usable func(size int64) int64) int64 {
 	if p == nil {
 		return Unlimited
 	}
-	limit := p.limit.Load()
-	available := limit - margins*limit/marginShare - p.buffered.Load()
+	available := usable(p.limit.Load()) - p.buffered.Load()
 	return available*3/2 - p.reserved.Load() // The factor is the inverse of that in weigh.
 }
 
 // Reserve takes n bytes for a new connection until they are released, and reports whether there was room.
-func (p *Pool) Reserve(n int64) bool { return p.reserve(n, (*Pool).Room) }
+func (p *Pool) Reserve(n int64) bool { return p.reserve(n, connectionLimit) }
 
 // ReserveStream is like Reserve for a stream of split mode. It fails earlier, because the client can use
 // packet mode instead, whereas a client that a stack refuses has no other way.
-func (p *Pool) ReserveStream(n int64) bool { return p.reserve(n, (*Pool).StreamRoom) }
+func (p *Pool) ReserveStream(n int64) bool { return p.reserve(n, StreamLimit) }
 
-func (p *Pool) reserve(n int64, room func(*Pool) int64) bool {
+func (p *Pool) reserve(n int64, usable func(size int64) int64) bool {
 	if p == nil {
 		return true
 	}
 	p.reserved.Add(n)
-	if room(p) < 0 {
+	p.demand()
+	if p.room(usable) < 0 {
 		p.Release(n)
 		return false
 	}

@@ -33,6 +33,7 @@ type epoch struct {
 	transport estimate.Transport // transport describes the packets that carry the stream.
 	notes     bool               // notes is set if the lane and the peer have them.
 	overTCP   bool               // overTCP is set if the rules of SPEC.md 19 apply.
+	inherited int                // inherited is the memory of the topics that earlier epochs have sent.
 	expanding chan struct{}      // expanding is a lock that a reader holds until it has delivered.
 	woken     chan struct{}      // woken makes the writer poll the core.
 
@@ -59,7 +60,7 @@ type epoch struct {
 func newEpoch(l *Lane, s Stream, d datagrams, cfg aggregate.Config, version uint8) (*epoch, error) {
 	e := &epoch{
 		lane: l, stream: s, datagrams: d, observer: newObserver(l, &cfg), tally: l.counters.NewFrameCounter(s.Overhead()),
-		woken: make(chan struct{}, 1), expanding: make(chan struct{}, 1),
+		woken: make(chan struct{}, 1), expanding: make(chan struct{}, 1), inherited: l.retiredMemory(),
 	}
 	carrier := tunnel.QUIC
 	if t, ok := s.(*tunnel.Lane); ok {
@@ -96,6 +97,7 @@ func (e *epoch) wake() {
 // countSent counts a frame that the core has sent. The caller holds mu.
 func (e *epoch) countSent(now time.Duration, f lanecore.Frame, arrivals []lanecore.Arrival) {
 	e.tally.Sent(now, f, arrivals)
+	e.boundTopics()
 	e.endFrame(now, tunnel.Sent, f.Size, f.Packets)
 }
 
@@ -120,7 +122,7 @@ func (e *epoch) postponeStall() {
 func (e *epoch) chargeMemory() {
 	l, m := e.lane, e.codec.Memory()
 	m.Received += int(e.buffered.Load()) + l.flows.held() + e.observer.held()
-	m.Sent += l.Queue.Memory()
+	m.Sent += l.Queue.Memory() + e.inherited
 	if m != e.memory {
 		e.memory = m
 		l.Budget.Hold(l.Class, m)

@@ -102,7 +102,7 @@ func TestTotalsKeepMessages(t *testing.T) {
 		stats.Packets, stats.Messages = 3, map[aggregate.EventKey]*aggregate.EventStats{{Event: "plant/4"}: {Messages: 5}}
 		e := &epoch{lane: l, codec: lane, core: lanecore.New(lanecore.Config{Codec: lane}), tally: l.counters.NewFrameCounter(0)}
 		e.tally.Received(0, lanecore.Frame{Packets: 7}, 0)
-		l.retire(e)
+		l.retire(e, nil)
 	}
 	all := l.Snapshot(nil)
 	sent, got := all.Sent, all.Received

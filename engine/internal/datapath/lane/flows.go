@@ -11,6 +11,9 @@ import (
 // streamBytes is the memory of one entry of peerFlows, in a map that has just grown.
 const streamBytes = 112
 
+// minFlows is how many flows stay when a hub frees a peer's tables. Closed ones would otherwise keep that peer heavy.
+const minFlows = 256
+
 // resetBatch is how many resets are delivered together. It bounds their buffer at 4 kB.
 const resetBatch = 64
 

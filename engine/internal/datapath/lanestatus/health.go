@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,6 +16,9 @@ import (
 const (
 	// Flaps is how many short epochs in a row, with one run of the peer, make a lane unstable.
 	Flaps = 3
+	// maxCloses is how many short epochs in a row the peer may close without a reason, as a hub does over TCP while it
+	// shrinks a site's tables. Further ones count as failures, because a proxy on the path can close them too.
+	maxCloses = 6
 	// maxEnds is how many ended epochs a lane remembers.
 	maxEnds = 8
 	// up is the value of Health.downSince while the lane can carry packets.
@@ -34,6 +38,7 @@ type Health struct {
 	began    time.Duration     // began is when the latest epoch began.
 	steady   time.Duration     // steady is how long it must last to count as healthy.
 	short    int               // short counts consecutive epochs that did not.
+	closes   int               // closes counts those that the peer has closed without a reason.
 	failures int               // failures counts consecutive failed handshakes.
 	ended    error             // ended is why the last epoch or handshake ended.
 	ends     []status.EpochEnd // ends is newest first. It is replaced and never modified.
@@ -66,6 +71,7 @@ func (h *Health) PeerRestarted() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.short = 0
+	h.closes = 0
 }
 
 // End records why an epoch or handshake ended, and returns how many have failed in a row. An epoch that either
@@ -82,8 +88,13 @@ func (h *Health) End(now time.Duration, cause error) (repeats int) {
 	}
 	if now-h.began >= h.steady {
 		h.short = 0
+		h.closes = 0
 	}
-	if !errors.Is(cause, tunnel.ReasonClosed) {
+	switch {
+	case errors.Is(cause, tunnel.ReasonClosed):
+	case errors.Is(cause, io.EOF) && h.closes < maxCloses:
+		h.closes++
+	default:
 		h.short++
 	}
 	end := status.EpochEnd{At: time.Now(), Lasted: now - h.began, Why: fmt.Sprintf("%.300v", cause)}

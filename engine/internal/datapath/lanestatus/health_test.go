@@ -3,6 +3,7 @@ package lanestatus
 import (
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 	"time"
@@ -66,6 +67,22 @@ func TestEpochsThatEndOnPurposeAreNoFlaps(t *testing.T) {
 		if err := h.Fault(3); err != nil {
 			t.Errorf("closed by the peer: %t: %v", remote, err)
 		}
+	}
+}
+
+func TestOnlyRepeatedClosesAreFlaps(t *testing.T) {
+	var h Health
+	closed := fmt.Errorf("read: %w", io.EOF)
+	for n := 1; n <= maxCloses+Flaps; n++ {
+		h.Begin(0, steady)
+		if got, want := h.End(1, closed), max(n-maxCloses, 0); got != want {
+			t.Errorf("%d closes count as %d failures, want %d", n, got, want)
+		}
+	}
+
+	h.Begin(0, steady)
+	if got := h.End(steady, closed); got != 0 {
+		t.Errorf("the close of an epoch that has lasted counts as %d failures", got)
 	}
 }
 

@@ -28,12 +28,20 @@ func (b *Budget) Admit() bool {
 	l := b.process
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
+	l.reclaim()
+	if b.committed == 0 && !b.wasAdmitted && l.mayOverfill() {
+		l.probation.refusesNewcomers = true
+		l.refused++
+		return false
+	}
 	if b.committed == 0 && l.isFull() {
 		l.refused++
 		return false
 	}
 	if !b.admitted {
 		b.admitted = true
+		b.wasAdmitted = true
 		l.admitted++
 	}
 	delete(l.idle, b)
@@ -42,25 +50,28 @@ func (b *Budget) Admit() bool {
 }
 
 // isFull reports whether a further peer would be refused. The caller holds mu.
-func (l *ProcessBudget) isFull() bool { return l.committed > 0 && !l.fitsPeer(l.limit) }
+func (l *ProcessBudget) isFull() bool {
+	return l.committed > 0 && !l.fitsPeer(l.limit, 0, l.untracked())
+}
 
-// fitsPeer reports whether there would be room for a further peer under the given limit. The caller holds mu.
-func (l *ProcessBudget) fitsPeer(limit int64) bool {
+// fitsPeer reports whether there would be room for a further peer under the given limit, if the tables grew by
+// some bytes and the rest of the process needed untracked bytes. The caller holds mu.
+func (l *ProcessBudget) fitsPeer(limit, growth, untracked int64) bool {
 	if limit == 0 {
 		return true
 	}
-	if l.committed+reservedBytes > admissible(limit) {
+	if l.committed+growth+reservedBytes > admissible(limit) {
 		return false
 	}
-	used := l.tracked()
+	used := l.tracked() + growth
 	if l.admitted >= minPeers {
-		used += l.untracked()
+		used += untracked
 	}
 	return used+reservedBytes <= admitLevel.of(limit)
 }
 
 // admissible returns the part of a memory limit that the peers alone may fill. Shedding starts at 12/16,
-// so a newcomer never costs a connected peer its state.
+// so a newcomer never costs a light peer its state.
 func admissible(limit int64) int64 { return limit / 16 * 11 }
 
 // Crowded reports whether reservations fill nearly all that they may. Memory that is released then
@@ -68,14 +79,15 @@ func admissible(limit int64) int64 { return limit / 16 * 11 }
 func (l *ProcessBudget) Crowded() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return !l.fitsPeer(l.limit - l.limit/8)
+	return !l.fitsPeer(l.limit-l.limit/8, 0, l.untracked())
 }
 
-// Expire releases the reservations of peers that have had no epoch for reservationTime. It must be
-// called regularly, and visits only those peers.
+// Expire releases the reservations of peers that have had no epoch for reservationTime. It also frees or
+// restores the tables whose time has come. It must be called regularly.
 func (l *ProcessBudget) Expire(now time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.now = now
 	for b, deadline := range l.idle {
 		if deadline == 0 {
 			l.idle[b] = now + reservationTime
@@ -85,6 +97,11 @@ func (l *ProcessBudget) Expire(now time.Duration) {
 			l.update(b)
 		}
 	}
+
+	l.reviewProbation()
+	l.incurable = noShortage // An exemption may have ended.
+	l.reclaim()
+	l.restore()
 }
 
 // shrunk returns the limits of a peer that has been shed the given number of times.

@@ -24,10 +24,13 @@ const (
 var (
 	// ErrMemory matches the error of an epoch that was ended to free memory.
 	ErrMemory = fmt.Errorf("memory: %w", tunnel.ReasonLimit)
+	// ErrReclaimed ends an epoch whose tables make room for other peers or connections. Unlike ErrMemory, it is routine.
+	ErrReclaimed = fmt.Errorf("the tables were freed to make room: %w", tunnel.ReasonClosed)
 
 	errBudget    = fmt.Errorf("%w: the peer exceeded its budget", ErrMemory)
 	errNewBudget = errors.New("the peer's memory budget was changed")
 	errLargest   = fmt.Errorf("%w: the process is near its limit and this peer uses the most", ErrMemory)
+	errRestored  = fmt.Errorf("the tables return to their full size: %w", tunnel.ReasonClosed)
 )
 
 // defaultLimits are the lanes' limits under the default budget.
@@ -60,16 +63,20 @@ type Budget struct {
 	lanes   [tunnel.NumClasses]laneUsage
 	ended   uint64 // ended counts the epochs that were ended to free memory.
 
-	admitted  bool
-	committed int64 // committed is the peer's part of the process budget's figure.
-	shrinks   int   // shrinks counts how often the peer has been shed.
-	wanted    int64 // wanted is the most that it held on those occasions.
+	admitted    bool
+	wasAdmitted bool  // wasAdmitted stays set when the reservation ends.
+	committed   int64 // committed is the peer's part of the process budget's figure.
+	refill      int64 // refill is its part of probation.refill.
+	tableHistory
 }
 
 type laneUsage struct {
 	aggregate.Memory
-	cancel func(error) // cancel is nil between epochs and after it has been called.
+	cancel   func(error) // cancel is nil between epochs and after it has been called.
+	isShrunk bool        // isShrunk is set if the epoch has proposed smaller tables than the configured ones.
 }
+
+func (u *laneUsage) held() int64 { return int64(u.Received + u.Sent) }
 
 // SetSize sets the budget in bytes, or to the default for 0, and the sizes within it.
 // A change ends the running epochs, because their limits were negotiated for the old values.
@@ -86,10 +93,18 @@ func (b *Budget) SetSize(bytes int64, sizes Sizes) {
 func (b *Budget) Limits(class tunnel.Class) wire.Limits {
 	b.process.mu.Lock()
 	defer b.process.mu.Unlock()
-	if l := b.process; l.limit == 0 || l.tracked()+b.wanted < l.limit/2 {
-		b.shrinks, b.wanted = 0, 0
+
+	// A hub may have room only for a moment, because several peers are between two epochs. Unless it is half empty and
+	// this is the first attempt, it leaves the tables to restore.
+	l := b.process
+	isHalfEmpty := l.limit == 0 || l.tracked()+b.wanted < l.limit/2
+	mayReturn := isHalfEmpty && (!b.admitted || b.returns == 0)
+	if b.shrinks > 0 && mayReturn && b.hasRoomToGrow(0) {
+		b.noteRestored(l.now)
 	}
-	return shrunk(b.sizes.Limits(b.size, class), b.shrinks)
+
+	b.lanes[class].isShrunk = b.shrinks > 0
+	return shrunk(b.sizes.Limits(b.size, class), min(b.shrinks, maxShrinks))
 }
 
 // Begin registers a lane's new epoch. The function cancel ends it and must not block.
@@ -100,7 +115,7 @@ func (b *Budget) Begin(class tunnel.Class, cancel func(error)) {
 }
 
 // Hold records a lane's current memory use. It ends the peer's epochs if they exceed
-// the budget, and those of the largest peer if the process is near its limit.
+// the budget, and those of the largest peers if the process is near its limit.
 func (b *Budget) Hold(class tunnel.Class, m aggregate.Memory) {
 	b.process.mu.Lock()
 	defer b.process.mu.Unlock()
@@ -109,6 +124,11 @@ func (b *Budget) Hold(class tunnel.Class, m aggregate.Memory) {
 	if b.sum().Received > b.size {
 		b.cancel(errBudget)
 	}
+
+	if b.isReclaimable(b.process.incurable) {
+		b.process.incurable = noShortage
+	}
+	b.process.reclaim()
 	b.process.shed(b)
 }
 
@@ -127,19 +147,24 @@ func (b *Budget) Status() status.PeerMemory {
 	return b.sum()
 }
 
-// cancel ends the peer's epochs. They leave the process budget immediately, so that no other
-// peer is shed for memory that is about to be freed.
+// cancel ends all epochs of the peer.
 func (b *Budget) cancel(cause error) {
+	b.cancelLanes(cause, func(*laneUsage) bool { return true })
+}
+
+// cancelLanes ends the selected epochs. They leave the process budget immediately, so that no other
+// peer is shed for memory that is about to be freed.
+func (b *Budget) cancelLanes(cause error, selects func(*laneUsage) bool) {
 	for i := range b.lanes {
-		if lane := &b.lanes[i]; lane.cancel != nil {
+		if lane := &b.lanes[i]; lane.cancel != nil && selects(lane) {
 			lane.cancel(cause)
 			lane.cancel = nil
 			if errors.Is(cause, ErrMemory) {
 				b.ended++
 			}
+			b.process.update(b)
 		}
 	}
-	b.process.update(b)
 }
 
 func (b *Budget) sum() status.PeerMemory {

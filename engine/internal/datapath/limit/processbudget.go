@@ -26,6 +26,13 @@ type ProcessBudget struct {
 	defaultPool int64
 	excess      int64  // excess is what the last measurement found beyond the peers and the connections.
 	refused     uint64 // refused counts the calls of Admit that have failed.
+
+	now time.Duration // now is the time of the last call of Expire.
+	// incurable is the shortage for which no peer was reclaimable. It keeps each frame from searching a full hub in vain.
+	incurable   shortage
+	reportUntil time.Duration // reportUntil is when the status stops saying that tables are freed.
+	reprieved   *Budget       // reprieved is the one peer that does not count against maxHeld, or nil.
+	probation   probation
 }
 
 // NewBudget returns a budget of the default size for one peer. It needs no release.
@@ -36,7 +43,15 @@ func (l *ProcessBudget) SetLimit(bytes int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.limit = bytes
+	l.connections.OnDemand(l.makeRoom)
 	l.resizePool()
+}
+
+// makeRoom keeps room for the next connection, however many arrive at once.
+func (l *ProcessBudget) makeRoom() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.reclaim()
 }
 
 // SetPeers sets the number of configured peers. The memory that they need to connect is never lent to others.
@@ -50,9 +65,12 @@ func (l *ProcessBudget) SetPeers(n int) {
 func (l *ProcessBudget) Status() status.Memory {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
+	staysFull := l.isFull() && l.nextToReclaim(l.shortage()) == nil
+	refusesPeers := l.admitted < l.configured && (staysFull || l.probation.refusesNewcomers)
 	return status.Memory{
 		Held: l.held, Peak: l.peak, Limit: l.limit, Peers: l.admitted, Used: l.tracked() + l.untracked(), Connections: l.connections.Used(),
-		Refused: l.refused, RefusesPeers: l.isFull() && l.admitted < l.configured,
+		Refused: l.refused, RefusesPeers: refusesPeers, FreesTables: l.now < l.reportUntil,
 	}
 }
 
@@ -61,8 +79,11 @@ func (l *ProcessBudget) update(b *Budget) {
 	var held int64
 	for _, lane := range b.lanes {
 		if lane.cancel != nil {
-			held += int64(lane.Received + lane.Sent)
+			held += lane.held()
 		}
+	}
+	if l.running[b] <= lightBytes {
+		b.heavySince = l.now
 	}
 	l.held += held - l.running[b]
 	l.peak = max(l.peak, l.held)
@@ -80,25 +101,10 @@ func (l *ProcessBudget) update(b *Budget) {
 	}
 	l.committed, l.lent = l.committed+b.committed, l.lent+b.loan()
 	l.resizePool()
+	l.probation.update(b)
 	if !b.admitted || held > 0 {
 		delete(l.idle, b)
 	} else if _, listed := l.idle[b]; !listed {
 		l.idle[b] = 0
-	}
-}
-
-// shed ends the epochs of the largest peers until the rest fit into maxHeld.
-// Their next epochs get smaller tables, so they do not fill the memory again.
-// The budget that has just grown loses a tie. The caller holds mu.
-func (l *ProcessBudget) shed(grown *Budget) {
-	for l.limit > 0 && l.held > l.maxHeld() {
-		largest := grown
-		for other, held := range l.running {
-			if held > l.running[largest] {
-				largest = other
-			}
-		}
-		largest.shrinks, largest.wanted = min(largest.shrinks+1, maxShrinks), max(largest.wanted, l.running[largest])
-		largest.cancel(errLargest)
 	}
 }

@@ -20,3 +20,8 @@ func TestFullMemoryFails(t *testing.T) {
 		t.Errorf("a hub that has room again: %q", got)
 	}
 }
+
+func TestFreedTablesOnlyWarn(t *testing.T) {
+	x := &trial{T: t, fakeHost: newFakeHost(t), status: &engine.Status{Memory: engine.MemoryStatus{FreesTables: true}}}
+	x.wantFinding("peers", "warn memory compression tables are freed to make room, so more memory would save bytes")
+}

@@ -8,6 +8,8 @@ import (
 	"sheaf/tools/sheaf/internal/base/display"
 )
 
+const raiseMemory = "raise memory.process or the memory of the service, container or host"
+
 // MemoryUse describes how much of the process's memory limit is taken.
 func MemoryUse(m status.Memory) string {
 	used := display.Size(float64(m.Used))
@@ -19,20 +21,31 @@ func MemoryUse(m status.Memory) string {
 
 // MemoryShortage returns what a gateway refuses for lack of memory, and the fix. Both are empty if it has room.
 func MemoryShortage(m status.Memory) (problem, fix string) {
-	const raise = "raise memory.process or the memory of the service, container or host"
 	switch {
 	case m.RefusesPeers && m.RefusesSplit:
-		return "further sites are refused, and new connections use packet mode", raise + ", or add a hub"
+		return "further sites are refused, and new connections use packet mode", raiseMemory + ", or add a hub"
 	case m.RefusesPeers:
-		return "further sites are refused", raise + ", or add a hub"
+		return "further sites are refused", raiseMemory + ", or add a hub"
 	case m.RefusesSplit:
-		return "new connections use packet mode", raise + ", and memory.connections if it is set"
+		return "new connections use packet mode", raiseMemory + ", and memory.connections if it is set"
 	}
 	return "", ""
 }
 
+// MemoryCost is like MemoryShortage for a lack of memory that only costs bytes.
+func MemoryCost(m status.Memory) (problem, fix string) {
+	if !m.FreesTables {
+		return "", ""
+	}
+	return "compression tables are freed to make room, so more memory would save bytes", raiseMemory
+}
+
 func (l *warnings) addMemory(m status.Memory) {
-	if problem, fix := MemoryShortage(m); problem != "" {
+	problem, fix := MemoryShortage(m)
+	if problem == "" {
+		problem, fix = MemoryCost(m)
+	}
+	if problem != "" {
 		*l = append(*l, Warning{Topic: TopicExamined, Text: advice.Textf("memory is full: %s", problem), Fix: advice.Plain(fix)})
 	}
 }

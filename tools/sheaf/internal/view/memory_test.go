@@ -12,6 +12,8 @@ func TestFullMemoryIsAWarning(t *testing.T) {
 		{RefusesPeers: true}:                     "memory is full: further sites are refused",
 		{RefusesSplit: true}:                     "memory is full: new connections use packet mode",
 		{RefusesPeers: true, RefusesSplit: true}: "memory is full: further sites are refused, and new connections use packet mode",
+		{RefusesPeers: true, FreesTables: true}:  "memory is full: further sites are refused",
+		{FreesTables: true}:                      "memory is full: compression tables are freed to make room, so more memory would save bytes",
 	} {
 		var got string
 		for _, w := range Warnings(&status.Gateway{Memory: m}) {
