@@ -8,11 +8,16 @@ import (
 
 // connect admits a site that holds some bytes beyond a light one. It returns nil if there is no room.
 func connect(t *testing.T, l *ProcessBudget, extra func(*Budget) int) *Budget {
+	return connectWith(l, extra, func(_ *Budget, err error) { t.Error(err) })
+}
+
+// connectWith is like connect for a site whose epoch may end.
+func connectWith(l *ProcessBudget, extra func(*Budget) int, ended func(*Budget, error)) *Budget {
 	b := l.NewBudget()
 	if !b.Admit() {
 		return nil
 	}
-	b.Begin(0, func(err error) { t.Error(err) })
+	b.Begin(0, func(err error) { ended(b, err) })
 	b.Hold(0, aggregate.Memory{Sent: reservedBytes - transportBytes + extra(b)})
 	return b
 }
@@ -61,11 +66,20 @@ func TestLoansLeaveRoomForConnections(t *testing.T) {
 
 func TestLoansLeaveRoomForAddedPeers(t *testing.T) {
 	l := &ProcessBudget{limit: 1 << 30}
-	first := connect(t, l, greedy)
+	// Only a full hub may end an epoch, and only to take a loan back.
+	ended := func(b *Budget, err error) {
+		if err != ErrReclaimed || b.loan() == 0 || !l.isFull() {
+			t.Error(err)
+		}
+	}
+	first := connectWith(l, greedy, ended)
 	if got := first.Spare(); got != defaultModel {
 		t.Errorf("a lone site may have %d bytes, want %d", got, defaultModel)
 	}
-	for peers := 2; connect(t, l, greedy) != nil; peers++ {
+	for peers := 2; connectWith(l, greedy, ended) != nil; peers++ {
+		if l.lent > l.limit/poolShare {
+			t.Fatalf("%d sites have borrowed %d bytes", peers, l.lent)
+		}
 		l.SetPeers(peers + 1)
 	}
 	if l.admitted < 1200 || l.lent > l.limit/poolShare || first.Spare() != 0 {
