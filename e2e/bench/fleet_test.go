@@ -87,8 +87,10 @@ func fleetSetups() []fleetSetup {
 	// Large messages also enlarge each site's codec, for which a full hub has no room.
 	records := []fleetScenario{{"records", (*fleetBench).measureLargestRecords}}
 	crowd := []fleetScenario{{"idle", (*fleetBench).measureCrowd}}
+	aged := []fleetScenario{{"year", (*fleetBench).measureAge}}
 	n := *fleetSites
 	return []fleetSetup{
+		{name: "aged", title: "aged sites", load: agedSites(n), size: n, gibibytes: 1, scenarios: aged},
 		{name: "metered", title: "metered sites", load: meteredSites, size: n, spare: 3 * n / 2, gibibytes: 1, scenarios: ordinary},
 		{name: "packet", title: "sites in packet mode", load: busySites, size: n, spare: 3 * n / 2, gibibytes: 1, scenarios: ordinary},
 		{name: "nat", title: "sites behind one NAT address", load: busySites, size: n, gibibytes: 1, oneAddress: true, scenarios: []fleetScenario{crash}},

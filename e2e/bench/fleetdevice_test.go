@@ -22,14 +22,15 @@ import (
 // A fleetDevice is an MQTT client that publishes numbered readings at QoS 1 while the fleet is talking.
 // If its connection breaks, it connects again and repeats the reading that was not acknowledged.
 type fleetDevice struct {
-	fleet        *fleet
-	address      netip.Addr
-	random       *rand.Rand
-	ticks        <-chan time.Time // ticks keeps the device's phase across connections.
-	acknowledged atomic.Int64     // acknowledged counts the readings, which are numbered from 1.
-	unconfirmed  []byte           // unconfirmed is the PUBLISH that awaits its PUBACK.
-	hasEcho      atomic.Bool
-	endTurn      func() // endTurn lets the next device log in.
+	fleet         *fleet
+	address       netip.Addr
+	random        *rand.Rand
+	ticks         <-chan time.Time // ticks keeps the device's phase across connections.
+	acknowledged  atomic.Int64     // acknowledged counts the readings, which are numbered from 1.
+	unconfirmed   []byte           // unconfirmed is the PUBLISH that awaits its PUBACK.
+	hasEcho       atomic.Bool
+	takesRequests bool
+	endTurn       func() // endTurn lets the next device log in.
 
 	mu sync.Mutex // mu guards at.
 	at deviceTimes
@@ -128,11 +129,14 @@ func (d *fleetDevice) serve(c net.Conn) {
 			awaitsAnswer = true
 			send(mqttclient.Encode(packets.NewControlPacket(packets.Pingreq)))
 		case reply := <-replies:
-			switch reply.(type) {
+			switch reply := reply.(type) {
 			case *packets.ConnackPacket:
 				awaitsAnswer = false
 				d.setTime(&d.at.connected, time.Now())
 				d.endTurn()
+				if d.takesRequests {
+					send(subscribePacket(requestPrefix(d.address) + "#"))
+				}
 				if d.unconfirmed != nil {
 					send(d.unconfirmed)
 				}
@@ -144,7 +148,11 @@ func (d *fleetDevice) serve(c net.Conn) {
 				d.setTime(&d.at.acknowledged, time.Now())
 			case *packets.SubackPacket:
 			case *packets.PublishPacket:
-				d.hasEcho.Store(true)
+				if d.takesRequests {
+					send(responsePacket(reply))
+				} else {
+					d.hasEcho.Store(true)
+				}
 			default:
 				return
 			}
@@ -175,6 +183,23 @@ func (d *fleetDevice) nextReading() []byte {
 	n := d.acknowledged.Load() + 1
 	payload := fmt.Appendf(nil, `{"at":%d,"celsius":%.1f,"humidity":%d,"sequence":%d}`, time.Now().UnixMilli(), 20+d.random.Float64(), 40+d.random.IntN(5), n)
 	return mqttclient.PublishPacket(uint16(n), d.topic(), payload)
+}
+
+// subscribePacket returns a SUBSCRIBE at QoS 0.
+func subscribePacket(filter string) []byte {
+	p := packets.NewControlPacket(packets.Subscribe).(*packets.SubscribePacket)
+	p.MessageID = 1
+	p.Topics = []string{filter}
+	p.Qoss = []byte{0}
+	return mqttclient.Encode(p)
+}
+
+// unconfirmedPacket returns a PUBLISH at QoS 0.
+func unconfirmedPacket(topic string, payload []byte) []byte {
+	p := packets.NewControlPacket(packets.Publish).(*packets.PublishPacket)
+	p.TopicName = topic
+	p.Payload = payload
+	return mqttclient.Encode(p)
 }
 
 // A fleetConsumer subscribes to all readings, beside the broker.

@@ -48,6 +48,8 @@ type fleetLoad struct {
 	IsCrowd   bool // IsCrowd means that the devices never publish, and that their broker runs on the hub's host.
 	// PerProcess limits the sites in one process, if it is not 0.
 	PerProcess int
+	// TakesRequests makes the first device of each site subscribe to requests, and answer them.
+	TakesRequests bool
 }
 
 // readings returns how many readings so many sites take in d.
@@ -100,6 +102,8 @@ type fleetOrder struct {
 	Sites   int // Sites is how many gateways must run.
 	Talking bool
 	Echo    bool // Echo makes each device send itself one large message, unless an earlier order has done so.
+	// Stop stops the gateways, and then ends the role without a report.
+	Stop bool
 	// The role waits until every site has connected after Since and is ready, but at most for Wait.
 	Since time.Time
 	Wait  time.Duration
@@ -177,6 +181,9 @@ type fleet struct {
 	tls     *tls.Config   // tls is nil if the devices do not use TLS.
 	echo    chan struct{} // The first order with Echo closes it.
 	logins  chan struct{} // logins has an element for each device of a crowd that is logging in for the first time.
+
+	ctx      context.Context // ctx ends when the gateways must stop.
+	gateways sync.WaitGroup
 }
 
 func runFleet(args fleetArgs) (struct{}, error) {
@@ -188,6 +195,9 @@ func runFleet(args fleetArgs) (struct{}, error) {
 	}
 	f := &fleet{fleetArgs: args, uplink: netem.NewLine(context.Background(), lab.RandomFor("uplink"), 1<<16)}
 	f.echo, f.logins = make(chan struct{}), make(chan struct{}, maxCrowdLogins)
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	f.ctx = ctx
 	startEcho := sync.OnceFunc(func() { close(f.echo) })
 	var err error
 	if args.TLS != withoutTLS {
@@ -203,6 +213,11 @@ func runFleet(args fleetArgs) (struct{}, error) {
 		lab.SignalReady()
 		var o fleetOrder
 		if orders.Decode(&o) != nil {
+			return struct{}{}, nil
+		}
+		if o.Stop {
+			stop()
+			f.gateways.Wait()
 			return struct{}{}, nil
 		}
 		f.talking.Store(o.Talking)
@@ -259,6 +274,7 @@ func (f *fleet) grow(n int) error {
 		for d := range f.Devices {
 			s.devices = append(s.devices, &fleetDevice{fleet: f, address: fleetAddress(fleetLANs, i<<siteLANBits+1+d)})
 		}
+		s.devices[0].takesRequests = f.TakesRequests
 		f.sites = append(f.sites, s)
 		f.byLAN.Store(siteLAN(i), s)
 		starting.Go(func() error { return s.start(i) })
@@ -324,7 +340,10 @@ func (s *fleetSite) start(i int) error {
 	if s.gateway, err = engine.NewOn(cfg, slog.New(&s.outages), s, s); err != nil {
 		return err
 	}
-	go s.gateway.Run(context.Background())
+	f.gateways.Go(func() {
+		defer s.gateway.Close()
+		s.gateway.Run(f.ctx)
+	})
 	answered := make(chan struct{})
 	go func() {
 		s.awaitHub(func(hub status.Peer) bool { return hub.Up || hub.State == string(tunnel.StateRefused) })
@@ -395,8 +414,13 @@ func oneIf(condition bool) int {
 }
 
 func (s *fleetSite) Read(bufs [][]byte, sizes []int) (int, error) {
-	sizes[0] = copy(bufs[0], <-s.packets)
-	return 1, nil
+	select {
+	case packet := <-s.packets:
+		sizes[0] = copy(bufs[0], packet)
+		return 1, nil
+	case <-s.fleet.ctx.Done():
+		return 0, os.ErrClosed
+	}
 }
 
 func (s *fleetSite) Write(packets [][]byte) error {

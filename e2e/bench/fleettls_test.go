@@ -13,11 +13,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/eclipse/paho.mqtt.golang/packets"
-
 	"sheaf/engine/status"
 	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/mqttclient"
 	"sheaf/netstack/certtest"
 )
 
@@ -99,11 +96,7 @@ func (s *fleetSite) awaitAdoption() {
 // echoRequest returns the packets with which a device sends itself a large message through the broker.
 func (d *fleetDevice) echoRequest() []byte {
 	topic := "echo/" + d.address.String()
-	subscribe := packets.NewControlPacket(packets.Subscribe).(*packets.SubscribePacket)
-	subscribe.MessageID, subscribe.Topics, subscribe.Qoss = 1, []string{topic}, []byte{0}
-	publish := packets.NewControlPacket(packets.Publish).(*packets.PublishPacket)
-	publish.TopicName, publish.Payload = topic, make([]byte, echoSize)
-	return append(mqttclient.Encode(subscribe), mqttclient.Encode(publish)...)
+	return append(subscribePacket(topic), unconfirmedPacket(topic, make([]byte, echoSize))...)
 }
 
 // measureTLSMemory measures the hub while the devices publish small readings.
