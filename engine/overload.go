@@ -48,7 +48,7 @@ func (p *packetPath) reserveMemory(link *tunnel.Peer) *tunnel.Deferral {
 	return &tunnel.Deferral{Reason: tunnel.ReasonFull, RetryAfter: fullRetry}
 }
 
-// reclaimMemory releases the reservations and queue buffers that are no longer used. If memory is
+// reclaimMemory releases the reservations, queue buffers and table entries that are no longer used. If memory is
 // short, it also ends the connections of peers that have long been silent.
 func (p *packetPath) reclaimMemory() {
 	p.memory.Expire(p.clock.Now())
@@ -61,6 +61,7 @@ func (p *packetPath) reclaimMemory() {
 		for _, l := range peer.Lanes {
 			l.Queue.Trim()
 		}
+		peer.PacketMode.Trim(p.clock.Now())
 	}
 }
 

@@ -60,11 +60,16 @@ func (o *openings) follow(now time.Duration, key parsers.FlowKey, b header.TCP) 
 		o.syns = make(map[parsers.FlowKey]opening)
 	}
 	if len(o.syns) >= maxOpenings && now-o.swept >= sweepInterval {
-		o.swept = now
-		maps.DeleteFunc(o.syns, func(_ parsers.FlowKey, first opening) bool { return now-first.seen >= openingTimeout })
+		o.sweep(now)
 	}
 	if _, known := o.syns[key]; known || len(o.syns) < maxOpenings {
 		o.syns[key] = opening{b.SequenceNumber(), now}
 	}
 	return isRepeated
+}
+
+// sweep removes the expired SYNs.
+func (o *openings) sweep(now time.Duration) {
+	o.swept = now
+	maps.DeleteFunc(o.syns, func(_ parsers.FlowKey, first opening) bool { return now-first.seen >= openingTimeout })
 }
