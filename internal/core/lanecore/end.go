@@ -107,6 +107,8 @@ type End struct {
 
 	// transferUntil is until when the bulk lane counts as receiving a transfer. See noteTransfer.
 	transferUntil time.Duration
+	// keepBuffersUntil is when trimBuffers may release large buffers.
+	keepBuffersUntil time.Duration
 
 	// These are set if the last poll left packets or segments behind because the path was full.
 	packetsBlocked, segmentsBlocked bool

@@ -29,6 +29,7 @@ func (e *End) Poll(now time.Duration, records []byte) (*thin.Output, error) {
 	if err := e.channel.checkStall(now); err != nil {
 		return nil, err
 	}
+	e.trimBuffers(now)
 	e.beginOutput(records)
 	e.channel.repair(&e.out, now)
 
