@@ -42,6 +42,10 @@ type Gateway struct {
 	Losses     DeviceLosses `json:"device_losses"`
 	// Joined counts packets that were coalesced before they were written to the TUN interface.
 	Joined uint64 `json:"device_joined"`
+	// Recent has the growth within about [Recent] of the counters that warnings rest on: "malformed", "unsplit" and
+	// "untaken" of Losses, "spoofed" of Guests, "bad_lines" of Secrets, and the host's "rp_filter_drops".
+	// A counter is missing if its growth is unknown.
+	Recent map[string]uint64 `json:"recent,omitempty"`
 
 	Link LinkTotal `json:"link"`
 	// Month is nil unless price, budget or month_file is configured.

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"time"
 
+	"sheaf/internal/base/recent"
 	"sheaf/tunnel"
 )
 
@@ -54,6 +55,11 @@ type Peer struct {
 	Lanes     []Lane        `json:"lanes"`
 	Sent      Traffic       `json:"sent"`
 	Received  Traffic       `json:"received"`
+	// Recent is like that of [Gateway]. It has "throttled_ns" and "ended_epochs". For the sent traffic, it has
+	// "message_bytes" with their parts "opaque_bytes" and "ciphertext_bytes", and for TLS "decrypted_records",
+	// "encrypted_records" and "unsupported_suites". "ciphertext_bytes" is zero once the server with the most
+	// ciphertext has been adopted with its certificate.
+	Recent map[string]uint64 `json:"recent,omitempty"`
 
 	// Withdrawn is true while the kernel has no routes to this peer because it is absent.
 	Withdrawn bool `json:"withdrawn,omitempty"`
@@ -255,7 +261,7 @@ type LanePing struct {
 }
 
 // Recent is how long a symptom is reported after it was last seen.
-const Recent = 5 * time.Minute
+const Recent = recent.Period
 
 // Symptoms lists the [Recent] signs of misconfiguration in a peer's traffic.
 type Symptoms struct {

@@ -97,6 +97,9 @@ func (n *Network) Close() error {
 // Router returns the router from which the guests' packets are read.
 func (n *Network) Router() *firsthop.Router { return n.router }
 
+// sampleInterval is the longest time between two looks at the ports' counters.
+const sampleInterval = time.Minute
+
 // Watch applies changes in the port directory, and dates the ports' losses, until ctx ends.
 func (n *Network) Watch(ctx context.Context) {
 	var scan <-chan time.Time
@@ -176,6 +179,9 @@ func (n *Network) Spoofed(src netip.Addr) bool {
 	n.spoofed.Add(1)
 	return true
 }
+
+// SpoofedPackets returns how many packets [Network.Spoofed] has counted.
+func (n *Network) SpoofedPackets() uint64 { return n.spoofed.Load() }
 
 // HostToGuest reports whether a packet from the host to dst is forwarded to a guest.
 func (n *Network) HostToGuest(dst netip.Addr) bool { return n.cfg.Host && n.BehindRouter(dst) }

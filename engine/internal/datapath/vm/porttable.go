@@ -12,7 +12,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"sheaf/engine/config"
 	"sheaf/engine/status"
@@ -286,7 +285,7 @@ func (t *portTable) status() []status.Port {
 			s.MAC, s.Addresses, s.Counters = nic.MAC, nic.Addresses, nic.Counters
 			s.Refusal = nic.Refusal
 		}
-		s.RecentLosses = t.totals.lossesOf(p.Name).update(time.Now(), s.Losses())
+		s.RecentLosses = t.totals.recentLosses(p.Name, s.Losses())
 		all = append(all, s)
 	}
 	return all

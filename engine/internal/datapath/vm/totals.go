@@ -3,6 +3,8 @@ package vm
 import (
 	"slices"
 	"time"
+
+	"sheaf/internal/base/recent"
 )
 
 // maxTotals limits how many removed ports keep their counters. Beyond it, the port that was removed
@@ -12,20 +14,28 @@ const maxTotals = 1 << 12
 // totals holds the counters of closed backends by port name.
 type totals struct {
 	byName map[string]backendStatus
-	losses map[string]lossLog // losses also has the open ports.
-	order  []string           // order lists the names, least recently removed first.
+	losses map[string]*recent.Window // losses also has the open ports.
+	order  []string                  // order lists the names, least recently removed first.
+	start  time.Time                 // start is the origin of the times in losses.
 }
 
 func newTotals() totals {
-	return totals{byName: make(map[string]backendStatus), losses: make(map[string]lossLog)}
+	return totals{byName: make(map[string]backendStatus), losses: make(map[string]*recent.Window), start: time.Now()}
 }
 
-// lossesOf returns the log of a port's losses.
-func (t *totals) lossesOf(name string) lossLog {
+// recentLosses takes the current counts of a port's losses, and returns the reasons that have occurred lately.
+func (t *totals) recentLosses(name string, losses recent.Counts) (reasons []string) {
 	if t.losses[name] == nil {
-		t.losses[name] = lossLog{}
+		t.losses[name] = new(recent.Window)
 	}
-	return t.losses[name]
+
+	for why, growth := range t.losses[name].Sample(time.Since(t.start), func() recent.Counts { return losses }) {
+		if growth > 0 {
+			reasons = append(reasons, why)
+		}
+	}
+	slices.Sort(reasons)
+	return reasons
 }
 
 // keep adds the counters of a backend that has been closed.

@@ -10,6 +10,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/keylog"
+	"sheaf/internal/base/recent"
 	"sheaf/internal/base/system"
 	"sheaf/tools/sheaf/internal/base/display"
 )
@@ -106,7 +107,7 @@ func (d *doctor) runningKeyLog(path string) *engine.KeyLogStatus {
 
 // checkSecrets checks that the session keys match connections that pass through the gateway.
 func (d *doctor) checkSecrets(s *engine.SecretsStatus) {
-	if s.Bad > 0 {
+	if d.recentCounts().Has(recent.BadLines, s.Bad) {
 		d.warn(subjectKeyLog, plain(cmp.Or(s.FirstBadLine, "check that only key log lines are written to the file")), "%s could not be parsed", display.Count(s.Bad, "line"))
 	}
 	switch {

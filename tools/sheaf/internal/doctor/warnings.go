@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"sheaf/internal/base/advice"
+	"sheaf/internal/base/recent"
 	"sheaf/tools/sheaf/internal/view"
 )
 
@@ -44,6 +45,14 @@ func (d *doctor) checkWarnings() {
 	if len(all) == 0 {
 		d.ok(subjectStatus, "the gateway's status has no warning")
 	}
+}
+
+// recentCounts returns how much the running gateway's counters have grown lately, or nil.
+func (d *doctor) recentCounts() recent.Counts {
+	if !d.isRunning() {
+		return nil
+	}
+	return d.running.Recent
 }
 
 // explains reports whether a finding is about the same fault as a warning. Doctor examines the files and the

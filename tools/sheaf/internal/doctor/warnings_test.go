@@ -7,7 +7,9 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/status"
+	"sheaf/internal/base/recent"
 	"sheaf/netstack"
+	"sheaf/tools/sheaf/internal/clitest"
 )
 
 func TestWarningsOfTheStatusAreReported(t *testing.T) {
@@ -66,5 +68,27 @@ func TestExplainedWarningsAreNotRepeated(t *testing.T) {
 	d.checkWarnings()
 	if got := out.String(); d.warnings != 2 || !strings.Contains(got, "disk full") {
 		t.Errorf("got %q, want only the full disk", got)
+	}
+}
+
+func TestOnlyRecentDropsBlameTheReversePathFilter(t *testing.T) {
+	for growth, want := range map[uint64]string{0: "ok", 1: "warn"} {
+		x := &trial{T: t, fakeHost: newFakeHost(t)}
+		x.start()
+		x.status.Recent = recent.Counts{recent.ReversePathDrops: growth}
+		x.set(t, "/proc/sys/net/ipv4/conf/all/rp_filter", "1")
+		x.set(t, "/proc/net/netstat", "TcpExt: IPReversePathFilter\nTcpExt: 7\n")
+		clitest.WantWords(t, strings.Join(x.findings("rp_filter"), "\n"), want+" rp_filter")
+	}
+}
+
+func TestOnlyRecentBadLinesAreReported(t *testing.T) {
+	for growth := range uint64(2) {
+		d := &doctor{out: new(strings.Builder), running: new(status.Gateway)}
+		d.running.Recent = recent.Counts{recent.BadLines: growth}
+		d.checkSecrets(&status.Secrets{Bad: 7})
+		if d.warnings != growth {
+			t.Errorf("%d warnings for %d recent lines", d.warnings, growth)
+		}
 	}
 }
