@@ -95,6 +95,7 @@ func (l *liveConfig) configureBrokers(cfg *Config) error {
 		return err
 	}
 	l.bindings.Store(&bindings)
+	l.path.peers.FollowOwnSettings(cfg)
 	l.decryption.setAdopted(decryptedByHub, l.path.peers)
 	decrypted := l.decryption.keys.ServerPorts()
 	addedTo := func(base []string) []uint16 {

@@ -10,10 +10,13 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
 	"sheaf/engine/aggregate"
+	"sheaf/engine/aggregate/codec/codectest"
+	"sheaf/engine/status"
 	"sheaf/internal/base/recent"
 	"sheaf/netstack/certtest"
 	"sheaf/tunnel"
@@ -83,6 +86,42 @@ func TestWarningsGoAndReturnWithTheirCauses(t *testing.T) {
 		}
 		if n := g.Status().Losses.Malformed; n != 2 {
 			t.Errorf("the total is %d malformed packets, want 2", n)
+		}
+	})
+}
+
+func TestAdviceEndsWithAChangeOfSettings(t *testing.T) {
+	inMemory(t, func(t *memoryTest) {
+		texts, address := userspaceTexts(t, serveLoopback(t, func(c net.Conn) { _, _ = io.Copy(io.Discard, c) }), "quic")
+		hubText := texts[1] + "[sites.split]\n"
+		hub := start(t, hubText)
+		state := filepath.Join(t.TempDir(), "state")
+		clients := start(t, fmt.Sprintf("settings_from = 'broker'\nstate_file = %q\n%s", state, texts[0]))
+		awaitSite(t, clients, hub, func(p *PeerStatus) bool { return p.Split != nil && p.Split.Active })
+
+		device := dial(t, address)
+		judgesSavings := func(v status.Verdict) bool {
+			return v.Question == status.QuestionSavings && v.Answer != status.AnswerUnknown
+		}
+		for i, step := range []struct {
+			keys        string
+			seconds     int
+			hasEvidence bool
+		}{{"", 310, true}, {"", 10, true}, {"window = '10s'", 10, false}, {"", 310, true}} {
+			hub.mustReload(t, hubText+step.keys)
+			for range step.seconds {
+				_, err := device.Write(codectest.Publish("meter", "1", 0))
+				must(t, err)
+				time.Sleep(time.Second)
+			}
+
+			for _, s := range []*site{hub, clients} {
+				p := s.g.Status().Peers[0]
+				hasVerdict := slices.ContainsFunc(p.Verdicts, judgesSavings)
+				if (len(p.Advice) > 0) != step.hasEvidence || hasVerdict != step.hasEvidence {
+					t.Errorf("step %d, peer %s: %+v and %+v", i, p.Name, p.Advice, p.Verdicts)
+				}
+			}
 		}
 	})
 }

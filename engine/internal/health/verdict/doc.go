@@ -40,5 +40,6 @@
 // # Savings
 //
 // The answer is based on the recent traffic, which is up to five minutes at a busy site and up to an hour at a quiet
-// one. It leaves out the tunnel's set-up, and an idle link gets no warning.
+// one. It leaves out the tunnel's set-up, and an idle link gets no warning. It also leaves out the traffic from
+// before a change of the windows, of split mode, of the protocols, or of which adopted servers have a certificate.
 package verdict

@@ -19,6 +19,7 @@ package advice
 import (
 	"fmt"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -34,9 +35,12 @@ const (
 	minSaving = 0.2
 	// No advice is given before this much time has passed and this many bytes have crossed.
 	minPeriod, minBytes = 5 * time.Minute, 4000
-	// An estimate covers the current generation and the one before it, so advice ends soon after it
-	// has been followed.
+	// An estimate covers the current generation and the one before it.
 	generation = time.Hour
+	// Advice ends once the current round and the one before it show less than minRecentSaving. A round lasts for
+	// minRound, and until it has minRoundFrames with messages, because silence does not show that the cause has gone.
+	minRecentSaving          = minSaving / 2
+	minRound, minRoundFrames = status.Recent / 2, 5
 
 	// Window is the one that is advised. The models use a little less, so that they do not join frames
 	// that a peer with this window has sent with some jitter.
@@ -86,6 +90,9 @@ type Advisor struct {
 	records          int64
 	// from is where the estimates begin, and next is where they will begin in the next generation.
 	from, next reading
+	// previousRound and round are where those rounds began. roundFrames counts the frames with messages in the latter.
+	previousRound, round reading
+	roundFrames          int
 }
 
 // New returns an Advisor. The function linkBytes returns what the link to the peer has carried so far.
@@ -104,6 +111,7 @@ func (a *Advisor) Restart() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.started = false
+	a.ciphertext.lead = 0
 }
 
 // Add counts a frame.
@@ -117,8 +125,12 @@ func (a *Advisor) Add(now time.Duration, d tunnel.Direction, f Frame, link Link)
 		}
 		a.started, a.inSplit, a.from = true, link.Split, a.read(now)
 		a.next = a.from
+		a.round = a.from
+		a.beginRound(a.from)
 	case now-a.next.at >= generation:
 		a.from, a.next = a.next, a.read(now)
+	case now-a.round.at >= minRound && a.roundFrames >= minRoundFrames:
+		a.beginRound(a.read(now))
 	}
 	a.ciphertext.add(d, &f)
 	a.records += int64(f.records)
@@ -133,6 +145,7 @@ func (a *Advisor) Add(now time.Duration, d tunnel.Direction, f Frame, link Link)
 	case kind == 0:
 		return
 	}
+	a.roundFrames++
 	a.models[split].add(now, d, f.Size, kind, 0, &link)
 	var windows [numModels]time.Duration
 	if d == tunnel.Sent {
@@ -142,6 +155,13 @@ func (a *Advisor) Add(now time.Duration, d tunnel.Direction, f Frame, link Link)
 	}
 	a.models[windowHere].add(now, d, f.Size, kind, windows[windowHere], &link)
 	a.models[windowAtPeer].add(now, d, f.Size, kind, windows[windowAtPeer], &link)
+}
+
+// beginRound ends the current round at a reading. The caller holds mu.
+func (a *Advisor) beginRound(r reading) {
+	a.previousRound = a.round
+	a.round = r
+	a.roundFrames = 0
 }
 
 // read returns the counters. The caller holds mu.
@@ -163,11 +183,26 @@ func (a *Advisor) Advice(now time.Duration) (list []status.Advice) {
 	if !a.started || now-a.from.at < minPeriod {
 		return nil
 	}
-	from, to := a.from, a.read(now)
-	link := to.link - min(from.link, to.link)
-	if link < minBytes {
+	to := a.read(now)
+	if to.link < a.from.link+minBytes {
 		return nil
 	}
+
+	list = a.estimate(a.from, to, minSaving)
+	if a.previousRound.at <= a.from.at {
+		return list
+	}
+	recent := a.estimate(a.previousRound, to, minRecentSaving)
+	return slices.DeleteFunc(list, func(old status.Advice) bool {
+		isSame := func(r status.Advice) bool { return r.Setting == old.Setting && r.Where == old.Where }
+		return !slices.ContainsFunc(recent, isSame)
+	})
+}
+
+// estimate returns the changes that would have saved at least a share of the link's bytes between two readings.
+// The caller holds mu.
+func (a *Advisor) estimate(from, to reading, threshold float64) (list []status.Advice) {
+	link := to.link - min(from.link, to.link)
 	// Lanes count frames that an outage may have kept off the link, so no share may exceed the whole.
 	cost := func(model int) float64 { return float64(to.models[model] - from.models[model]) }
 	whole := max(float64(link), cost(present))
@@ -177,14 +212,14 @@ func (a *Advisor) Advice(now time.Duration) (list []status.Advice) {
 			figure += " to " + percent(most)
 		}
 		list = append(list, status.Advice{
-			Setting: setting, Where: where, Saving: least, MostSaving: most, BytesLink: link, Period: now - from.at,
+			Setting: setting, Where: where, Saving: least, MostSaving: most, BytesLink: link, Period: to.at - from.at,
 			Text: fmt.Sprintf("%s would save an estimated %s of the link's bytes. %s", change, figure, remark),
 		})
 	}
 
 	base, mode := cost(present), ""
 	if !a.inSplit {
-		if saving := (base - cost(split)) / whole; saving >= minSaving {
+		if saving := (base - cost(split)) / whole; saving >= threshold {
 			add("split", "both", "Split mode", saving, 0, "Connected clients must connect again to use it.")
 		}
 		base, mode = min(base, cost(split)), "split mode and "
@@ -194,14 +229,14 @@ func (a *Advisor) Advice(now time.Duration) (list []status.Advice) {
 		where, name string
 	}{{windowAtPeer, "peer", "the peer"}, {windowHere, "here", "this gateway"}} {
 		// The window must also save markedly on what split mode alone would leave.
-		if base-cost(w.model) >= minSaving*(whole-cost(present)+base) {
+		if base-cost(w.model) >= threshold*(whole-cost(present)+base) {
 			add("window", w.where, fmt.Sprintf("Using %sa longer window at %s", mode, w.name), (cost(present)-cost(w.model))/whole, 0,
 				fmt.Sprintf("Messages that nobody waits for, such as QoS 0, are then up to %v late. The estimate assumes that no topic is urgent.", Window))
 		}
 	}
 	// Decryption also lets the copies of a fan-out share their packets.
 	least, most := float64(tagBytes*(to.records-from.records))/whole, min(float64(to.encrypted-from.encrypted)*(1+float64(estimate.TCPHeaders)/linksize.FullBatch)/whole, 1)
-	if least < most && (least+most)/2 >= minSaving {
+	if least < most && (least+most)/2 >= threshold {
 		add("tls", "both", "Decrypting TLS", least, most, "The saving depends on how well the messages compress. See docs/tls.md.")
 	}
 	return list

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"sheaf/engine/aggregate/codec/codectest"
+	"sheaf/engine/status"
 	"sheaf/engine/thin"
 	"sheaf/internal/core/split/stream"
 	"sheaf/parsers"
@@ -83,6 +84,23 @@ func TestAdviceEndsOnceItIsFollowed(t *testing.T) {
 	s.advises(t, "without it again", "window peer")
 	s.Restart()
 	s.advises(t, "after a restart of the peer")
+}
+
+// A peer does not report a window that its own file sets.
+func TestAdviceFollowsTheRecentTraffic(t *testing.T) {
+	s := newSite(true)
+	s.publish(time.Second, 20*time.Minute)
+	s.publish(Window, minRound-Window)
+	s.advises(t, "in a short lull", "window peer")
+	s.publish(Window, minRound+2*Window)
+	s.advises(t, "with a window")
+	s.publish(time.Second, time.Minute)
+	s.advises(t, "without it again", "window peer")
+
+	for end := s.now + 6*status.Recent; s.now < end; s.now += time.Minute {
+		s.frame(tunnel.Received, Frame{parsed: true})
+	}
+	s.advises(t, "while the devices sleep", "window peer")
 }
 
 func TestNoAdviceForWhatSplitModeLeavesAlone(t *testing.T) {

@@ -74,6 +74,15 @@ func (u *Usage) Count(now time.Duration, server netip.AddrPort) {
 	}
 }
 
+// Restart forgets the traffic up to the given reading. The next period begins with the next packet.
+func (u *Usage) Restart(r Reading) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.started = false
+	u.previous = generation{from: r}
+	u.current = generation{from: r}
+}
+
 // Sample begins a new generation if one is due. It must be called every few seconds.
 func (u *Usage) Sample(now time.Duration, r Reading) {
 	u.mu.Lock()

@@ -14,6 +14,16 @@ func (s *Set) SampleGrowth() {
 	}
 }
 
+// reportGrowth returns the growth for a peer's status. Once the operator has added the certificate that the hint about
+// ciphertext asks for, the ways of the devices explain whatever stays encrypted.
+func (s *Set) reportGrowth(p *Peer) recent.Counts {
+	growth := p.sampleGrowth()
+	if server := p.ciphertext().Server; s.ownBasis.Load().decrypts(server) || p.siteBasis.Load().decrypts(server) {
+		growth[recent.CiphertextBytes] = 0
+	}
+	return growth
+}
+
 // sampleGrowth returns the recent growth of the counters that warnings and hints rest on.
 func (p *Peer) sampleGrowth() recent.Counts { return p.growth.Sample(p.Clock.Now(), p.counts) }
 

@@ -21,6 +21,7 @@ import (
 	"sheaf/engine/internal/fleet/settings"
 	"sheaf/engine/status"
 	"sheaf/internal/store/setkeys"
+	"sheaf/internal/store/sitekeys"
 	"sheaf/tunnel"
 	"sheaf/tunnel/registry"
 )
@@ -47,6 +48,7 @@ type Set struct {
 	lanes    sync.WaitGroup
 	// tunnelNetworks holds the networks of the tunnel addresses.
 	tunnelNetworks atomic.Pointer[[]netip.Prefix]
+	ownBasis       atomic.Pointer[basis]
 
 	// sumMu guards former, and is taken before mu. It is held for a whole sum. Otherwise a sum could
 	// read a peer after former has stored its counters, and the next sum would be smaller.
@@ -119,12 +121,16 @@ func (s *Set) Configure(cfg *config.Config, peers []config.Peer) (all error) {
 	}
 	var rollout settings.Rollout
 	fleet := settings.Encode(cfg.Sites, setkeys.WithRoutes(cfg, nil, new(config.Peer)))
+	fleetBasis := basisOf(sitekeys.Overlay(cfg.Sites, nil))
 	for i := range peers {
 		p, document := s.ByName(peers[i].Name), fleet
+		siteBasis := fleetBasis
 		own := s.siteTable(cfg, &peers[i], p, rollout.Delay())
 		if own != nil || setkeys.AccessOf(cfg, nil).At(&peers[i]).OmitsRoutes() {
 			document = settings.Encode(cfg.Sites, setkeys.WithRoutes(cfg, own, &peers[i]))
+			siteBasis = basisOf(sitekeys.Overlay(cfg.Sites, own))
 		}
+		p.followSiteSettings(siteBasis)
 		rollout.Offer(&p.Settings, document)
 		all = errors.Join(all, p.Configure(cfg, &peers[i]))
 		if s.startPeer(p) {

@@ -233,7 +233,7 @@ func (set *Set) Statuses(peers []*Peer, tun *config.TUN, omitUnusedLanes bool) [
 		*s = p.status()
 		if !omitUnusedLanes || set.isActive(p) {
 			p.ReportCounters(s, ctx.Done())
-			s.Recent = p.sampleGrowth()
+			s.Recent = set.reportGrowth(p)
 		}
 		s.Bill, s.PreviousBill = p.bills.BillsOf(&p.billMeter)
 		s.Symptoms, s.Devices = p.Symptoms.Status(p.Clock.Now()), p.Devices.Status()
