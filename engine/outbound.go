@@ -213,6 +213,7 @@ func (o *outbound) divert(now time.Duration, h *ip.Header, p *peers.Peer) bool {
 	case split.Pass:
 		return false
 	case split.Taken:
+		p.PacketMode.Diverted(now, h)
 	case split.Forged:
 		o.malformed.Add(1)
 	case split.Open, split.Wait:

@@ -86,11 +86,12 @@ type Conn struct {
 
 // A Table holds the connections to one peer. The zero value is empty, and is safe for concurrent use.
 type Table struct {
-	mu       sync.Mutex
-	conns    map[parsers.FlowKey]entry // The source of a key is the local host.
-	swept    time.Duration
-	lastMiss miss
-	openings openings
+	mu        sync.Mutex
+	conns     map[parsers.FlowKey]entry // The source of a key is the local host.
+	swept     time.Duration
+	lastMiss  miss
+	openings  openings
+	splitEnds splitEnds
 }
 
 // segment returns the TCP header of a packet, or nil.
@@ -120,8 +121,11 @@ func (t *Table) Sent(now time.Duration, h *ip.Header, onBrokerPort bool, hadChan
 	if isRepeated { // The first SYN has shown whether split mode had a chance.
 		return
 	}
+	if opens {
+		t.splitEnds.remove(key)
+	}
 	e, known := t.conns[key]
-	if !known && !t.makeRoom(now, onBrokerPort) {
+	if !known && (t.splitEnds.has(key) || !t.makeRoom(now, onBrokerPort)) {
 		return
 	}
 	switch {
@@ -152,9 +156,13 @@ func (t *Table) Received(now time.Duration, h *ip.Header) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.openings.syns, key)
+	isSplit := splitmark.IsSegment(h.Packet)
+	if isSplit {
+		t.splitEnds.add(now, key)
+	}
 	_, known := t.conns[key]
 	// After a restart, a FIN can be the first segment that the table sees. Its ACK must not count as an open connection.
-	causesACK := b.Flags().Contains(header.TCPFlagFin) && !splitmark.IsSegment(h.Packet)
+	causesACK := b.Flags().Contains(header.TCPFlagFin) && !isSplit
 	isRecorded := known || causesACK && t.makeRoom(now, false)
 	if isRecorded {
 		t.conns[key] = entry{state: stateClosed, seen: now}
