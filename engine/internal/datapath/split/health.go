@@ -18,6 +18,7 @@ type Health struct {
 	Undecided     bool          // Undecided is as in [Peer.Undecided].
 	IsTurningAway bool          // IsTurningAway is true if the slim build's port could not take the last client.
 	LastOpened    time.Duration // LastOpened is when the latest connection began.
+	LastOverflow  time.Duration // LastOverflow is when a connection was last left to packet mode for lack of memory.
 	Impatience    Impatience
 }
 
@@ -48,6 +49,7 @@ func (p *Peer) Health() Health {
 	defer p.mu.Unlock()
 	p.impatience.expire(p.now(), p.proxy.policy().Settings().ConfirmWindow)
 	h.LastOpened = p.lastOpened
+	h.LastOverflow = p.lastOverflow
 	if p.impatience.Window > p.proxy.policy().Settings().Burst { // Otherwise there is nothing to shorten.
 		h.Impatience = p.impatience
 	}

@@ -2,7 +2,9 @@ package verdict
 
 import (
 	"net/netip"
+	"strings"
 	"testing"
+	"time"
 
 	"sheaf/engine/internal/datapath/split"
 	"sheaf/engine/internal/observe/conntrack"
@@ -18,4 +20,26 @@ func TestCauseOfPacketModeNeedsEvidence(t *testing.T) {
 	wantVerdicts(t, "memory has sufficed", Mode{Split: idle, Here: from(40000)}.Judge(), unknown)
 	wantVerdicts(t, "the client was redirected", Mode{Split: idle, Here: from(relayPort), Health: split.Health{IsTurningAway: true}}.Judge(), unknown)
 	wantVerdicts(t, "from before", Mode{Split: &status.Split{Active: true, PacketMode: 1}}.Judge(), `no .* \| sudo sheaf set --reconnect$`)
+}
+
+func TestOldShortageOfMemoryIsNotBlamed(t *testing.T) {
+	const overflow = time.Hour
+	s := &status.Split{Active: true, Connections: 1, SplitCounters: status.SplitCounters{Overflowed: 1}}
+	for _, c := range []struct {
+		began, now time.Duration
+		want       bool
+	}{
+		{0, overflow + status.Recent - 1, true},
+		{0, overflow + status.Recent, false},
+		{overflow, 2 * overflow, true},
+		{overflow + status.Recent, 2 * overflow, false},
+	} {
+		missed := conntrack.Missed{Count: 1, Client: device, Server: broker, Began: c.began}
+		for _, e := range []Mode{{Now: c.now, Split: s, Here: missed}, {Now: c.now, Split: s, There: missed}} {
+			e.Health.LastOverflow = overflow
+			if text := e.Judge()[0].Text; strings.Contains(text, whyNoMemory) != c.want {
+				t.Errorf("%+v: %s", c, text)
+			}
+		}
+	}
 }

@@ -13,6 +13,8 @@ type Missed struct {
 	Count int
 	// Client and Server belong to one of them.
 	Client, Server netip.AddrPort
+	// Began is when the newest of them began.
+	Began time.Duration
 }
 
 // A miss is the latest data that such a connection has carried.
@@ -47,6 +49,7 @@ func (t *Table) Missed(now, lastSplit time.Duration, covered Filter) (here, ther
 			m, client, server = &there, server, client
 		}
 		m.Count++
+		m.Began = max(m.Began, time.Duration(e.beganSecond)*time.Second)
 		if m.Count == 1 || client.Compare(m.Client) < 0 {
 			m.Client, m.Server = client, server
 		}

@@ -28,3 +28,12 @@ func TestMissedConnections(t *testing.T) {
 	want(missTime+1, 0, 0)
 	want(2, 2, 0)
 }
+
+func TestMissedHasTheTimeOfTheHandshake(t *testing.T) {
+	var table Table
+	table.Sent(time.Minute, tcp(local, remote, syn|ack, 0, 0, 0), true, all)
+	table.Sent(time.Hour, tcp(local, remote, ack, 0, 0, 4), true, all)
+	if _, there := table.Missed(time.Hour, 0, all); there.Began != time.Minute {
+		t.Errorf("got %+v", there)
+	}
+}

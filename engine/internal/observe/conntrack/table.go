@@ -69,8 +69,9 @@ type entry struct {
 	next, acked seqnum.Value
 	seen        time.Duration
 	state       state
-	// These two are kept only in statePassed.
+	// These three are kept only in statePassed.
 	clientIsLocal, hasData bool
+	beganSecond            uint32 // beganSecond is in seconds, so that it fits into the padding.
 }
 
 func (e entry) expired(now time.Duration) bool {
@@ -131,6 +132,7 @@ func (t *Table) Sent(now time.Duration, h *ip.Header, onBrokerPort bool, hadChan
 	switch {
 	case passed:
 		e = entry{state: statePassed, clientIsLocal: !flags.Contains(header.TCPFlagAck)}
+		e.beganSecond = uint32(now / time.Second)
 	case opens: // It counts from the next segment, which a failed attempt never sends.
 		delete(t.conns, key)
 		return

@@ -127,7 +127,7 @@ func (p *Peer) reachability() verdict.Reachability {
 // verdicts judges a peer that is up, given the results of reachability, splitStatus and ways.
 func (p *Peer) verdicts(reachability verdict.Reachability, split *status.Split, ways []status.WayCount) []status.Verdict {
 	now := p.Clock.Now()
-	mode := verdict.Mode{Split: split, Health: p.Split.Health()}
+	mode := verdict.Mode{Now: now, Split: split, Health: p.Split.Health()}
 	if split != nil && split.Active {
 		mode.Here, mode.There = p.PacketMode.Missed(now, mode.Health.LastOpened, p.covers)
 	}
