@@ -38,6 +38,7 @@ type Link struct {
 	// heardPaths is the site's last note on paths in this epoch.
 	heardPaths   status.Paths
 	reconnectDue bool // reconnectDue is set until a request to reconnect is written.
+	directEnded  time.Time
 
 	// These fields serve a site.
 	wakeSite   func() // wakeSite is nil unless the peer may send settings.
@@ -240,6 +241,9 @@ func (l *Link) Receive(n wire.Note) error {
 		p, err := parsePaths(n.Body)
 		if err != nil {
 			return err
+		}
+		if l.heardPaths.Direct > 0 && p.Direct == 0 {
+			l.directEnded = time.Now()
 		}
 		l.heardPaths = p
 	case n.Kind == wire.NoteHash && len(n.Body) != len(ID{}):

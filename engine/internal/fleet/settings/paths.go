@@ -99,6 +99,13 @@ func (l *Link) Paths() *status.Paths {
 	return new(l.heardPaths)
 }
 
+// DirectEnded returns when the site last reported that all its devices have left the direct path, or zero.
+func (l *Link) DirectEnded() time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.directEnded
+}
+
 // hasPaths reports whether the peer is a connected site whose release has the notes on paths. The caller holds mu.
 func (l *Link) hasPaths() bool { return l.wakeWriter != nil && l.reported && l.version >= pathsVersion }
 

@@ -175,3 +175,14 @@ func FuzzPaths(f *testing.F) {
 		}
 	})
 }
+
+func TestEndOfTheDirectPathIsDated(t *testing.T) {
+	var l Link
+	l.Begin(pathsVersion, func() {})
+	for i, direct := range []int{0, 2, 1, 0} {
+		err := l.Receive(wire.Note{Kind: wire.NotePaths, Body: appendPaths(nil, status.Paths{Direct: direct})})
+		if ended := l.DirectEnded(); err != nil || ended.IsZero() != (i < 3) {
+			t.Errorf("note %d: %v, %v", i, ended, err)
+		}
+	}
+}

@@ -37,6 +37,9 @@
 // does for NAT. A hub reports those that reach its host from a site's outer address. If the site is behind a carrier's
 // NAT, those connections may belong to another customer with the same address.
 //
+// For an adopted server, a hub gives a site two minutes after it has connected to move its connections. A site before
+// release 0.6.0 does not report its devices on the direct path, so it gets an hour after an outage.
+//
 // # Savings
 //
 // The answer is based on the recent traffic, which is up to five minutes at a busy site and up to an hour at a quiet

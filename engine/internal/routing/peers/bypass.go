@@ -14,7 +14,7 @@ import (
 )
 
 // These are the times in which a site moves its connections into the tunnel: once it has new settings, once
-// it has connected to a hub that has just started, and at most after an outage. See package steer.
+// it has connected for the first time, and at most after an outage. See package steer.
 const (
 	settleAfterChange = 10 * time.Second
 	settleAfterStart  = 2 * time.Minute
@@ -81,7 +81,7 @@ func (s *Set) Member(p *Peer, outer netip.Addr) *bypass.Member {
 	case state.State != status.SettingsCurrent:
 		m.Settled, m.Why = -1, "the site's settings are not current"
 	default:
-		m.Settled, m.Why = p.settled()
+		m.Settled, m.Why = p.siteHistory().settled(time.Now())
 	}
 	return m
 }
@@ -94,15 +94,40 @@ func (p *Peer) adopts(server netip.AddrPort) bool {
 	})
 }
 
-// settled returns [bypass.Member.Settled], and the reason for the wait.
-func (p *Peer) settled() (time.Duration, string) {
-	const outage = "the site returns to the tunnel once that has been stable"
-	link, changed := p.Tunnel.Status(), p.expectations().adoptedAt
-	switch {
-	case changed.After(link.Since):
-		return time.Since(changed) - settleAfterChange, "the site is about to move them"
-	case link.LastError == nil:
-		return time.Since(link.Since) - settleAfterStart, outage
+// A siteHistory says what may have kept a connected site's devices beside the tunnel.
+type siteHistory struct {
+	connectedAt, adoptedAt time.Time
+	// hasReconnected is set if an earlier connection has ended, which also happens during a join.
+	hasReconnected bool
+	// reportsPaths is set if the site reports its devices on the direct path. The last of them left it at directAt.
+	reportsPaths bool
+	directAt     time.Time
+}
+
+func (p *Peer) siteHistory() siteHistory {
+	link := p.Tunnel.Status()
+	return siteHistory{
+		connectedAt:    link.Since,
+		adoptedAt:      p.expectations().adoptedAt,
+		hasReconnected: link.LastError != nil,
+		reportsPaths:   p.Paths() != nil,
+		directAt:       p.Settings.DirectEnded(),
 	}
-	return time.Since(link.Since) - settleAfterOutage, outage
+}
+
+// settled returns [bypass.Member.Settled], and the reason for the wait. The hub need not wait out an outage for a site
+// that reports the devices which the outage has left on the direct path.
+func (h siteHistory) settled(now time.Time) (time.Duration, string) {
+	settled := now.Sub(h.connectedAt) - settleAfterStart
+	why := "the site returns to the tunnel once that has been stable"
+	switch {
+	case h.adoptedAt.After(h.connectedAt):
+		settled = now.Sub(h.adoptedAt) - settleAfterChange
+		why = "the site is about to move them"
+	case h.hasReconnected && !h.reportsPaths:
+		settled = now.Sub(h.connectedAt) - settleAfterOutage
+	}
+
+	// The broker may still have the connections of the devices that have since returned.
+	return min(settled, now.Sub(h.directAt)-settleAfterChange), why
 }

@@ -1,0 +1,26 @@
+package peers
+
+import (
+	"testing"
+	"time"
+)
+
+func TestWhenASiteShouldUseTheTunnel(t *testing.T) {
+	start := time.Now()
+	later := start.Add(time.Hour)
+	for name, c := range map[string]struct {
+		history siteHistory
+		want    time.Duration
+	}{
+		"first connection":      {siteHistory{}, settleAfterStart},
+		"join or outage":        {siteHistory{hasReconnected: true, reportsPaths: true}, settleAfterStart},
+		"outage of an old site": {siteHistory{hasReconnected: true}, settleAfterOutage},
+		"adopted later":         {siteHistory{adoptedAt: later}, time.Hour + settleAfterChange},
+		"devices have returned": {siteHistory{reportsPaths: true, directAt: later}, time.Hour + settleAfterChange},
+	} {
+		c.history.connectedAt = start
+		if got, _ := c.history.settled(start.Add(c.want)); got != 0 {
+			t.Errorf("%s: settled after %v, want %v", name, c.want-got, c.want)
+		}
+	}
+}
