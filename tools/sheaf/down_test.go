@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -29,5 +30,9 @@ func TestDown(t *testing.T) {
 		if got := sheaf(t, nil, "down", "-c", path); got.Code != cli.ExitUnusable || got.Stdout != "" || !strings.Contains(got.Stderr, says) {
 			t.Errorf("%s: %+v", path, got)
 		}
+	}
+
+	if runtime.GOOS == "linux" { // Other systems do not name a socket's listener.
+		clitest.WantWords(t, sheaf(t, nil, "down", "-c", device).Stderr, "stop it first: sudo kill ")
 	}
 }
