@@ -104,6 +104,31 @@ func TestSiteComparesItsNetworksWithTheHubsLANs(t *testing.T) {
 	}
 }
 
+func TestEachLANThatIsCutOffIsNamedOnce(t *testing.T) {
+	for name, c := range map[string]struct {
+		atHub            []netip.Prefix
+		cutOff, warnings int
+	}{
+		"the hub has the first LAN": {[]netip.Prefix{siteLAN}, 2, 0},
+		"the hub has no LAN":        {nil, 3, 1},
+		"the hub has a wrong LAN":   {[]netip.Prefix{netip.MustParsePrefix("192.168.9.0/24")}, 3, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			x := &trial{T: t, fakeHost: newFakeHost(t)}
+			x.joinAsRouter(c.atHub, c.atHub)
+			x.attach("lan1", "192.168.2.1/24")
+			x.attach("lan1", "192.168.2.2/24")
+			x.attach("lan2", "192.168.3.1/24")
+
+			out := strings.Join(x.findings("site's LANs"), "\n")
+			clitest.WantWords(t, out, "add-subnet plant-7 192.168.2.0/24", "add-subnet plant-7 192.168.3.0/24")
+			if strings.Count(out, "does not know") != c.cutOff || strings.Count(out, "warn ") != c.warnings {
+				t.Errorf("want %d LANs and %d warnings:\n%s", c.cutOff, c.warnings, out)
+			}
+		})
+	}
+}
+
 func TestSkippedRefreshIsCheckedAgainstTheHubsLAN(t *testing.T) {
 	x := &trial{T: t, fakeHost: newFakeHost(t)}
 	x.joinAsRouter(nil, []netip.Prefix{siteLAN})
