@@ -13,6 +13,7 @@ import (
 	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
 	"sheaf/internal/core/permit"
+	"sheaf/internal/store/configedit"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/base/machine"
 )
@@ -106,7 +107,8 @@ func (d *doctor) reportTrial(to netip.AddrPort, t *engine.Trial) {
 	case status.OutcomeInconclusive:
 		d.skip(subjectServer, ignoredPing, t.Server)
 	case engine.OutcomeNoRoute:
-		d.fail(subjectServer, plain("use the address that the server has at the other end, and list its subnet in allowed"), "%v is in no peer's allowed list, and peers cannot reach it at this end", to.Addr())
+		d.fail(subjectServer, d.fixForUnroutedServer(to),
+			"%v is in no peer's allowed list, and peers cannot reach it at this end", to.Addr())
 		return
 	case engine.OutcomePeerDown:
 		d.fail(subjectServer, plain("fix the connection to the peer first"), "the tunnel to %v is down: %s", to, cmp.Or(t.Error, "no peer is available"))
@@ -138,6 +140,23 @@ func (d *doctor) reportTrial(to netip.AddrPort, t *engine.Trial) {
 		words, line := permit.Fix(to.String(), peer, d.isSite(peer))
 		say(subjectServer, fixf("%s: %s", words, line), "%v is outside the reach list of peer %s", to, peer)
 	}
+}
+
+// fixForUnroutedServer says how to send a server's traffic through the tunnel. A site that has joined gets its routes
+// from the hub, which must also permit the server.
+func (d *doctor) fixForUnroutedServer(to netip.AddrPort) remedy {
+	const useRemote = "use the address that the server has at the other end"
+	facts, _ := configedit.ReadJoinFacts(d.path) // The check of the configuration reports an error.
+
+	switch {
+	case facts.Name == "" || d.cfg.SettingsFrom == "":
+		return plain(useRemote + ", and list its subnet in allowed")
+	case !to.Addr().IsGlobalUnicast():
+		return plain(useRemote)
+	}
+
+	set := fmt.Sprintf("set %s --site %s", display.ShellQuote("reach+="+to.String()), display.ShellQuote(facts.Name))
+	return fixf(useRemote+"; if this is that address, run on the hub: %s", onHub(set))
 }
 
 // isSite reports whether this gateway is the hub of a peer, as far as the configuration shows that.

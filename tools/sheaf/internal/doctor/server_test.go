@@ -1,6 +1,15 @@
 package doctor
 
-import "testing"
+import (
+	"net/netip"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"sheaf/engine"
+	"sheaf/internal/store/configedit"
+	"sheaf/tools/sheaf/internal/clitest"
+)
 
 func TestParseServer(t *testing.T) {
 	for text, want := range map[string]Server{
@@ -9,6 +18,26 @@ func TestParseServer(t *testing.T) {
 	} {
 		if got, err := ParseServer(text); got != want || (err != nil) != (want == Server{}) {
 			t.Errorf("%q: %v, %v", text, got, err)
+		}
+	}
+}
+
+func TestJoinedSiteGetsAServersRouteFromItsHub(t *testing.T) {
+	for _, c := range []struct{ site, settingsFrom, server, want string }{
+		{"plant-7", "hub", "10.3.0.1:1883", "on the hub: sudo sheaf set reach+=10.3.0.1:1883 --site plant-7"},
+		{"plant-7", "hub", "[fd03::1]:1883", "set 'reach+=[fd03::1]:1883' --site plant-7"},
+		{"plant-7", "hub", "127.0.0.1:1883", "at the other end"},
+		{"plant-7", "", "10.3.0.1:1883", "in allowed"},
+		{"", "", "10.3.0.1:1883", "in allowed"},
+	} {
+		var out strings.Builder
+		path := filepath.Join(t.TempDir(), "site.toml")
+		clitest.Must(t, configedit.JoinFacts{Name: c.site}.Store(path))
+		d := &doctor{out: &out, path: path, cfg: &engine.Config{SettingsFrom: c.settingsFrom}}
+
+		d.reportTrial(netip.MustParseAddrPort(c.server), &engine.Trial{Outcome: engine.OutcomeNoRoute})
+		if !strings.HasSuffix(out.String(), c.want+"\n") {
+			t.Errorf("%+v: %s", c, &out)
 		}
 	}
 }
