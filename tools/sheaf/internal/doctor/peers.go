@@ -325,5 +325,11 @@ func (d *doctor) fixForCause(endpoint string, why engine.Cause) remedy {
 	case causeLane:
 		return plain("check the logs of both gateways, and test for an MTU black hole with: ping -M do -s 1400 PEER_ADDRESS")
 	}
-	return fixf("start the peer's gateway, and allow %s port %s through all firewalls on the path; if the peer runs, %s", strings.Join(kinds, " and "), port, fixUplink)
+
+	fix := fixf("start the peer's gateway, and allow %s port %s through all firewalls on the path; "+
+		"if the peer runs, %s", strings.Join(kinds, " and "), port, fixUplink)
+	if !slices.Contains(kinds, "TCP") { // TCP would have connected in spite of an asymmetric route.
+		return fixf("%s; %s", fix, fixAsymmetricRoute)
+	}
+	return fix
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/engine/status"
 	"sheaf/tunnel"
 )
 
@@ -106,6 +107,27 @@ func TestHubThatAnswersGetsNoAdviceOnFirewalls(t *testing.T) {
 		fix := d.fixForOutage(t.Context(), "127.0.0.1:9", engine.CauseOf(&tunnel.Deferral{Reason: reason}))
 		if !strings.HasSuffix(fix.Words, want) {
 			t.Errorf("%v: %s", reason, fix)
+		}
+	}
+}
+
+func TestFixesForUnansweredQUICNameTheListenAddress(t *testing.T) {
+	const listen = `listen = "ADDRESS:4747"`
+	var out strings.Builder
+	hub := status.Peer{Name: "hub", Up: true, NotPreferred: "quic: no answer"}
+	d := &doctor{out: &out, running: &status.Gateway{Peers: []status.Peer{hub}}}
+	d.checkWarnings()
+	if !strings.Contains(out.String(), listen) {
+		t.Error(&out)
+	}
+
+	for carriers, want := range map[string]bool{`["quic"]`: true, `["quic", "tls"]`: false} {
+		x := &trial{T: t, fakeHost: newFakeHost(t)}
+		x.joinAsRouter(nil, nil)
+		x.top("carrier = " + carriers)
+		_, site := x.examine(t, x.status)
+		if fix := site.fixForCause("hub:4747", ""); strings.Contains(fix.Words, listen) != want {
+			t.Errorf("with %s: %s", carriers, fix.Words)
 		}
 	}
 }

@@ -9,11 +9,18 @@ import (
 	"sheaf/tools/sheaf/internal/view"
 )
 
+// fixAsymmetricRoute is for a hub whose UDP replies have another source address than the one that was dialed.
+const fixAsymmetricRoute = `if the hub's replies leave by another interface, restart the hub with the address of the ` +
+	`receiving interface, as in listen = "ADDRESS:4747"`
+
+var fixTransport = "allow the tunnel's port for UDP, and check that the path passes packets of " + quicPacketSize +
+	"; " + fixAsymmetricRoute + "; if TCP is intended, put it first in carrier"
+
 // topicFixes has the fixes for the warnings to which the status gives none.
 var topicFixes = map[view.Topic]string{
 	view.TopicBilling:   "free space on that disk, and check the file's permissions and this host's clock",
 	view.TopicBudget:    "see docs/lower-the-bill.md, or raise the budget",
-	view.TopicTransport: "allow the tunnel's port for UDP, and check that the path passes packets of " + quicPacketSize + "; if TCP is intended, put it first in carrier",
+	view.TopicTransport: fixTransport,
 	view.TopicFallback:  "restore the tunnel to that peer",
 	view.TopicLimits:    `see "Memory" and "CPU" in docs/reference/tuning.md`,
 	view.TopicSuites:    `see "Cipher suites" in docs/tls.md`,
