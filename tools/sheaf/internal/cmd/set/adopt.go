@@ -155,12 +155,17 @@ func (c *command) noteAddresses(a *adoptee, host string) {
 func (c *command) writeAdoption(earlier []string) {
 	writeGroup(c.out, "Also changed the list that was set with --site", c.file.ChangedSites)
 	now := c.file.Adopted()
-	if slices.ContainsFunc(now, func(server string) bool { return !slices.Contains(earlier, server) }) {
+	adopts := slices.ContainsFunc(now, func(server string) bool { return !slices.Contains(earlier, server) })
+	givesBack := slices.ContainsFunc(earlier, func(server string) bool { return !slices.Contains(now, server) })
+	if adopts {
 		fmt.Fprintln(c.out, "Connections to an adopted server are reset once, and then use the tunnel. If that does not work,")
 		fmt.Fprintln(c.out, "they connect directly as before, without the tunnel's encryption, whatever fallback says.")
 	}
-	if slices.ContainsFunc(earlier, func(server string) bool { return !slices.Contains(now, server) }) {
+	if givesBack {
 		fmt.Fprintln(c.out, "Connections to a server that is given back are reset once, and then connect directly.")
+	}
+	if adopts || givesBack {
+		fmt.Fprintln(c.out, "An MQTT broker publishes the wills of the devices whose connections are reset.")
 	}
 	for _, a := range c.adoptees {
 		for _, note := range a.notes {

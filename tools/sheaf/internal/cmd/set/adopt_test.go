@@ -297,3 +297,11 @@ func TestHubFindsTheDevicesListener(t *testing.T) {
 		}
 	}
 }
+
+func TestChangeOfAdoptionWarnsOfWills(t *testing.T) {
+	h := newTestHub(t)
+	h.listeners["192.0.2.2:1883"] = nil
+
+	h.set("adopt+=192.0.2.2:1883", 0, "publishes the wills")
+	h.set("adopt-=192.0.2.2:1883", 0, "publishes the wills")
+}
