@@ -35,6 +35,8 @@ func TestPort(t *testing.T) {
 		{[]string{"add", "m2", m2, "--mac", "52:54:00:00:00:02", "--address", "10.1.0.12", "--save", config}, 0, "added port m2 at " + m2 + "\n", ""},
 		{[]string{"add", "m3", m3, "--save", ports}, 0, "added port m3 at " + m3 + "\n", ""},
 		{[]string{"add", "m4", m4, "--dial", "--save", filepath.Join(dir, "none", "x")}, 2, "", "in use, but was not saved"},
+		{[]string{"add", "m4", m4, "--dial"}, 0, "added port m4", "needs write permission"},
+		{[]string{"add", "m4"}, 0, "-", "needs write permission"},
 		{[]string{"add", "m2", m4}, 2, "", `port "m2" already exists`},
 		{[]string{"add", "m5", "bridge:x"}, 2, "", "where KIND is one of vhost-user, stream"},
 		{[]string{"add", "m5", "vhost-user:"}, 2, "", "the path of the socket is missing"},

@@ -61,6 +61,7 @@ saved port gets its user only with --save. For a QEMU before 10.0, the XML inclu
 <qemu:override>, without which QEMU 7.2 crashes unless it uses KVM. That element needs
 libvirt 8.2 or later.
 
+With --dial, QEMU creates the socket, and the gateway needs write permission on it.
 With --libvirt and --dial, the port of a gateway that runs as root or as the service
 listens anyway, unless you have let QEMU's user create a socket beside the control
 socket. To dial, name a path in a directory for both users, as docs/vm.md describes.
@@ -102,7 +103,16 @@ func (c *portAddCommand) run(cmd *cobra.Command, client *engine.Client, args []s
 		return err
 	}
 	_, err = fmt.Fprintln(cmd.OutOrStdout(), "added", portTitle(&p))
+	noteDialPermission(cmd, &p)
 	return err
+}
+
+// noteDialPermission says what a port that dials needs. QEMU's usual umask lets only its own user connect.
+func noteDialPermission(cmd *cobra.Command, p *engine.VMPort) {
+	if p.Dial {
+		cmd.PrintErrln("The gateway needs write permission on the socket that QEMU creates, even if root has started",
+			"the gateway; see docs/vm.md.")
+	}
 }
 
 func hasPath(at string) bool { return strings.Contains(at, ":") }
@@ -193,6 +203,7 @@ func (c *portAddCommand) addAndDescribe(cmd *cobra.Command, client *engine.Clien
 	} else {
 		cmd.PrintErrln("added", portTitle(&r.VMPort))
 	}
+	noteDialPermission(cmd, &r.VMPort)
 	for _, note := range settings.Notes {
 		cmd.PrintErrln(note)
 	}
