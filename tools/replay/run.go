@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"sheaf/pcap"
+	"sheaf/tools/internal/parallel"
 )
 
 // progressEvery is the number of records between two calls of Config.Progress.
@@ -18,10 +19,21 @@ type Source interface {
 	Next() (pcap.Packet, error)
 }
 
+// A batchingSource lets the models of split mode run in parallel. They then call the Config's parsers, Secrets and
+// Observer on other goroutines, so only sheaf's own command can implement this interface. The source must flush the
+// batch before it adds session keys.
+type batchingSource interface {
+	Batch() *parallel.Batch
+}
+
 // Run replays a capture to its end, and returns how many records it has read and how many of those held
 // no packet to replay. If the capture is damaged, Run replays the part before the damage and returns
 // the *pcap.FileError. A *FaultError means that the lane has failed.
 func (r *Replay) Run(in Source) (records, skipped uint64, err error) {
+	if source, ok := in.(batchingSource); ok && r.split != nil {
+		r.split.beginBatch(source.Batch())
+	}
+
 	var clock pcap.Clock
 	live, _ := in.(interface{ Span() (from, to time.Time) })
 	if live != nil {

@@ -60,6 +60,8 @@ type sides struct {
 	unknown  map[service]uint64               // unknown counts the bytes of forgotten, unrecognised conversations.
 	classify func(*flow, []byte) tunnel.Class // classify returns the lane for a first packet.
 	guests   *guests                          // guests is nil without Config.Names.
+
+	beforeServersChange func()
 }
 
 // A service is the port at the broker's end of a conversation.
@@ -100,6 +102,7 @@ const maxFlows = 1 << 20
 
 func newSides(reg *parsers.Registry, broker Endpoint, classify func(*flow, []byte) tunnel.Class) *sides {
 	s := &sides{known: make(map[uint16]bool), broker: broker, classify: classify, unknown: make(map[service]uint64)}
+	s.beforeServersChange = func() {}
 	for _, p := range reg.ServerPorts() {
 		s.known[p] = true
 	}
@@ -108,6 +111,7 @@ func newSides(reg *parsers.Registry, broker Endpoint, classify func(*flow, []byt
 }
 
 func (s *sides) forget() {
+	s.beforeServersChange()
 	s.settle()
 	s.flows = make(map[parsers.FlowKey]*flow)
 	s.servers = make(map[netip.AddrPort]bool)
@@ -149,7 +153,8 @@ func (s *sides) meet(packet []byte, key parsers.FlowKey) *flow {
 	if dir == Down {
 		server = netip.AddrPortFrom(key.SrcAddr(), key.SrcPort)
 	}
-	if key.Proto == ip.TCP {
+	if key.Proto == ip.TCP && !s.servers[server] {
+		s.beforeServersChange()
 		s.servers[server] = true
 	}
 	c := &conversation{service: service{key.Proto, server.Port()}, guests: s.guests.of(&key)}

@@ -75,6 +75,9 @@ func (w Write) Clone() Write {
 	return w
 }
 
+// Len returns the size of the write's data.
+func (w Write) Len() int { return len(w.data) }
+
 // crosses reports whether the write has something that must cross the link.
 func (w *Write) crosses() bool { return len(w.data) > 0 || w.exchange != nil || w.fin || w.rst }
 

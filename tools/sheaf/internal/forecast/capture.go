@@ -150,8 +150,8 @@ func (c *Capture) Finish(length time.Duration) (*Fleet, error) {
 }
 
 // Repeat is like Finish, which it must follow, but takes other settings for split mode. It returns ErrTooManyPackets
-// unless the packets were kept.
-func (c *Capture) Repeat(length time.Duration, split replay.SplitConfig) (*Fleet, error) {
+// unless the packets were kept. Several calls may run at the same time.
+func (c *Capture) Repeat(length time.Duration, split replay.SplitConfig, progress Progress) (*Fleet, error) {
 	if c.kept == nil {
 		return nil, ErrTooManyPackets
 	}
@@ -165,7 +165,7 @@ func (c *Capture) Repeat(length time.Duration, split replay.SplitConfig) (*Fleet
 		if err := link.Add(p.at, p.data); err != nil {
 			return nil, err
 		}
-		c.cfg.report(uint64(i), uint64(len(c.kept)))
+		progress(uint64(i), uint64(len(c.kept)))
 	}
 	return c.finishLink(link, length)
 }

@@ -74,9 +74,12 @@ type Config struct {
 	Pause func() time.Duration
 	// SampleSilence simulates only the start of each long silence in a log, and calculates the rest from a sample.
 	SampleSilence bool
-	// Progress, if set, is called while Finish works, with the part that is done in any unit.
-	Progress func(done, total uint64)
+	// Progress, if set, is called while Finish works.
+	Progress Progress
 }
+
+// A Progress receives the part of a forecast that is done, in any unit.
+type Progress func(done, total uint64)
 
 // report calls Progress if it is set.
 func (c *Config) report(done, total uint64) {

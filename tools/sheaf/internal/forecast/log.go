@@ -64,12 +64,15 @@ func (l *Log) Finish(span time.Duration) (*Fleet, error) {
 	return fleet, nil
 }
 
-// Repeat is like Finish, which it must follow, but takes other settings for split mode.
-func (l *Log) Repeat(span time.Duration, split replay.SplitConfig) (*Fleet, error) {
-	l.cfg.Replay.Split = &split
-	l.replayed = 0
-	l.isSplit = false
-	return l.Finish(span)
+// Repeat is like Finish, which it must follow, but takes other settings for split mode. Several calls may run at the
+// same time.
+func (l *Log) Repeat(span time.Duration, split replay.SplitConfig, progress Progress) (*Fleet, error) {
+	again := *l // The copies share the spool, which they only read.
+	again.cfg.Replay.Split = &split
+	again.cfg.Progress = progress
+	again.replayed = 0
+	again.isSplit = false
+	return again.Finish(span)
 }
 
 // checkRule returns an error if the rule has matched no message.

@@ -155,7 +155,7 @@ func TestKeptPacketsAreBounded(t *testing.T) {
 		if want > 0 {
 			continue
 		}
-		if _, err := c.Repeat(time.Minute, replay.SplitConfig{}); err != ErrTooManyPackets {
+		if _, err := c.Repeat(time.Minute, replay.SplitConfig{}, func(_, _ uint64) {}); err != ErrTooManyPackets {
 			t.Errorf("with %d packets: got %v", packets, err)
 		}
 	}

@@ -48,7 +48,7 @@ func (r result) isTypical() bool { return len(r.doubts) == 0 && !r.lacksPings }
 // A forecaster is a *forecast.Log or a *forecast.Capture.
 type forecaster interface {
 	Finish(length time.Duration) (*forecast.Fleet, error)
-	Repeat(length time.Duration, split replay.SplitConfig) (*forecast.Fleet, error)
+	Repeat(length time.Duration, split replay.SplitConfig, progress forecast.Progress) (*forecast.Fleet, error)
 	Close()
 }
 
@@ -59,7 +59,7 @@ var errNoForecast = errors.New("no forecast was asked for")
 
 func (noForecast) Finish(time.Duration) (*forecast.Fleet, error) { return nil, errNoForecast }
 
-func (noForecast) Repeat(time.Duration, replay.SplitConfig) (*forecast.Fleet, error) {
+func (noForecast) Repeat(time.Duration, replay.SplitConfig, forecast.Progress) (*forecast.Fleet, error) {
 	return nil, errNoForecast
 }
 
@@ -140,8 +140,7 @@ func (r *runner) startForecast(main *replay.Config, in *input, bar *progress) (f
 		return noForecast{}, nil
 	}
 	cfg := r.forecast
-	r.forecastStage = forecasting
-	cfg.Progress = func(done, total uint64) { bar.at(r.forecastStage, int64(done), int64(total)) }
+	cfg.Progress = func(done, total uint64) { bar.at(forecasting, int64(done), int64(total)) }
 	if in != nil {
 		cfg.Pause = in.unusualPause
 		cfg.SampleSilence = in.isSparse
@@ -183,7 +182,7 @@ func withoutServers(cfg *replay.SplitConfig) *replay.SplitConfig {
 
 // conclude adds the verdict to a result. A failed forecast is an error only with --sites, because the
 // report is useful without it otherwise.
-func (r *runner) conclude(res result, month forecaster) (result, error) {
+func (r *runner) conclude(res result, month forecaster, bar *progress) (result, error) {
 	p := res.Report
 	if p.Error != "" || !p.Exact() || p.BytesIn == 0 {
 		return res, nil
@@ -201,7 +200,7 @@ func (r *runner) conclude(res result, month forecaster) (result, error) {
 			r.qualify(&res, capture)
 		}
 		if res.hasVerdict() {
-			res.Verdict.remedy = r.findRemedy(res, month, length)
+			res.Verdict.remedy = r.findRemedy(res, month, length, bar)
 		}
 	case r.opts.sites != "" && !errors.Is(err, errNoForecast):
 		return res, r.opts.sitesError(err)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"sheaf/pcap"
+	"sheaf/tools/internal/parallel"
 	"sheaf/tools/replay"
 	"sheaf/tools/replay/msglog"
 	"sheaf/tools/sheaf/internal/timegap"
@@ -21,6 +22,7 @@ type input struct {
 	times   *timegap.Timeline // times closes the wrong gaps. It is nil while the times are surveyed.
 	// isSparse is set for a log whose pings are too many to replay.
 	isSparse bool
+	batch    parallel.Batch
 }
 
 // sniffLength is the size of a pcap file header, so detection never waits for a first packet.
@@ -75,6 +77,9 @@ func (in *input) Next() (pcap.Packet, error) {
 	}
 	return p, nil
 }
+
+// Batch lets the replay of this input try the windows of split mode in parallel.
+func (in *input) Batch() *parallel.Batch { return &in.batch }
 
 // progress converts the bytes read to the bytes replayed, which are fewer because a log is read
 // ahead for sorting.

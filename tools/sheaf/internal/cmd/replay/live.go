@@ -67,7 +67,7 @@ func (r *runner) listen(name string) (result, error) {
 	report := replayed.Report(name, err)
 	report.Secrets, report.Live = secretsOf(secrets), new(in.Stats())
 	line.ClearLine()
-	return r.conclude(result{Report: report}, month)
+	return r.conclude(result{Report: report}, month, bar)
 }
 
 // A liveCounter shows running totals. It updates one line on a terminal, and otherwise prints a

@@ -2,11 +2,13 @@ package replay
 
 import (
 	"io"
+	"sync"
 	"time"
 
 	"github.com/schollz/progressbar/v3"
 
 	"sheaf/tools/sheaf/internal/base/display"
+	"sheaf/tools/sheaf/internal/forecast"
 )
 
 // progressAfter is how long a file must take before there is a progress bar.
@@ -16,9 +18,10 @@ const progressAfter = 700 * time.Millisecond
 type stage string
 
 const (
-	reading     stage = "reading"
-	replaying   stage = "replaying"
-	forecasting stage = "forecasting"
+	reading       stage = "reading"
+	replaying     stage = "replaying"
+	forecasting   stage = "forecasting"
+	tryingWindows stage = "trying windows for"
 )
 
 // A progress shows on a terminal how far each stage of a file has come. A nil progress shows nothing.
@@ -58,6 +61,24 @@ func (p *progress) at(s stage, done, total int64) {
 		done = min(done, total-1) // A full bar stops, but a stage has work left when it has read its last byte.
 	}
 	p.bar.Set64(done) // A failure to draw does not affect the replay.
+}
+
+// divide returns a function for each of n equal parts of a stage, which may run at the same time.
+func (p *progress) divide(s stage, n int) []forecast.Progress {
+	var mu sync.Mutex
+	var sum uint64
+	parts := make([]forecast.Progress, n)
+	for i := range parts {
+		var counted uint64
+		parts[i] = func(done, total uint64) {
+			mu.Lock()
+			defer mu.Unlock()
+			sum += done - counted
+			counted = done
+			p.at(s, int64(sum), int64(n)*int64(total))
+		}
+	}
+	return parts
 }
 
 // end erases the bar.

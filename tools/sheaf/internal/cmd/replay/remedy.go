@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"sheaf/tools/internal/parallel"
 	"sheaf/tools/replay"
 	"sheaf/tools/sheaf/internal/forecast"
 )
@@ -45,26 +46,36 @@ func (o *options) offersRemedy() bool {
 }
 
 // findRemedy returns the remedy that saves most, or nil. A larger change must save more than replay's error.
-func (r *runner) findRemedy(res result, month forecaster, length time.Duration) *remedy {
+func (r *runner) findRemedy(res result, month forecaster, length time.Duration, bar *progress) *remedy {
 	v := res.Verdict
 	if !r.opts.offersRemedy() || !v.IsSplit || v.hasRange() || res.SplitOmitted {
 		return nil
 	}
+
+	fleets := make([]*forecast.Fleet, len(remedies))
+	parts := bar.divide(tryingWindows, len(remedies))
+	parallel.Do(len(remedies), func(i int) {
+		// A remedy that cannot be forecast, as for a large capture, is not offered.
+		fleets[i], _ = month.Repeat(length, remedies[i].apply(*r.forecast.Replay.Split), parts[i])
+	})
+
 	var best *remedy
 	least := min(v.Without, v.With)
-	for _, m := range remedies {
-		split := *r.forecast.Replay.Split
-		split.Windows = []replay.SplitWindows{{Window: m.window, ConfirmWindow: m.window}}
-		split.StoreAndForward = m.isBridged
-		split.TerminateTLS = false
-		r.forecastStage = stage("trying a window of " + m.window.String() + " for")
-		fleet, err := month.Repeat(length, split)
-		// A remedy that cannot be forecast, as for a large capture, is not offered.
-		if err == nil && fleet.IsSplit && helps(forecast.Usage{Without: least, With: fleet.With}) {
+	for i, m := range remedies {
+		fleet := fleets[i]
+		if fleet != nil && fleet.IsSplit && helps(forecast.Usage{Without: least, With: fleet.With}) {
 			m.bytes = fleet.With
 			least = fleet.With
 			best = &m
 		}
 	}
 	return best
+}
+
+// apply returns the settings of split mode with the remedy.
+func (m *remedy) apply(split replay.SplitConfig) replay.SplitConfig {
+	split.Windows = []replay.SplitWindows{{Window: m.window, ConfirmWindow: m.window}}
+	split.StoreAndForward = m.isBridged
+	split.TerminateTLS = false
+	return split
 }

@@ -34,8 +34,6 @@ type runner struct {
 	stdout, stderr io.Writer
 	// framesOnly is set by a Player, which needs no forecast, and whose output a progress bar would disturb.
 	framesOnly bool
-	// forecastStage names the forecast that is being made.
-	forecastStage stage
 }
 
 // newRunner completes and checks the options of a command. The caller must clear the runner's key logs.
@@ -219,7 +217,10 @@ func (r *runner) replayInput(name string, in *input, read *countingReader, size 
 	secrets := r.keyLogs.store()
 	defer secrets.Close()
 	if in.capture != nil {
-		in.capture.KeyLog(secrets.Add)
+		in.capture.KeyLog(func(lines []byte) {
+			in.batch.Flush() // The keys must not apply to earlier packets.
+			secrets.Add(lines)
+		})
 	}
 	cfg := r.cfg
 	cfg.Secrets = secrets
@@ -254,7 +255,7 @@ func (r *runner) replayInput(name string, in *input, read *countingReader, size 
 			return res, err
 		}
 	}
-	return r.conclude(res, month)
+	return r.conclude(res, month, bar)
 }
 
 // panicError describes a recovered panic. in is nil if the file header had not been read yet.
