@@ -39,6 +39,14 @@ func TestProgress(t *testing.T) {
 				bar.at(replaying, offset, 1000)
 			}
 			bar.at(forecasting, 7, 10)
+			parts := bar.divide(tryingWindows, 2)
+			parts[0](2, 10)
+			parts[1](4, 10)
+			time.Sleep(100 * time.Millisecond)
+			parts[0](8, 10)
+			if strings.Contains(out.String(), "trying windows for monday.pcap  60%") != terminal {
+				t.Errorf("%s: %q", path, out)
+			}
 			bar.end()
 			showsStages := strings.Contains(out.String(), "replaying monday.pcap  50%") && strings.Contains(out.String(), "forecasting monday.pcap  70%")
 			if showsStages != terminal || line.due() != terminal {

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"reflect"
 	"regexp"
 	"strings"
 	"testing"
@@ -326,5 +327,26 @@ func TestEncryptedInReplay(t *testing.T) {
 	}
 	if got := sheaf(t, nil, "replay", captured("fanout-100.pcap.gz")); strings.Contains(got.Stdout, "encrypted") {
 		t.Errorf("encrypted, where nothing is:\n%s", got.Stdout)
+	}
+}
+
+// The models of split mode lag behind the input, but must not decrypt with keys that follow the packets.
+func TestLateKeysChangeNoMode(t *testing.T) {
+	capture, keys := split(t, securedFile("mqtt-tls13-keyupdate-6-qos1"))
+	in, err := pcap.NewReader(bytes.NewReader(capture))
+	clitest.Must(t, err)
+	var late bytes.Buffer
+	out, err := pcap.NewNgWriter(&late)
+	clitest.Must(t, err)
+	for p, err := in.Next(); err == nil; p, err = in.Next() {
+		clitest.Must(t, out.Write(p.Time, p.Data))
+	}
+	clitest.Must(t, out.KeyLog(keys))
+	clitest.Must(t, out.Flush())
+
+	want, _ := replayJSONFrom(t, bytes.NewReader(capture), "-")
+	got, _ := replayJSONFrom(t, &late, "-")
+	if !reflect.DeepEqual(got[0]["split"], want[0]["split"]) {
+		t.Errorf("got %v, want %v", got[0]["split"], want[0]["split"])
 	}
 }
