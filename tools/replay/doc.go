@@ -12,6 +12,8 @@
 // and Config always give the same frames. Only the transport is a model: each frame is sent at once, in
 // packets of its own, and [Link] determines the acknowledgements and keepalives.
 //
+// A Replay calls the functions and interfaces of its Config only on the caller's goroutine.
+//
 // These fields of [Config] add to the Report:
 //
 //   - Secrets decrypts the TLS connections whose keys are known when their ClientHello arrives. The
@@ -25,7 +27,8 @@
 //
 // Replay repeats the verdict's forecast with windows of 1 s, with windows of 4 s, and with store and forward. Each must
 // save 10 % more than the best one before it. Longer windows come only with store and forward, because common client
-// libraries time out with a confirm_window of 5 s or more.
+// libraries time out with a confirm_window of 5 s or more. A range for TLS gets only the windows, and its low end
+// decides.
 //
 // For store and forward, the model moves the messages and acknowledgements of all unencrypted MQTT clients to one
 // connection with windows of 10 s, and leaves out their logins and subscriptions. It keeps each message's QoS, and

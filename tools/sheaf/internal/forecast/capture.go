@@ -156,6 +156,7 @@ func (c *Capture) Repeat(length time.Duration, split replay.SplitConfig, progres
 		return nil, ErrTooManyPackets
 	}
 	cfg := c.cfg.Replay
+	split.IsAdopted = c.network.isAdopted
 	cfg.Split = &split
 	link, err := replay.New(cfg)
 	if err != nil {

@@ -2,7 +2,10 @@ package replay
 
 import (
 	"bytes"
+	"encoding/binary"
 	"io"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -59,6 +62,66 @@ func TestRangeContainsTheLiveBills(t *testing.T) {
 			if r := verdictOf(t, rewritten(t, whole, copies)).WithCertificate; live < r.Low || live > r.High {
 				t.Errorf("%s with %s: got %+v, and the live bill is %d", name, damage, r, live)
 			}
+		}
+	}
+}
+
+// lastRange returns the label and the megabytes of the last range in a verdict.
+func lastRange(t *testing.T, report string) (label string, low, high float64) {
+	t.Helper()
+	m := regexp.MustCompile(`A month (.*): +([\d.]+) MB to ([\d.]+) MB.*\nAssumed`).FindStringSubmatch(report)
+	if m == nil {
+		t.Fatalf("no range in:\n%s", report)
+	}
+	low, err := strconv.ParseFloat(m[2], 64)
+	clitest.Must(t, err)
+	high, err = strconv.ParseFloat(m[3], 64)
+	clitest.Must(t, err)
+	return m[1], low, high
+}
+
+// Windows save an idle site nothing, so its bill with them must lie in its only range.
+func TestRangeWithWindowsContainsTheLiveBills(t *testing.T) {
+	table, err := results.Read("../../../../../docs/data/adopt.csv")
+	clitest.Must(t, err)
+	for name, want := range map[string]string{"5x10s": "with longer windows as well", "idle30": certificateLabel} {
+		live, err := strconv.ParseFloat(table.Get(sites.LoadNamed(name).Title, "the same with 4 s windows"), 64)
+		clitest.Must(t, err)
+		label, low, high := lastRange(t, replayText(t, adoptCapture(t, name)))
+		if label != want || live < low || live > high {
+			t.Errorf("%s: a month %s takes %v to %v MB, and the live bill is %v", name, label, low, high, live)
+		}
+	}
+}
+
+func TestRangeWithWindowsOnAnotherPort(t *testing.T) {
+	port := func(n uint16) string { return string(binary.BigEndian.AppendUint16(nil, n)) }
+	usual := rewritten(t, adoptCapture(t, "5x10s"), func(int, time.Duration) int { return 1 })
+	report := replayText(t, strings.ReplaceAll(usual, port(8883), port(8999)))
+	clitest.WantWords(t, report, ":8999 --certificate", "split.window=4s")
+
+	_, want, _ := lastRange(t, replayText(t, usual))
+	_, got, _ := lastRange(t, report)
+	wantNear(t, "the low end", uint64(got*1e6), uint64(want*1e6), 0.02)
+}
+
+func TestHeadingsSayThatTLSIsLeftEncrypted(t *testing.T) {
+	capture, keys := split(t, securedFile("mqtt-tls13-reconnect-5"))
+	keyLog := func(lines []byte) []string { return []string{"--keylog", clitest.TempFile(t, "keys", lines)} }
+	for _, c := range []struct {
+		flags []string
+		want  string
+	}{
+		{nil, "with TLS left encrypted"},
+		{[]string{"--sites", "address/24"}, "with TLS left encrypted"},
+		{keyLog(keys[:len(keys)/2]), "with some TLS left encrypted"},
+		{keyLog(keys), ""},
+	} {
+		report := replayText(t, string(capture), c.flags...)
+		headings := regexp.MustCompile(`\n\n\w.*:\n`).FindAllString(report, -1)
+		isWrong := func(s string) bool { return regexp.MustCompile(`with .*encrypted`).FindString(s) != c.want }
+		if len(headings) == 0 || slices.ContainsFunc(headings, isWrong) {
+			t.Errorf("%q: got %q, want %q in each", c.flags, headings, c.want)
 		}
 	}
 }

@@ -88,9 +88,12 @@ capture has no more distant broker, as in a trial on a desk, the local traffic c
 and the verdict says so. The tables include all traffic.
 
 The month with longer windows or store and forward is left out with --sites or -c,
-beside the range for TLS, and for a capture of more than about 16 MB. Trying windows
-takes most of replay's time. It needs --split if the file has more than 50,000 packets,
-or consists mostly of messages of more than about 6 kB, which gain little from a window.
+and for a capture of more than about 16 MB. Trying windows takes most of replay's
+time. It needs --split if the file has more than 50,000 packets, or consists mostly of
+messages of more than about 6 kB, which gain little from a window.
+
+Replay assumes a server's CPU: on a router's slow CPU, large messages beside other
+traffic can bypass the body model and cost more bytes.
 
 Tables follow the verdict, and their headings name their settings. On a terminal they
 need --verbose, or a flag that changes them: --compare, --split, --guests or --events.
@@ -137,7 +140,8 @@ ACKs and pings are included, but they do not count as messages. The row of a top
 includes its share of the overhead, but not the ACKs that hosts send in reply.
 
 TLS needs no keys. If its records fit MQTT, on any port, the verdict includes the bill
-after you adopt the broker with its certificate. Otherwise it says how to find out.
+after you adopt the broker with its certificate, and with longer windows as well if
+they would save more. For other records, replay says how to find out.
 
 --live captures from an interface until you press Ctrl-C. It sends nothing, and
 requires Linux and CAP_NET_RAW.

@@ -45,6 +45,40 @@ func TestHTML(t *testing.T) {
 		" 20 ms: "+link, "20 ms, as in the other sections "+link, " 0 ms: ", " 100 ms: ", "transport overhead transport headers", "at 0 seconds: ")
 }
 
+func TestHTMLShowsTheAnswerFirst(t *testing.T) {
+	const packetSection = "<h2>Traffic over time"
+	otherPort := exchangeCapture(t, exchange{"192.0.2.2:1999", []byte(clitest.MQTTPublish("plant/7")), nil})
+	for _, c := range []struct {
+		name, input, flags  string
+		bars, ranges        int
+		isFolded, hasTopics bool
+	}{
+		{name: "TLS", input: adoptCapture(t, "5x10s"), bars: 4, ranges: 2, isFolded: true},
+		{name: "split mode", input: sensorLog(1, 10, 1), bars: 3, isFolded: true, hasTopics: true},
+		{name: "a comparison", input: sensorLog(1, 10, 1), flags: "--compare", bars: 3, hasTopics: true},
+		{name: "packet mode", input: otherPort, bars: 2, hasTopics: true},
+	} {
+		path := filepath.Join(t.TempDir(), "report.html")
+		replayText(t, c.input, append(strings.Fields(c.flags), "--html", path)...)
+		page := clitest.ReadText(t, path)
+		visible := regexp.MustCompile(`(?s)<details>.*?</details>`).ReplaceAllString(page, "")
+
+		if !regexp.MustCompile(`</small> [^.]{1,70}\.</h1>`).MatchString(page) {
+			t.Errorf("%s: the headline is not one short sentence", c.name)
+		}
+		chart, _, _ := strings.Cut(visible, "</section>")
+		if strings.Count(chart, "<rect width") != c.bars || strings.Count(chart, `class="range"`) != c.ranges {
+			t.Errorf("%s: want %d bars with %d ranges in: %s", c.name, c.bars, c.ranges, chart)
+		}
+		if !strings.Contains(page, packetSection) || strings.Contains(visible, packetSection) == c.isFolded {
+			t.Errorf("%s: want packet mode to be folded: %v", c.name, c.isFolded)
+		}
+		if strings.Contains(page, "By topic") != c.hasTopics {
+			t.Errorf("%s: want a section of topics: %v", c.name, c.hasTopics)
+		}
+	}
+}
+
 // The report has the terminal's table of modes.
 func TestHTMLShowsSplitMode(t *testing.T) {
 	var log []byte

@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 
+	"sheaf/tools/replay"
 	"sheaf/tools/sheaf/internal/base/display"
 )
 
@@ -53,13 +54,13 @@ func writeHeaded(w io.Writer, heading string, compose func(io.Writer)) {
 }
 
 // tableSettings names the settings of the tables, which describe a new tunnel instead of the verdict's month.
-func (o *options) tableSettings() string {
+func (o *options) tableSettings(p *replay.Report) string {
 	settings := fmt.Sprintf("%s profile, window %v", cmp.Or(o.gateway.Profile, "default"), o.window)
 	switch {
 	case o.path != "":
-		return settings + ", your settings"
+		settings += ", your settings"
 	case slices.ContainsFunc(tuningFlags, o.given):
-		return settings + ", your flags"
+		settings += ", your flags"
 	}
-	return settings
+	return settings + encryptionNote(p)
 }

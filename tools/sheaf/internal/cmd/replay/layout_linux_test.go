@@ -56,7 +56,7 @@ func TestTerminalGetsTheBriefReport(t *testing.T) {
 		{sensorLog(1, 10, 1), "--sites topic:2 --events 1", "most expensive", 26},
 		{log, captured("telemetry-40.pcap.gz"), "2 files: ", 50},
 		{clitest.ReadText(t, wakers), "", "store and forward", 20},
-		{adoptCapture(t, "5x10s"), "", "with the certificate", 25},
+		{adoptCapture(t, "5x10s"), "", "with longer windows as well", 24},
 		{large, "", "--split also tries longer windows", 26},
 		{exchangeCapture(t, publish), "", "add --protocol mqtt@1999", 22},
 	} {

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"sheaf/tools/replay"
 	"sheaf/tools/sheaf/internal/base/display"
 )
 
@@ -64,15 +63,16 @@ func (d *document) page(res result, o *options) {
 <style>
 `, display.Escape(res.File))
 	d.WriteString(reportStyle)
-	d.add("</style>\n</head>\n<body>\n<header>\n<h1><small>Would sheaf help?</small> %s</h1>\n<p", headline(res))
+	answer, detail := headline(res)
+	d.add("</style>\n</head>\n<body>\n<header>\n<h1><small>Would sheaf help?</small> %s</h1>\n", answer)
+	d.addIf(detail != "", `<p class="lead">%s</p>`+"\n", detail)
+	d.add("<p")
 	d.addIf(!res.Exact() || res.Error+res.Damage+dropWarning(res.Report) != "", ` class="trouble"`)
 	overview := textOf(func(w io.Writer) { writeOverview(w, res) })
 	d.add(">%s</p>\n</header>\n<main>\n", strings.ReplaceAll(overview, "\n", " ·"))
 	if res.BytesIn > 0 {
 		d.verdict(res, o)
 		d.modes(res, o)
-		d.timeline(&res.Survey.Timeline, o)
-		d.windows(res)
 	}
 	if hints := textOf(func(w io.Writer) { writeHints(w, res.Report) }); hints != "" {
 		d.add("<section><h2>Hints</h2>")
@@ -82,9 +82,7 @@ func (d *document) page(res result, o *options) {
 		d.add("</section>\n")
 	}
 	if res.BytesIn > 0 {
-		for _, c := range append(comparisonsOf(res, o.events), breakdownOf(res)) {
-			d.comparison(res, &c)
-		}
+		d.packetMode(res, o)
 	}
 	settings := fmt.Sprintf("window %v, ack_wait %v, ping_wait %v", o.window, o.ackWait, o.pingWait)
 	if !o.flat {
@@ -98,19 +96,69 @@ A projected month repeats this capture for 30 days, so it is accurate only if th
 `, settings)
 }
 
-// verdict appends the figures and the text of the verdict.
+// verdict appends the chart and the text of the verdict.
 func (d *document) verdict(res result, o *options) {
-	d.add("<dl>\n")
-	for _, f := range figuresOf(res, o) {
-		d.add("<div><dt>%s</dt><dd><b>%s</b> <small>%s</small></dd></div>\n", f.Title, f.Value, f.Note)
-	}
-	d.add("</dl>\n")
 	write := writeVerdict
-	if res.hasVerdict() { // The headline and the figures show the rest of the verdict.
+	if res.hasVerdict() { // The headline and the chart show the rest of the verdict.
+		d.bills(res, o)
 		write = writeAdvice
 	}
 	text := textOf(func(w io.Writer) { write(w, res, o) })
 	d.addIf(text != "", "<section><pre>%s</pre></section>\n", text)
+}
+
+// bills appends the chart of the verdict's bills. A bar is paler between the ends of its range.
+func (d *document) bills(res result, o *options) {
+	bars := monthBarsOf(res, o)
+	var most uint64
+	for _, b := range bars {
+		most = max(most, b.Bytes.High)
+	}
+	width := func(bytes uint64) string { return number(scaled(float64(bytes), float64(most), 100)) }
+
+	tariff := o.gateway.Tariff()
+	d.add(`<section class="bills" aria-label="Monthly bills"><dl>` + "\n")
+	for _, b := range bars {
+		d.add("<div><dt>%s</dt><dd><b>%s</b> ", b.Title, sizeRange(b.Bytes))
+		d.addIf(tariff.Currency != "", "<span>%s</span> ", moneyRange(b.Bytes, tariff))
+		d.add(`<small>%s</small><svg class="%s" aria-hidden="true">`, b.Note, b.Class)
+		d.addIf(b.Bytes.High > b.Bytes.Low, `<rect class="range" width="%s%" height="100%"/>`, width(b.Bytes.High))
+		d.add(`<rect width="%s%" height="100%"/></svg></dd></div>`+"\n", width(b.Bytes.Low))
+	}
+	d.add("</dl>\n")
+
+	if res.Verdict.hasRange() {
+		d.add("<p>The pale part of a bar is its range.</p>\n")
+	} else {
+		d.add("<p>%s</p>\n", differenceOf(res.Verdict, o))
+	}
+	d.add("</section>\n")
+}
+
+// beginFold opens a part of the page that is hidden until its summary is clicked, and endFold closes it.
+func (d *document) beginFold(summary string) { d.add("<details><summary>%s</summary>\n", summary) }
+
+func (d *document) endFold() { d.add("</details>\n") }
+
+// packetMode appends the sections about packet mode. They are folded if the verdict is for another mode, unless
+// --compare has asked for one of them.
+func (d *document) packetMode(res result, o *options) {
+	isOtherMode := res.hasVerdict() && (res.Verdict.IsSplit || res.Verdict.hasRange())
+	if isOtherMode && !o.compare {
+		d.beginFold("Details in packet mode" + encryptionNote(res.Report))
+		defer d.endFold()
+	}
+
+	d.timeline(res, o)
+	d.windows(res)
+	for _, c := range append(comparisonsOf(res, o.events), breakdownOf(res)) {
+		d.comparison(res, &c)
+	}
+}
+
+// beginSection opens a section with figures of the recording.
+func (d *document) beginSection(res result, title string) {
+	d.add("<section>\n<h2>%s</h2>\n", title+encryptionNote(res.Report))
 }
 
 // beginTable opens a table that scrolls sideways, and endTable closes it.
@@ -122,10 +170,20 @@ func (d *document) endTable() { d.add("</table></div>\n") }
 
 // modes appends the section that compares packet mode with split mode.
 func (d *document) modes(res result, o *options) {
-	d.add("<section>\n<h2>Packet mode and split mode</h2>\n")
-	if rows := modeRowsOf(res, o); len(rows) > 0 {
+	rows := modeRowsOf(res, o)
+	note := modesNote(res.Report, o)
+	if len(rows) == 0 && note == "" {
+		return
+	}
+	if v := res.Verdict; res.hasVerdict() && v.isEncrypted && v.hasRange() { // No row has the recommended set-up.
+		d.beginFold("The modes without the certificate")
+		defer d.endFold()
+	}
+
+	d.beginSection(res, "Packet mode and split mode")
+	if len(rows) > 0 {
 		d.add(`<p>Split mode ends TCP in the gateways, so that ACKs and pings stay off the link. A message may then wait for up to the window.
-Only the verdict's row has the settings and assumptions above. The other rows describe a new tunnel that carries the whole recording (%s).</p>`+"\n", o.tableSettings())
+Only the verdict's row has the settings and assumptions above. The other rows describe a new tunnel that carries the whole recording (%s).</p>`+"\n", o.tableSettings(res.Report))
 		d.beginTable("Modes")
 		d.add("<thead><tr><th>mode<th>window<th>confirm_window<th>with sheaf<th>ratio<th>projected month</thead>\n")
 		for _, r := range rows {
@@ -139,23 +197,23 @@ Only the verdict's row has the settings and assumptions above. The other rows de
 		}
 		d.endTable()
 	}
-	note := modesNote(res.Report, o)
 	d.addIf(note != "", "<p>%s</p>\n", note)
 	d.add("</section>\n")
 }
 
-func (d *document) timeline(t *replay.Timeline, o *options) {
-	d.add("<section>\n<h2>Traffic over time</h2>\n<p>Both directions")
+func (d *document) timeline(res result, o *options) {
+	t := &res.Survey.Timeline
+	d.beginSection(res, "Traffic over time")
+	d.add("<p>Both directions")
 	d.addIf(!t.Start.IsZero(), ", from %s", t.Start.Format(time.DateTime+" MST"))
-	d.add(". Both charts have the same scale. This section and those below describe packet mode (%s).</p>\n", o.tableSettings())
+	d.add(". Both charts have the same scale. This section and those below describe packet mode (%s).</p>\n", o.tableSettings(res.Report))
 	d.charts(timelineCharts(t))
 	d.add("</section>\n")
 }
 
 func (d *document) windows(res result) {
-	d.add(`<section>
-<h2>Savings versus delay</h2>
-<p>The window is the maximum batching delay for a message. The capture was replayed with each window below.
+	d.beginSection(res, "Savings versus delay")
+	d.add(`<p>The window is the maximum batching delay for a message. The capture was replayed with each window below.
 The delays include ACKs and pings, which have their own limits.</p>
 `)
 	d.charts(windowCharts(res.Survey.Windows))
@@ -175,14 +233,14 @@ The delays include ACKs and pings, which have their own limits.</p>
 	d.add("</section>\n")
 }
 
-// comparison appends a table. Its bars are percentages of the longest bar.
+// comparison appends a table, unless it is empty. Its bars are percentages of the longest bar.
 func (d *document) comparison(res result, c *comparison) {
-	d.add("<section>\n<h2>%s</h2>\n", c.Title)
-	defer d.add("</section>\n")
 	if len(c.Rows) == 0 {
-		d.add("<p>None were found in this traffic.</p>\n")
 		return
 	}
+
+	d.beginSection(res, c.Title)
+	defer d.add("</section>\n")
 	d.addIf(c.Note != "", "<p>%s</p>\n", c.Note)
 	d.beginTable(c.Title)
 	d.add("<thead><tr><td>")

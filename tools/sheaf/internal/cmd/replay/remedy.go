@@ -2,6 +2,7 @@ package replay
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"sheaf/tools/internal/parallel"
@@ -11,9 +12,10 @@ import (
 
 // A remedy lowers the month of the verdict further, in exchange for delay.
 type remedy struct {
-	window    time.Duration // window is both split.window and split.confirm_window.
-	isBridged bool          // isBridged is set for store and forward.
-	bytes     uint64        // bytes is the month with the remedy.
+	window         time.Duration // window is both split.window and split.confirm_window.
+	isBridged      bool          // isBridged is set for store and forward.
+	hasCertificate bool          // hasCertificate is set if the remedy follows an adoption with the certificate.
+	bytes          replay.Range  // bytes is the month with the remedy. Its ends differ only with the certificate.
 }
 
 // remedies has the smallest change first. Store and forward has the windows of the manual.
@@ -21,8 +23,11 @@ var remedies = []remedy{{window: time.Second}, {window: tolerableWindow}, {windo
 
 // label names the month with the remedy.
 func (m *remedy) label() string {
-	if m.isBridged {
+	switch {
+	case m.isBridged:
 		return "with store and forward"
+	case m.hasCertificate:
+		return "with longer windows as well"
 	}
 	return "with longer windows"
 }
@@ -35,8 +40,12 @@ func (m *remedy) step() string {
 	if m.isBridged {
 		return "For store and forward, add a broker at the site (see docs/store-and-forward.md)."
 	}
-	return fmt.Sprintf("If clients can wait %d s for each acknowledgement, lengthen the windows (see docs/lower-the-bill.md):\n"+
-		"  sudo sheaf set split.window=%[1]ds split.confirm_window=%[1]ds", m.window/time.Second)
+	advice := fmt.Sprintf("If clients can wait %d s for each acknowledgement", m.window/time.Second)
+	if !m.hasCertificate { // The answer for TLS has no line to spare on a terminal.
+		advice += ", lengthen the windows"
+	}
+	return fmt.Sprintf("%s (see docs/lower-the-bill.md):\n  sudo sheaf set split.window=%v split.confirm_window=%[2]v",
+		advice, m.window)
 }
 
 // offersRemedy reports whether the output has room for a remedy. The sites of a fleet would each need their own,
@@ -45,37 +54,69 @@ func (o *options) offersRemedy() bool {
 	return o.path == "" && o.sites == "" && !o.check && (!o.json || o.html != "")
 }
 
-// findRemedy returns the remedy that saves most, or nil. A larger change must save more than replay's error.
+// candidates returns the remedies that may lower the verdict's month.
+func (v *verdict) candidates() []remedy {
+	switch {
+	case v.hasRange():
+		// The model of store and forward covers only unencrypted clients.
+		all := slices.DeleteFunc(slices.Clone(remedies), func(m remedy) bool { return m.isBridged })
+		for i := range all {
+			all[i].hasCertificate = true
+		}
+		return all
+	case v.IsSplit:
+		return remedies
+	}
+	return nil
+}
+
+// findRemedy returns the remedy that saves most, or nil. A larger change must save more than replay's error. A range is
+// judged by its low end, which stands for typical bodies.
 func (r *runner) findRemedy(res result, month forecaster, length time.Duration, bar *progress) *remedy {
 	v := res.Verdict
-	if !r.opts.offersRemedy() || !v.IsSplit || v.hasRange() || res.SplitOmitted {
+	candidates := v.candidates()
+	if !r.opts.offersRemedy() || res.SplitOmitted {
 		return nil
 	}
 
-	fleets := make([]*forecast.Fleet, len(remedies))
-	parts := bar.divide(tryingWindows, len(remedies))
-	parallel.Do(len(remedies), func(i int) {
+	fleets := make([]*forecast.Fleet, len(candidates))
+	parts := bar.divide(tryingWindows, len(candidates))
+	parallel.Do(len(candidates), func(i int) {
 		// A remedy that cannot be forecast, as for a large capture, is not offered.
-		fleets[i], _ = month.Repeat(length, remedies[i].apply(*r.forecast.Replay.Split), parts[i])
+		fleets[i], _ = month.Repeat(length, candidates[i].apply(*r.forecast.Replay.Split), parts[i])
 	})
 
-	var best *remedy
 	least := min(v.Without, v.With)
-	for i, m := range remedies {
-		fleet := fleets[i]
-		if fleet != nil && fleet.IsSplit && helps(forecast.Usage{Without: least, With: fleet.With}) {
-			m.bytes = fleet.With
-			least = fleet.With
+	if v.hasRange() {
+		least = min(least, v.WithCertificate.Low)
+	}
+	var best *remedy
+	for i, m := range candidates {
+		bytes, ok := m.monthIn(fleets[i])
+		if ok && helps(forecast.Usage{Without: least, With: bytes.Low}) {
+			m.bytes = bytes
+			least = bytes.Low
 			best = &m
 		}
 	}
 	return best
 }
 
+// monthIn returns the month of the remedy's forecast. It reports false if f is nil or the remedy applied to no traffic.
+func (m *remedy) monthIn(f *forecast.Fleet) (bytes replay.Range, ok bool) {
+	switch {
+	case f == nil:
+		return replay.Range{}, false
+	case m.hasCertificate:
+		return f.WithCertificate, f.WithCertificate.High > 0
+	}
+	return exactly(f.With), f.IsSplit
+}
+
 // apply returns the settings of split mode with the remedy.
 func (m *remedy) apply(split replay.SplitConfig) replay.SplitConfig {
 	split.Windows = []replay.SplitWindows{{Window: m.window, ConfirmWindow: m.window}}
 	split.StoreAndForward = m.isBridged
-	split.TerminateTLS = false
+	split.TerminateTLS = m.hasCertificate
 	return split
 }

@@ -71,7 +71,7 @@ func TestVerdictOffersTheRemedyThatSavesMost(t *testing.T) {
 		{"a connection for each message", clitest.ReadText(t, wakers), []string{storing, "up to 10 s late"}},
 		{"no MQTT", exchangeCaptureEvery(t, time.Second, 60, exchange{"192.0.2.2:4222", []byte("PUB a 2\r\n21\r\n"), nil}), []string{windows, "up to 4 s late"}},
 		{"rare messages", sensorLog(1, 10, 300), nil},
-		{"TLS", adoptCapture(t, "5x10s"), []string{"adopted with the certificate"}},
+		{"rare messages over TLS", adoptCapture(t, "1x30s"), []string{"adopted with the certificate"}},
 	} {
 		text := verdictText(replayText(t, c.input))
 		clitest.WantWords(t, text, c.want...)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,7 +19,7 @@ func writeResult(w io.Writer, res result, o *options) {
 	writeVerdict(w, res, o)
 	switch {
 	case o.sites != "":
-		writeSites(w, res.Verdict, o)
+		writeSites(w, res, o)
 		writeHints(w, res.Report)
 	case res.Packets == res.Skipped:
 	case o.layout == brief:
@@ -33,7 +34,7 @@ func writeResult(w io.Writer, res result, o *options) {
 func writeTables(w io.Writer, res result, o *options) {
 	p := res.Report
 	table := func(subject string, compose func(io.Writer)) {
-		writeHeaded(w, fmt.Sprintf("%s in packet mode (%s)", subject, o.tableSettings()), compose)
+		writeHeaded(w, fmt.Sprintf("%s in packet mode (%s)", subject, o.tableSettings(p)), compose)
 	}
 	table("The whole recording", func(w io.Writer) { writeDirections(w, p) })
 	if res.isTypical() {
@@ -169,6 +170,22 @@ func encryptedBy(p *replay.Report, r *replay.Row) bool {
 	return sum != nil && view.IsCiphertext(sum.Encrypted, r.Name)
 }
 
+// encryptionNote returns the end of a table's heading if its rows leave TLS encrypted, and otherwise "".
+func encryptionNote(p *replay.Report) string {
+	hasCiphertext := slices.ContainsFunc(p.Rows, func(r replay.Row) bool { return encryptedBy(p, &r) })
+	switch {
+	case !hasCiphertext || isAllDecrypted(p):
+		return ""
+	case p.Directions.Up.TLS.Records+p.Directions.Down.TLS.Records > 0:
+		return ", with some TLS left encrypted"
+	}
+	return ", with TLS left encrypted"
+}
+
+func isAllDecrypted(p *replay.Report) bool {
+	return view.AllDecrypted(view.TLSRow{TLSReport: p.Directions.Up.TLS}, view.TLSRow{TLSReport: p.Directions.Down.TLS})
+}
+
 // topicHint accompanies the tables of topics.
 const topicHint = "To see why a topic costs what it does, run: sheaf inspect --topic TOPIC FILE"
 
@@ -249,7 +266,7 @@ func writeHints(w io.Writer, p *replay.Report) {
 		r := &p.Rows[i]
 		e.Add(r.Protocol, encryptedBy(p, r), r.BytesIn)
 	}
-	if !view.AllDecrypted(view.TLSRow{Name: "up", TLSReport: p.Directions.Up.TLS}, view.TLSRow{Name: "down", TLSReport: p.Directions.Down.TLS}) {
+	if !isAllDecrypted(p) {
 		view.WriteEncrypted(w, e)
 	}
 	writeSecrets(w, p.Secrets)

@@ -165,7 +165,7 @@ func writeModes(w io.Writer, res result, o *options) {
 		t.Add(m.name, m.window, m.confirmWindow, display.Number(m.CarrierPackets), display.Size(link),
 			display.Average(link, messages), month, display.Ratio(float64(p.BytesIn), link))
 	}
-	heading := fmt.Sprintf("The whole recording in each mode (%s)", o.tableSettings())
+	heading := fmt.Sprintf("The whole recording in each mode (%s)", o.tableSettings(p))
 	if v := res.Verdict; res.hasVerdict() {
 		heading += ", and the verdict " + o.settingsLabel()
 		m := v.mode()

@@ -65,15 +65,14 @@ func (v *verdict) setBroker(b *forecast.Broker, p *replay.Report, cfg *forecast.
 	v.isEncrypted = b != nil && b.UsesTLS && !hasSessionKeys(p)
 	switch {
 	case v.hasRange():
-		if v.isEncrypted {
-			v.Assumptions = append(v.Assumptions, "Without the certificate, TLS stays encrypted.")
-		}
-		v.Assumptions = append(v.Assumptions,
-			"With the certificate, the site terminates the TLS of MQTT clients. Other traffic passes beside the tunnel.",
-			"That range rests on the sizes and times of the TLS records. It runs from typical bodies to ones that do not compress.")
+		text := "A range runs from typical bodies to ones that do not compress"
 		if short := cfg.Replay.Split.ShortKeepalive; short > 0 {
-			v.Assumptions = append(v.Assumptions, fmt.Sprintf("Its high end also allows for a keepalive every %d s.", short/time.Second))
+			text += fmt.Sprintf(", the latter with a keepalive every %d s", short/time.Second)
 		}
+		if v.isEncrypted {
+			text = "Without the certificate, TLS stays encrypted. " + text
+		}
+		v.Assumptions = append(v.Assumptions, text+".")
 	case v.isEncrypted:
 		v.Assumptions = append(v.Assumptions, "TLS stays encrypted. To predict the bill with decryption, replay a message log.")
 	}
@@ -84,16 +83,6 @@ func (v *verdict) setBroker(b *forecast.Broker, p *replay.Report, cfg *forecast.
 func (v *verdict) hasRange() bool {
 	b := v.broker
 	return b != nil && b.FitsMQTT && brokeraddr.Provider(b.Name) == "" && v.WithCertificate.High > 0
-}
-
-// formatRange returns the bytes, prices and ratios of both ends of the range.
-func formatRange(u forecast.Usage, tariff bill.Tariff) string {
-	low, high := u.WithCertificate.Low, u.WithCertificate.High
-	text := display.Size(float64(low)) + " to " + display.Size(float64(high))
-	if tariff.Currency != "" {
-		text += ", " + view.Money(tariff.Of(low).Money, tariff) + " to " + view.Money(tariff.Of(high).Money, tariff)
-	}
-	return fmt.Sprintf("%s (%s to %s)", text, display.Ratio(float64(u.Without), float64(low)), display.Ratio(float64(u.Without), float64(high)))
 }
 
 func hasSessionKeys(p *replay.Report) bool { return p.Secrets != nil && p.Secrets.Met > 0 }
@@ -157,15 +146,22 @@ func writeVerdict(w io.Writer, res result, o *options) {
 	row := func(label, figures string) { fmt.Fprintf(bills, "  %s %s:\t%s\n", scope, label, figures) }
 	row("without sheaf", format(v.Without, tariff))
 	row(o.settingsLabel(), saving(v.With))
-	switch {
-	case v.hasRange():
-		row("adopted with the certificate", formatRange(v.Usage, tariff))
-	case v.remedy != nil:
-		row(v.remedy.label(), saving(v.remedy.bytes)+", "+v.remedy.delay())
+	if r := v.WithCertificate; v.hasRange() {
+		row(certificateLabel, fmt.Sprintf("%s (%s)", pricedRange(r, tariff), ratioRange(v.Without, r)))
+	}
+	switch m := v.remedy; {
+	case m == nil:
+	case m.hasCertificate:
+		row(m.label(), pricedRange(m.bytes, tariff)+", "+m.delay())
+	default:
+		row(m.label(), saving(m.bytes.Low)+", "+m.delay())
 	}
 	bills.Flush()
 	writeAdvice(w, res, o)
 }
+
+// certificateLabel names the month of the range for TLS.
+const certificateLabel = "adopted with the certificate"
 
 // monthLabel names the month that the verdict's figures cover.
 func (o *options) monthLabel() string {
@@ -198,6 +194,8 @@ func (v *verdict) answer() string {
 		return "sheaf would help."
 	case helpsAt(v.WithCertificate.Low):
 		return "sheaf would help if you adopt the broker with its certificate, and if the messages compress."
+	case v.remedy != nil && v.hasRange():
+		return "sheaf would help with the broker's certificate, if messages compress and may be late."
 	case v.remedy != nil:
 		return "sheaf would help if messages may be late."
 	case v.isEncrypted && !v.hasRange():
@@ -234,8 +232,9 @@ func nextStep(v *verdict, o *options) string {
 	return "Next: docs/reference/guarantees.md describes the traffic that gains little, and why."
 }
 
-// writeSites writes the most expensive sites, the median one and the fleet. v may be nil.
-func writeSites(w io.Writer, v *verdict, o *options) {
+// writeSites writes the most expensive sites, the median one and the fleet.
+func writeSites(w io.Writer, res result, o *options) {
+	v := res.Verdict
 	if v == nil {
 		return
 	}
@@ -257,7 +256,7 @@ func writeSites(w io.Writer, v *verdict, o *options) {
 	}
 	row("median", v.MedianSite.Name, v.MedianSite.Usage)
 	row("fleet", display.Count(uint64(len(v.Sites)), "site"), v.Usage)
-	writeHeaded(w, "The sites "+o.settingsLabel(), t.Write)
+	writeHeaded(w, "The sites "+o.settingsLabel()+encryptionNote(res.Report), t.Write)
 
 	var worse, overBudget uint64
 	for _, s := range v.Sites {
