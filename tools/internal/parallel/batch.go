@@ -4,7 +4,7 @@ import "cmp"
 
 // A Batch is flushed when it reaches either of these bounds.
 const (
-	maxSteps = 2048
+	maxSteps = 4096
 	maxBytes = 256 << 10
 )
 
