@@ -152,3 +152,16 @@ func TestFlowOf(t *testing.T) {
 }
 
 func oneLane(*flow, []byte) tunnel.Class { return tunnel.ClassMessages }
+
+func TestSidesAnnounceEachChangeOfTheServers(t *testing.T) {
+	s := newSides(builtin.Registry(), Endpoint{}, oneLane)
+	var known []int
+	s.beforeServersChange = func() { known = append(known, len(s.servers)) }
+
+	s.flow(tcp(40000, 1883, 2, false))
+	s.flow(tcp(40001, 1883, 2, false))
+	s.forget()
+	if len(known) != 2 || known[0] != 0 || known[1] != 1 {
+		t.Errorf("the calls saw %v servers", known)
+	}
+}
