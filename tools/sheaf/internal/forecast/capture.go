@@ -127,7 +127,7 @@ func (c *Capture) keep(p waitingPacket) {
 	}
 }
 
-// Finish returns the forecast for a capture of the given length.
+// Finish returns the forecast for a capture of the given length. It may be called only once.
 func (c *Capture) Finish(length time.Duration) (*Fleet, error) {
 	for total := c.waitingBytes; c.err == nil && c.waitingBytes > 0; {
 		c.release(c.waitingBytes - 1)
@@ -138,8 +138,9 @@ func (c *Capture) Finish(length time.Duration) (*Fleet, error) {
 	if err := cmp.Or(c.err, checkLength(length)); err != nil {
 		return nil, err
 	}
-	if c.link != nil {
-		return c.finishLink(c.link, length)
+	if link := c.link; link != nil {
+		c.link = nil // Repeat needs the memory of its models.
+		return c.finishLink(link, length)
 	}
 	fleet, err := c.cfg.measureFleet(c.spool, c.period(length), func(site string) (Usage, error) { return c.measure(site, length) })
 	if err != nil {

@@ -206,7 +206,8 @@ func (d *document) timeline(res result, o *options) {
 	d.beginSection(res, "Traffic over time")
 	d.add("<p>Both directions")
 	d.addIf(!t.Start.IsZero(), ", from %s", t.Start.Format(time.DateTime+" MST"))
-	d.add(". Both charts have the same scale. This section and those below describe packet mode (%s).</p>\n", o.tableSettings(res.Report))
+	d.add(". Both charts have the same scale. This section and those below describe packet mode (%s).</p>\n",
+		o.tableSettings(res.Report))
 	d.charts(timelineCharts(t))
 	d.add("</section>\n")
 }

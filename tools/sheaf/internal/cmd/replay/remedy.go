@@ -2,6 +2,7 @@ package replay
 
 import (
 	"fmt"
+	"runtime"
 	"slices"
 	"time"
 
@@ -75,10 +76,11 @@ func (v *verdict) candidates() []remedy {
 func (r *runner) findRemedy(res result, month forecaster, length time.Duration, bar *progress) *remedy {
 	v := res.Verdict
 	candidates := v.candidates()
-	if !r.opts.offersRemedy() || res.SplitOmitted {
+	if !r.opts.offersRemedy() || res.SplitOmitted || len(candidates) == 0 {
 		return nil
 	}
 
+	runtime.GC() // The next models then reuse the memory of the earlier ones.
 	fleets := make([]*forecast.Fleet, len(candidates))
 	parts := bar.divide(tryingWindows, len(candidates))
 	parallel.Do(len(candidates), func(i int) {
