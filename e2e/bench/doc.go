@@ -61,6 +61,7 @@
 //
 //	part                  scenarios
 //	metered, packet       load, idle, crash, restart, full
+//	aged                  year
 //	sitetls, hubtls       load, crash
 //	bigtls                records
 //	crowd                 idle
