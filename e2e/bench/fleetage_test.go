@@ -115,11 +115,8 @@ func (h *fleetHub) stopLastSites() {
 	h.lab.OrFatal(json.NewEncoder(h.sites[last].Stdin).Encode(fleetOrder{Stop: true}))
 	h.sites = h.sites[:last]
 
-	lab.Eventually(h.T, hubHangGuard, func() string {
-		time.Sleep(5 * time.Second)
-		peers := h.memoryStatus().Peers
-		return lab.MissingUnless(peers == int64(last*h.load.sitesPerProcess()), fmt.Sprintf("%d sites have memory", peers))
-	})
+	// A reservation lasts for a minute. The hub keeps that of a site whose last packet was lost, so no count is certain.
+	time.Sleep(75 * time.Second)
 }
 
 func (h *fleetHub) memoryStatus() status.Memory {

@@ -218,6 +218,7 @@ func runFleet(args fleetArgs) (struct{}, error) {
 		if o.Stop {
 			stop()
 			f.gateways.Wait()
+			time.Sleep(2 * f.RTT) // The uplink still holds their last packets.
 			return struct{}{}, nil
 		}
 		f.talking.Store(o.Talking)
