@@ -33,6 +33,7 @@ type epoch struct {
 	transport estimate.Transport // transport describes the packets that carry the stream.
 	notes     bool               // notes is set if the lane and the peer have them.
 	overTCP   bool               // overTCP is set if the rules of SPEC.md 19 apply.
+	maxTopics int                // maxTopics bounds the sent topics that are counted separately.
 	inherited int                // inherited is the memory of the topics that earlier epochs have sent.
 	expanding chan struct{}      // expanding is a lock that a reader holds until it has delivered.
 	woken     chan struct{}      // woken makes the writer poll the core.
@@ -60,7 +61,8 @@ type epoch struct {
 func newEpoch(l *Lane, s Stream, d datagrams, cfg aggregate.Config, version uint8) (*epoch, error) {
 	e := &epoch{
 		lane: l, stream: s, datagrams: d, observer: newObserver(l, &cfg), tally: l.counters.NewFrameCounter(s.Overhead()),
-		woken: make(chan struct{}, 1), expanding: make(chan struct{}, 1), inherited: l.retiredMemory(),
+		woken: make(chan struct{}, 1), expanding: make(chan struct{}, 1),
+		maxTopics: sentTopicsFor(cfg.Limits), inherited: l.retiredMemory(),
 	}
 	carrier := tunnel.QUIC
 	if t, ok := s.(*tunnel.Lane); ok {

@@ -1,5 +1,7 @@
 package lane
 
+import "sheaf/engine/wire"
+
 // A fleet with numbered topics would fill any number of counters, and each status copies and sorts them. Beyond these
 // bounds, the lighter topics are summed by message type.
 const (
@@ -14,10 +16,13 @@ const (
 	retiredTopicBytes = 160
 )
 
-// boundTopics applies maxSentTopics. The caller holds mu.
+// sentTopicsFor returns the bound on the sent topics of an epoch, which shrinks with its tables.
+func sentTopicsFor(limits wire.Limits) int { return min(2*int(limits.Templates), maxSentTopics) }
+
+// boundTopics applies the epoch's bound. The caller holds mu.
 func (e *epoch) boundTopics() {
-	if sent := e.codec.Merger.Stats(); len(sent.Messages) > maxSentTopics {
-		sent.KeepTopics(maxSentTopics / 2)
+	if sent := e.codec.Merger.Stats(); len(sent.Messages) > e.maxTopics {
+		sent.KeepTopics(e.maxTopics / 2)
 	}
 }
 

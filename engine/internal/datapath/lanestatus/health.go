@@ -38,7 +38,7 @@ type Health struct {
 	began    time.Duration     // began is when the latest epoch began.
 	steady   time.Duration     // steady is how long it must last to count as healthy.
 	short    int               // short counts consecutive epochs that did not.
-	closes   int               // closes counts those that the peer has closed without a reason.
+	closes   int               // closes counts the short epochs that the peer has closed without a reason.
 	failures int               // failures counts consecutive failed handshakes.
 	ended    error             // ended is why the last epoch or handshake ended.
 	ends     []status.EpochEnd // ends is newest first. It is replaced and never modified.

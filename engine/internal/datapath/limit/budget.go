@@ -94,8 +94,8 @@ func (b *Budget) Limits(class tunnel.Class) wire.Limits {
 	b.process.mu.Lock()
 	defer b.process.mu.Unlock()
 
-	// A hub may have room only for a moment, because several peers are between two epochs. Unless it is half empty and
-	// this is the first attempt, it leaves the tables to restore.
+	// A hub may have room only for a moment, because several peers are between two epochs. It therefore takes this
+	// shortcut only once, and [ProcessBudget.restore] makes any further attempts.
 	l := b.process
 	isHalfEmpty := l.limit == 0 || l.tracked()+b.wanted < l.limit/2
 	mayReturn := isHalfEmpty && (!b.admitted || b.returns == 0)

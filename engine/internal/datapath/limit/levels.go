@@ -63,14 +63,14 @@ func (l *ProcessBudget) tracked() int64 { return l.committed + l.connections.Use
 // untracked returns the memory of everything else. The caller holds mu.
 func (l *ProcessBudget) untracked() int64 { return max(l.excess, min(baseBytes, l.limit/8)) }
 
-// explained returns as much of untracked as a gateway with these peers and connections may need without any
-// unauthenticated client. The caller holds mu.
+// explained returns as much of untracked as a gateway with these peers may need without any unauthenticated client.
+// Large tables come with fragmentation and with buffers that nothing counts. The caller holds mu.
 func (l *ProcessBudget) explained() int64 {
-	return min(l.untracked(), baseBytes+l.configured*configuredBytes+l.tracked()/4)
+	return min(l.untracked(), baseBytes+l.configured*configuredBytes+l.lent/4)
 }
 
-// isShort reports whether the peers would leave no room for a missing peer or for each other, or too little for further
-// connections. The arguments are those of fitsPeer. The caller holds mu.
+// isShort reports whether a missing peer would be refused, a peer would be shed, or the connections' pool would be
+// nearly full. The arguments are those of fitsPeer. The caller holds mu.
 func (l *ProcessBudget) isShort(growth, untracked int64) bool {
 	if l.limit == 0 {
 		return false

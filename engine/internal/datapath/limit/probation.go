@@ -3,10 +3,10 @@ package limit
 import "time"
 
 const (
-	// Even the smallest tables can hold maxNeed, so a peer that has held no more may need all of it. After it has been
-	// freed, it is on probation for probationTime.
-	maxNeed       = 1 << 20
-	probationTime = 15 * time.Minute
+	// A busy peer can hold about probationBytes even with the smallest tables, so freeing a peer of that size may gain
+	// nothing. Such a peer is then on probation for probationTime.
+	probationBytes = 1 << 20
+	probationTime  = 15 * time.Minute
 	// If 1/regrownShare of those peers have grown back, the others are expected to follow.
 	regrownShare = 8
 	// refillMargin is the room for newcomers that turn out to be just as heavy.

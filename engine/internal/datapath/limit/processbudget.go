@@ -47,7 +47,8 @@ func (l *ProcessBudget) SetLimit(bytes int64) {
 	l.resizePool()
 }
 
-// makeRoom keeps room for the next connection, however many arrive at once.
+// makeRoom keeps room for the next connection, however many arrive at once. The pool calls it under the locks
+// of split mode and of the stacks, so nothing that holds mu may wait for those.
 func (l *ProcessBudget) makeRoom() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -82,9 +83,7 @@ func (l *ProcessBudget) update(b *Budget) {
 			held += lane.held()
 		}
 	}
-	if l.running[b] <= lightBytes {
-		b.heavySince = l.now
-	}
+	b.noteHeld(l.now, l.running[b], held)
 	l.held += held - l.running[b]
 	l.peak = max(l.peak, l.held)
 	if l.running == nil {

@@ -29,9 +29,13 @@ const (
 	// Tables that are no longer used can fill a hub for good. After trialDelay, a peer with smaller tables therefore
 	// gets the full ones on trial, even if the tables of others must then be freed.
 	trialDelay = time.Hour
-	// guessInterval is the least time between two such trials of a peer, and between two of its epochs that end
-	// for a suspected shortage.
-	guessInterval = 7 * 24 * time.Hour
+	// trialInterval is the least time between two trials of a peer.
+	trialInterval = 7 * 24 * time.Hour
+
+	// A suspected shortage may free a peer's tables maxSuspicions times, because a transfer refills them. It may do so
+	// again only after the peer has been light for unusedTime, which shows that it had no use for them.
+	maxSuspicions = 3
+	unusedTime    = 15 * time.Minute
 
 	// reportTime is for how long the status says that tables were freed.
 	reportTime = 5 * time.Minute
@@ -49,16 +53,34 @@ const (
 
 // A tableHistory records what has been done to one peer's tables.
 type tableHistory struct {
-	shrinks     int   // shrinks counts how often they were made smaller, or would have been beyond maxShrinks.
-	returns     int   // returns counts how often they have returned to the full size since the peer was last calm.
-	lastShrinks int   // lastShrinks is the size that they had before that, and get again if the return fails.
-	wanted      int64 // wanted is the most that the peer held when they were freed, or 0 if they never were.
-	former      int64 // former is what it held the last time, while it is on probation. Otherwise it is 0.
+	// shrinks counts how often the tables were made smaller. Beyond maxShrinks, it only lengthens the exemption.
+	shrinks int
+	// returns counts the returns to the full size, until the full tables have lasted for refillTime.
+	returns int
+	// lastShrinks is the value of shrinks before the last return. It applies again if that return fails.
+	lastShrinks int
+	// suspicions counts how often a suspected shortage has freed the tables.
+	suspicions int
 
-	heavySince time.Duration
-	changedAt  time.Duration // changedAt is when they were last freed or restored.
+	wanted int64 // wanted is the most that the peer held when its tables were freed, or 0.
+	former int64 // former is what the peer held the last time, if it is on probation, or 0.
 
-	trials, suspicions Bucket // Each has one token per guessInterval.
+	crossedAt time.Duration // crossedAt is when the peer last became heavy or light.
+	changedAt time.Duration // changedAt is when the tables were last restored, or freed for a proven shortage.
+	nextTrial time.Duration
+}
+
+// noteHeld records a change of the bytes that the peer holds.
+func (h *tableHistory) noteHeld(now time.Duration, before, after int64) {
+	wasHeavy := before > lightBytes
+	if wasHeavy == (after > lightBytes) {
+		return
+	}
+
+	if !wasHeavy && now >= h.crossedAt+unusedTime {
+		h.suspicions = 0
+	}
+	h.crossedAt = now
 }
 
 func backoff(first time.Duration, times int) time.Duration {
@@ -75,11 +97,11 @@ func (h *tableHistory) exemptUntil() time.Duration {
 
 // noteFreed records that tables of the given size were freed. They shrink if they were refilled soon, or with mustShrink.
 func (h *tableHistory) noteFreed(now time.Duration, held int64, mustShrink bool) {
-	wasCalm := h.wanted == 0 || now >= h.exemptUntil()+refillTime
+	wasRefilled := h.wanted > 0 && now < h.exemptUntil()+refillTime
 	switch {
-	case mustShrink:
-		h.shrinks++
-	case !wasCalm:
+	case mustShrink: // This can happen many times a second, and must not earn a long exemption.
+		h.shrinks = max(h.shrinks, min(h.shrinks, maxShrinks)+1)
+	case wasRefilled:
 		h.shrinks = max(h.shrinks+1, h.lastShrinks)
 	case h.shrinks == 0:
 		h.lastShrinks = 0
@@ -88,7 +110,7 @@ func (h *tableHistory) noteFreed(now time.Duration, held int64, mustShrink bool)
 	}
 
 	h.former = 0
-	if held <= maxNeed {
+	if held <= probationBytes {
 		h.former = held
 	}
 	h.wanted = max(h.wanted, held)
@@ -126,7 +148,7 @@ func (l *ProcessBudget) reclaim() {
 		if s == provenShortage {
 			b.noteFreed(l.now, held, false)
 		} else {
-			b.suspicions.spend(l.now, guessInterval)
+			b.suspicions++
 		}
 		l.reportUntil = l.now + reportTime
 
@@ -145,7 +167,7 @@ func (l *ProcessBudget) nextToReclaim(s shortage) (next *Budget) {
 		}
 		isBetter := next == nil || cmp.Or(
 			cmp.Compare(magnitude(b), magnitude(next)),
-			cmp.Compare(next.heavySince, b.heavySince),
+			cmp.Compare(next.crossedAt, b.crossedAt),
 			cmp.Compare(held, l.running[next]),
 		) > 0
 		if isBetter {
@@ -155,14 +177,14 @@ func (l *ProcessBudget) nextToReclaim(s shortage) (next *Budget) {
 	return next
 }
 
-// isReclaimable reports whether a shortage justifies freeing the peer's tables. A hub that this gateway has dialed
+// isReclaimable reports whether a shortage justifies freeing the peer's tables. A peer that this gateway has dialed
 // was never admitted, so a site leaves its hubs alone.
 func (b *Budget) isReclaimable(s shortage) bool {
 	l := b.process
 	if !b.admitted || l.running[b] <= lightBytes || l.now < b.exemptUntil() {
 		return false
 	}
-	return s == provenShortage || b.suspicions.deficit(l.now) == 0
+	return s == provenShortage || b.suspicions < maxSuspicions
 }
 
 // hasRoomToGrow reports whether the peer's full tables are likely to fit, beside the bytes that were promised to others.
@@ -171,7 +193,7 @@ func (b *Budget) hasRoomToGrow(promised int64) bool {
 	if !b.admitted {
 		return l.limit == 0 || l.tracked()+promised+b.wanted < l.limit/2
 	}
-	// The tables were still growing when they were freed.
+	// The size is doubled, because the tables were still growing when they were freed.
 	growth := l.probation.refill + 2*(promised+b.wanted)
 	return l.limit == 0 || (!l.isShort(growth, l.explained()) && l.held+growth <= l.maxHeld())
 }
@@ -187,11 +209,11 @@ func (l *ProcessBudget) restore() {
 		case lasted >= backoff(minShrunkTime, b.returns) && b.hasRoomToGrow(promised):
 			promised += b.wanted
 			b.noteRestored(l.now)
-		case mayTry && b.admitted && lasted >= trialDelay && b.trials.deficit(l.now) == 0:
+		case mayTry && lasted >= trialDelay && l.now >= b.nextTrial:
 			mayTry = false
-			b.trials.spend(l.now, guessInterval)
+			b.nextTrial = l.now + trialInterval
 			b.noteRestored(l.now)
-		default:
+		case b.admitted:
 			l.reportUntil = l.now + reportTime
 		}
 

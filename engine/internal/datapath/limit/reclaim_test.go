@@ -116,31 +116,83 @@ func TestSiteKeepsTheTablesOfItsHubs(t *testing.T) {
 	}
 }
 
-func TestUnexplainedMemoryEndsAnEpochOnceAWeek(t *testing.T) {
-	h := newTestHub(256<<20, 100)
-	busy := h.sites[:10]
+// Unauthenticated clients fill the manual's hub every hour, for eight days.
+func TestUnexplainedMemoryLeavesBusySitesAlone(t *testing.T) {
+	h := newTestHub(1<<30/10*9, 1000)
+	busy := h.sites[:15]
 	for _, s := range busy {
 		s.want = afterImage
 	}
-	h.join(99)
-	h.step(0)
-	flood := func() {
+	h.join(990)
+	openSplit(&h.ProcessBudget, 4*990)
+
+	for range 8 * 24 {
 		h.SetMeasured(1 << 30)
-		h.step(0)
+		h.run(2*time.Second, time.Second)
 		h.SetMeasured(0)
+		h.run(2*time.Second, time.Second) // The busy sites refill their tables.
 		h.step(time.Hour)
 	}
+	isShrunk := func(s *testSite) bool { return s.tables != fullTables }
+	if h.ends != maxSuspicions*len(busy) || slices.ContainsFunc(h.sites, isShrunk) {
+		t.Errorf("%d epochs of %d busy sites have ended, or tables have shrunk", h.ends, len(busy))
+	}
+}
 
-	for range guessInterval / time.Hour {
-		flood()
+func TestUnexplainedMemoryFreesUnusedTables(t *testing.T) {
+	const rollouts = 2 * maxSuspicions
+	for pause, want := range map[time.Duration]int{unusedTime - 1: maxSuspicions, unusedTime: rollouts} {
+		h := newTestHub(1<<30, 1)
+		h.join(1)
+		h.SetMeasured(1 << 30)
+		for range rollouts {
+			h.sites[0].hold(afterImage)
+			h.step(pause)
+		}
+		if h.ends != want {
+			t.Errorf("with an image every %v, %d epochs have ended, want %d", pause, h.ends, want)
+		}
 	}
-	if h.ends != len(busy) {
-		t.Errorf("%d epochs of %d busy sites have ended in a week", h.ends, len(busy))
+}
+
+// Buffers fill the hub without a call of the budget.
+func TestSiteDisplacesTablesWhenItDials(t *testing.T) {
+	h := newTestHub(64<<20, 2)
+	h.join(1)
+	h.sites[0].hold(30 << 20)
+	h.Connections().Charge(22 << 20)
+	if h.Status().RefusesPeers || h.join(1) != 1 || h.ends != 1 {
+		t.Errorf("%d epochs have ended: %+v", h.ends, h.Status())
 	}
-	flood()
-	for _, s := range busy {
-		if len(s.ends) != 2 || s.tables != fullTables {
-			t.Errorf("after the week: %v, tables of %d bytes", s.ends, s.tables)
+}
+
+func TestSiteRestoresTheTablesOfItsHub(t *testing.T) {
+	site := newTestHub(32<<20, 1)
+	hub := site.sites[0]
+	hub.begin()
+	hub.hold(25 << 20)
+	site.run(trialDelay, time.Minute)
+	if !slices.Equal(hub.ends, []error{errLargest, errRestored}) || hub.tables != fullTables || site.Status().FreesTables {
+		t.Errorf("%v, tables of %d bytes, %+v", hub.ends, hub.tables, site.Status())
+	}
+}
+
+func TestFailedReturnIsRepeatedLater(t *testing.T) {
+	h := newTestHub(16<<20, 2)
+	h.join(1)
+	s := h.sites[0]
+	s.overfill()
+	s.overfill()
+
+	for _, wait := range []time.Duration{minShrunkTime, 8 * minShrunkTime} {
+		h.SetLimit(16 << 20)
+		s.overfill()
+		h.SetLimit(1 << 30)
+		h.step(wait - 1)
+		before := s.tables
+		h.step(1)
+		if before != fullTables/16 || s.tables != fullTables {
+			t.Errorf("after %v, the tables have grown from %d to %d bytes", wait, before, s.tables)
 		}
 	}
 }
@@ -191,6 +243,7 @@ func TestShrunkenTablesReturnByThemselves(t *testing.T) {
 }
 
 // Sites keep asking to join a hub that is too small for them. Some need their memory whatever their tables are.
+// After the six days of this test, each still has a trial or the end of an exemption about once a week.
 func TestHeavySitesSettle(t *testing.T) {
 	for _, c := range []struct{ sites, floorKiB, wantKiB, admitted int }{
 		{12, 190, 8192, 12}, {125, 190, 8192, 125}, {300, 400, 400, 150}, {125, 700, 700, 97},
@@ -227,8 +280,8 @@ func TestOnlyNewcomersWaitForAProbation(t *testing.T) {
 	returning.Finish(tunnel.ClassMessages, aggregate.Memory{})
 	h.run(2*reservationTime, reservationTime)
 	for _, s := range h.sites[1:40] {
-		s.want = maxNeed
-		s.hold(maxNeed)
+		s.want = probationBytes
+		s.hold(probationBytes)
 	}
 	h.step(0)
 	h.step(0) // The sites grow back.
