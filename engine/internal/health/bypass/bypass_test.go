@@ -203,6 +203,18 @@ func TestHub(t *testing.T) {
 	}
 }
 
+func TestSilentConnectionMayBeAQuietDevice(t *testing.T) {
+	const idle = 20 * time.Second
+	const quiet = "unknown|silent connection"
+	for recovered, want := range map[time.Duration]string{-1: quiet, 0: "yes", idle: "yes", idle + 1: quiet} {
+		m := &Member{Outer: addr("198.51.100.2"), Settled: idle, Recovered: recovered}
+		m.Adopts = func(netip.AddrPort) bool { return true }
+		h := hubWith("198.51.100.2 192.0.2.2:1883 idle=20s", m)
+		h.Add(m)
+		wantVerdict(t, fmt.Sprint("recovered for ", recovered), h.Evidence(m, Scan(h.Host, h.Find)), want)
+	}
+}
+
 // The broker's sockets outlast the hub's test handshakes, and the adoption may end meanwhile.
 func TestHubsOwnTestsAreNoBypass(t *testing.T) {
 	for port, want := range map[uint16]string{12000: "yes", 11999: "no"} {

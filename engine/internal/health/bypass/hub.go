@@ -40,8 +40,12 @@ type Member struct {
 	// negative, and Why says what the site is waiting for.
 	Settled time.Duration
 	Why     string
+	// Recovered is like Settled, but does not rely on the site's reports. A connection that only Settled takes for
+	// abandoned may belong to a quiet device.
+	Recovered time.Duration
 
-	tally tally
+	tally    tally
+	hasQuiet bool
 }
 
 // maxSharing limits the sites that are told of a connection from an address that they share.
@@ -78,7 +82,10 @@ func (h *Hub) Find(c hostconns.Conn) {
 		b := verdict.Bypassing{Server: c.Server, Adopt: h.publicName(c), IsHub: true}
 		if m.Obstacle == verdict.NoObstacle && (m.Adopts(c.Server) || m.Adopts(c.Target)) {
 			switch {
-			case c.Closed, m.Settled >= 0 && c.Idle >= m.Settled:
+			case c.Closed:
+				continue
+			case isSilentSince(c, m.Settled):
+				m.hasQuiet = m.hasQuiet || !isSilentSince(c, m.Recovered)
 				continue // The broker may not have noticed yet that the client has moved.
 			case m.Settled < 0:
 				b.Cause, b.Why = verdict.DirectPath, m.Why
@@ -89,6 +96,9 @@ func (h *Hub) Find(c hostconns.Conn) {
 		m.tally.add(c, b)
 	}
 }
+
+// isSilentSince reports whether a moment has passed, and a connection has carried nothing since.
+func isSilentSince(c hostconns.Conn, ago time.Duration) bool { return ago >= 0 && c.Idle >= ago }
 
 // sitesOf returns the sites that a client may belong to.
 func (h *Hub) sitesOf(c hostconns.Conn) []*Member {
@@ -118,7 +128,7 @@ func (h *Hub) publicName(c hostconns.Conn) string {
 
 // Evidence returns the result of a scan for a site.
 func (h *Hub) Evidence(m *Member, gaps Gaps) *verdict.Bypass {
-	e := &verdict.Bypass{Site: m.Name, Obstacle: m.Obstacle, HasNoLAN: m.HasNoLAN}
+	e := &verdict.Bypass{Site: m.Name, Obstacle: m.Obstacle, HasNoLAN: m.HasNoLAN, HasQuiet: m.hasQuiet}
 	m.tally.report(e)
 	switch {
 	case gaps.Own != nil:

@@ -13,7 +13,7 @@ import (
 func (e Reachability) isShutOut() bool {
 	hasFailed := len(e.Lockouts) > 0 || e.Bypass.isTurnedAway() || slices.ContainsFunc(e.Attempts, e.isFailureAtBroker) ||
 		slices.ContainsFunc(e.Logins.Clients, func(c logins.Client) bool { return c.Result.Failed() })
-	if !hasFailed || e.Logins.IsPartial || e.Bypass.Any() || e.Bypass.direct() > 0 {
+	if !hasFailed || e.Logins.IsPartial || e.Bypass.mayHaveClients() {
 		return false
 	}
 	return !slices.ContainsFunc(e.Logins.Clients, e.mayBeIn) && !slices.ContainsFunc(e.Attempts, e.isUnfollowedSuccess)

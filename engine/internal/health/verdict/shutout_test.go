@@ -48,6 +48,10 @@ func TestSiteFailsOnlyIfNoClientGetsIn(t *testing.T) {
 	hidden := login(logins.Unseen, logins.TLS, mqttPort)
 	direct, partial := atHub(refused), atHub(refused)
 	direct.Bypass, partial.Logins.IsPartial = &Bypass{Paths: &status.Paths{Direct: 1}}, true
+	quiet := atHub(refused)
+	quiet.Bypass = &Bypass{HasQuiet: true}
+	searching := lockedOut()
+	searching.Bypass.HasQuiet = true
 	for name, c := range map[string]struct {
 		evidence Reachability
 		want     bool
@@ -70,6 +74,8 @@ func TestSiteFailsOnlyIfNoClientGetsIn(t *testing.T) {
 		"they no longer try the tunnel":      {turnedAway, true},
 		"another device uses the tunnel":     {with(turnedAway, other(logins.Accepted, 0, true)), false},
 		"some clients are not followed":      {partial, false},
+		"a quiet device bypasses the tunnel": {quiet, false},
+		"a locked-out device has tried that": {searching, true},
 	} {
 		got := c.evidence.Judge()
 		if slices.ContainsFunc(got, func(v status.Verdict) bool { return v.IsFailure }) != c.want || got[0].Answer != status.AnswerNo {

@@ -81,7 +81,10 @@ func (s *Set) Member(p *Peer, outer netip.Addr) *bypass.Member {
 	case state.State != status.SettingsCurrent:
 		m.Settled, m.Why = -1, "the site's settings are not current"
 	default:
-		m.Settled, m.Why = p.siteHistory().settled(time.Now())
+		history := p.siteHistory()
+		now := time.Now()
+		m.Settled, m.Why = history.settled(now)
+		m.Recovered = history.recovered(now)
 	}
 	return m
 }
@@ -130,4 +133,12 @@ func (h siteHistory) settled(now time.Time) (time.Duration, string) {
 
 	// The broker may still have the connections of the devices that have since returned.
 	return min(settled, now.Sub(h.directAt)-settleAfterChange), why
+}
+
+// recovered returns [bypass.Member.Recovered].
+func (h siteHistory) recovered(now time.Time) time.Duration {
+	h.reportsPaths = false
+	h.directAt = time.Time{}
+	recovered, _ := h.settled(now)
+	return recovered
 }

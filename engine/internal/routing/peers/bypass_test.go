@@ -24,3 +24,12 @@ func TestWhenASiteShouldUseTheTunnel(t *testing.T) {
 		}
 	}
 }
+
+func TestRecoveryIgnoresTheSitesReports(t *testing.T) {
+	start := time.Now()
+	end := start.Add(settleAfterOutage)
+	h := siteHistory{connectedAt: start, hasReconnected: true, reportsPaths: true, directAt: end}
+	if got := h.recovered(end); got != 0 {
+		t.Errorf("recovered after %v, want %v", settleAfterOutage-got, settleAfterOutage)
+	}
+}
