@@ -284,7 +284,7 @@ type contention struct {
 	sharedUntil atomic.Int64
 }
 
-// length records that p is active, and returns how many packets it may write at a time.
+// quantum records that p is active, and returns how many packets it may write at a time.
 func (t *contention) quantum(now time.Duration, p *peers.Peer) int {
 	if last := t.last.Swap(p); last != p && last != nil {
 		t.sharedUntil.Store(int64(now + time.Second))

@@ -38,15 +38,15 @@
 //
 // # Internal packages
 //
-//	liveness   the connection state machine, without I/O
-//	estimate   round trip, rate and loss, without I/O
-//	quicmon    follows quic-go's events and withholds futile retransmissions
-//	socket     sockets, signals, changes of port and byte counting
-//	identity   keys, fingerprints and the TLS configuration
-//	admission  limits on unauthenticated handshakes, and load shedding
-//	datagram   encryption of the datagrams beside QUIC
-//	transfer   reliable delivery of large writes in such datagrams
-//	addrbook   resolved endpoints and the state file
+//	liveness    the connection state machine, without I/O
+//	congestion  round trip, rate and loss, without I/O
+//	quicmon     follows quic-go's events and withholds futile retransmissions
+//	socket      sockets, signals, changes of port and byte counting
+//	identity    keys, fingerprints and the TLS configuration
+//	admission   limits on unauthenticated handshakes, and load shedding
+//	datagram    encryption of the datagrams beside QUIC
+//	transfer    reliable delivery of large writes in such datagrams
+//	addrbook    resolved endpoints and the state file
 //
 // # Limitations
 //

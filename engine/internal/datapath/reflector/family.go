@@ -62,12 +62,6 @@ func (r *Reflector) CanAccept(server netip.Addr) bool {
 	return f != nil && !f.isBlocked.Load() && r.hasDescriptors()
 }
 
-// IsBlocked reports whether the firewall keeps the clients of a server from the listener. The reflector may be nil.
-func (r *Reflector) IsBlocked(server netip.Addr) bool {
-	f := r.familyOf(server)
-	return f != nil && f.isBlocked.Load()
-}
-
 // accept passes each new socket to the request that has its alias.
 func (r *Reflector) accept(f *family) {
 	for r.ctx.Err() == nil {
