@@ -1,3 +1,5 @@
+//go:build linux
+
 package e2e
 
 // These checks give the page a status that a short test cannot bring about.

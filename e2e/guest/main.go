@@ -1,3 +1,5 @@
+//go:build linux
+
 // Guest is the init process of the tests' virtual machines. It mounts the kernel's file systems and loads the
 // modules in /modules. It then serves the requests of package order on the second serial port.
 package main

@@ -1,3 +1,5 @@
+//go:build linux
+
 // Package order defines the protocol with which a test controls a virtual machine. Each request and
 // response is one line of JSON, on a serial port that the kernel does not write to.
 //

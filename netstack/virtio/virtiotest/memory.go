@@ -1,3 +1,5 @@
+//go:build linux
+
 // Package virtiotest emulates the guest side of split virtqueues: guest memory and a driver. It is used to test,
 // fuzz and benchmark devices without a virtual machine.
 //
