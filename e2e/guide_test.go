@@ -69,15 +69,16 @@ func TestGuideOutput(t *testing.T) {
 
 // hostState prints everything that the quick start may change on a host. The host's overlays lie in /run, so that
 // directory has each file that was written. A character device there marks a deleted file.
+// The programs in the source's bin directory stay.
 const hostState = `nft -s list ruleset; ip -4 route show table all; ip -4 rule; ip -6 rule; ip -6 route show table all type unreachable
 	ip -brief -4 address; sysctl net.ipv4.ip_forward net.ipv4.ip_nonlocal_bind net.ipv6.conf.all.forwarding
-	find /run -iname '*sheaf*' ! -type c | sort`
+	getent passwd sheaf; getent group sheaf; which sheaf sheaf-demo
+	find /run -iname '*sheaf*' ! -type c ! -path '*/upper/bin/*' | sort`
 
 // TestGuideRemove checks that the section "Remove" leaves each host as it was before the quick start.
 // The site is a router that has forwarded before, and must still do so.
 func TestGuideRemove(t *testing.T) {
-	lab.Parallel(t)
-	hosts := quickStartHosts(lab.New(t, 0))
+	hosts := quickStartHosts(pagesLab(t))
 	hosts["the site"][0].Sysctl("net.ipv4.ip_forward=1")
 	states := func() map[string]string {
 		all := map[string]string{}
@@ -87,8 +88,7 @@ func TestGuideRemove(t *testing.T) {
 		return all
 	}
 	before := states()
-	setUp := pagesInstructions(t, createSection, inviteSection, joinSection, verifySection)
-	followSteps(t, hosts, []instruction{{"install " + lab.Sheaf(t) + " /usr/bin/sheaf", "both gateways"}})
+	setUp := pagesInstructions(t, installSection, createSection, inviteSection, joinSection, verifySection)
 	runSteps(t, hosts, setUp)
 
 	// Follow would start a gateway again after "sheaf down".

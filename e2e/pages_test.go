@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -148,7 +149,7 @@ func TestWarningLine(t *testing.T) {
 // withToolchain gives "make build" the variable that the README exports, because every step runs in a new shell.
 func withToolchain(t *testing.T, steps []instruction) []instruction {
 	for i, step := range steps {
-		if step.text == "make build" {
+		if strings.HasPrefix(step.text, "make build") {
 			steps[i].text = packageToolchain(t) + " " + step.text
 		}
 	}

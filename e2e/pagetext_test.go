@@ -28,6 +28,7 @@ const (
 	inviteSection = startPage + "#3. Invite the site"
 	joinSection   = startPage + "#4. Join"
 
+	installSection   = startPage + "#1. Install sheaf"
 	demoSection      = startPage + "#Try it on one machine"
 	verifySection    = startPage + "#Verify"
 	newBrokerSection = startPage + "#A broker on the hub"
@@ -38,7 +39,7 @@ const (
 // Their tests name them, and the commands of the whole page leave them out.
 var separateSections = map[string][]string{
 	startPage:      {"Try it on one machine", "A broker on the hub", "Remove"},
-	operationsPage: {"Monitor the gateways"},
+	operationsPage: {"Start and stop a gateway", "Monitor the gateways"},
 }
 
 // An instruction is a command on a page.

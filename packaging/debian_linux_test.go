@@ -132,7 +132,10 @@ func withPeer(config, fingerprint string) string {
 
 // boot starts systemd in root until the test ends, with a network of its own, and in a
 // cgroup of its own below the test's. This machine need not run systemd.
-func boot(t *testing.T, root string) shell {
+func boot(t *testing.T, root string) shell { return bootTo(t, root, "basic.target") }
+
+// bootTo is like boot, and waits for the given target of systemd.
+func bootTo(t *testing.T, root, target string) shell {
 	mount := regexp.MustCompile(`(\S+) cgroup2 rw`).FindStringSubmatch(read(t, "/proc/self/mounts"))
 	own := regexp.MustCompile(`(?m)^0::(.*)`).FindStringSubmatch(read(t, "/proc/self/cgroup"))
 	if _, err := os.Stat("/dev/net/tun"); err != nil || mount == nil || own == nil {
@@ -148,7 +151,7 @@ func boot(t *testing.T, root string) shell {
 		mount -t tmpfs none /sys/fs/cgroup
 		mount -t cgroup2 none /sys/fs/cgroup
 		exec systemd-nspawn -q -D "$0" --register=no --keep-unit --link-journal=no --private-network \
-			--console=passive --boot systemd.unit=basic.target`, root)
+			--console=passive --boot systemd.unit=`+target, root)
 	procs := group + "/payload/init.scope/cgroup.procs"
 	await(t, "grep", "-q", ".", procs)
 	var init string
@@ -158,7 +161,7 @@ func boot(t *testing.T, root string) shell {
 		}
 	}
 	m := shell{"nsenter", "--all", "--target", init, "env", "-i", "PATH=/usr/sbin:/usr/bin", "SYSTEMD_BUS_TIMEOUT=1h", "sh", "-ec"}
-	m.await(t, "systemctl is-active basic.target")
+	m.await(t, "systemctl is-active "+target)
 	m.run(t, "chmod 666 /dev/net/tun") // its own node, as udev has it on a whole machine
 	return m
 }

@@ -36,10 +36,15 @@ func bootPair(t *testing.T) (hub, site machine) {
 			t.Log(hub.run(t, "journalctl -u sheaf -n 50"), site.run(t, "journalctl -u sheaf -n 50"))
 		}
 	})
+	linkPair(t, hub, site)
+	return hub, site
+}
+
+// linkPair connects two machines, with the addresses of bootPair.
+func linkPair(t *testing.T, hub, site machine) {
 	hub.network().run(t, "ip link add wan type veth peer name wan netns "+site.pid())
 	site.run(t, "busybox ip address add 192.0.2.1/24 dev wan; busybox ip link set wan up")
 	hub.run(t, "busybox ip address add 192.0.2.2/24 dev wan; busybox ip link set wan up")
-	return hub, site
 }
 
 // Two new Debian machines with the .deb become a working pair with three commands and one token.
