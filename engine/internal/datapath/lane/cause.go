@@ -27,6 +27,7 @@ func CauseOf(err error) status.Cause {
 	if d, ok := errors.AsType[*tunnel.Deferral](err); ok && d.Reason == tunnel.ReasonSuperseded {
 		return status.CauseReplaced
 	}
+
 	for _, kind := range []struct {
 		err   error
 		cause status.Cause

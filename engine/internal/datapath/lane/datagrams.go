@@ -71,6 +71,7 @@ func (e *epoch) nextDatagram() ([]byte, error) {
 	if e.datagrams == nil {
 		return nil, nil
 	}
+
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	frame, err := e.core.Next()

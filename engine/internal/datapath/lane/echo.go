@@ -49,20 +49,24 @@ type echoes struct {
 // appendEchoes appends the echoes that are due. A clock step is only announced while the
 // lane is busy, so that an idle link stays idle. The caller holds mu.
 func (e *epoch) appendEchoes(dst []byte, now time.Duration) []byte {
-	s, self := e.echoes, &e.lane.Self
+	s := e.echoes
+	self := &e.lane.Self
 	if s.requested != s.wanted && !e.core.Path().Silent {
 		s.requested = s.wanted
 		dst = wire.AppendEcho(dst, wire.Echo{ID: s.wanted})
 	}
+
 	watchesClock := self.Announce && e.lane.Queue.Bytes() > 0
 	if !s.owed && !watchesClock {
 		return dst
 	}
+
 	wall := self.Wall().Round(0)
 	origin := wall.Add(-now)
 	stepped := origin.Sub(s.origin).Abs() > clockStep
 	if s.owed || stepped {
-		s.owed, s.origin = false, origin
+		s.owed = false
+		s.origin = origin
 		dst = wire.AppendEcho(dst, wire.Echo{Reply: true, ID: s.theirs, Clock: wall.UnixMilli(), MTU: uint16(self.MTU), Program: self.Program})
 	}
 	return dst
@@ -77,12 +81,15 @@ func (e *epoch) takeEcho(now time.Duration, b []byte) (int, error) {
 	case echo.Reply:
 		e.lane.reply.Store(&reply{echo, now - e.core.Path().RTT/2})
 		e.lane.Settings.Introduced()
+		// An announcement repeats an old ID, so only the reply to an outstanding request wakes Ping.
 		if echo.ID > s.answered && echo.ID <= s.requested {
 			close(s.changed)
-			s.answered, s.changed = echo.ID, make(chan struct{})
+			s.answered = echo.ID
+			s.changed = make(chan struct{})
 		}
 	default:
-		s.theirs, s.owed = echo.ID, true
+		s.theirs = echo.ID
+		s.owed = true
 		e.wake()
 	}
 	return n, err
@@ -107,14 +114,18 @@ func (l *Lane) Ping(ctx context.Context) (time.Duration, error) {
 	case e.echoes == nil:
 		return 0, ErrNoEchoes
 	}
+
 	l.WakeIfDown()
 	timeout := pingTimeout(e.stream.Path()).Round(time.Second)
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("%w within %v", errNoReply, timeout))
 	defer cancel()
-	began, s := l.Clock(), e.echoes
+
+	began := l.Clock()
+	s := e.echoes
 	e.mu.Lock()
 	s.wanted++
 	e.wake()
+
 	for id := s.wanted; s.answered < id; {
 		changed := s.changed
 		e.mu.Unlock()

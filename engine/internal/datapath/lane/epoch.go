@@ -64,6 +64,7 @@ func newEpoch(l *Lane, s Stream, d datagrams, cfg aggregate.Config, version uint
 		woken: make(chan struct{}, 1), expanding: make(chan struct{}, 1),
 		maxTopics: sentTopicsFor(cfg.Limits), inherited: l.retiredMemory(),
 	}
+
 	carrier := tunnel.QUIC
 	if t, ok := s.(*tunnel.Lane); ok {
 		carrier = t.Carrier()
@@ -71,11 +72,13 @@ func newEpoch(l *Lane, s Stream, d datagrams, cfg aggregate.Config, version uint
 	e.overTCP = version >= tcpVersion && carrier != tunnel.QUIC
 	e.transport = estimate.TransportOf(carrier)
 	e.transport.Overhead = s.Overhead() // It depends on the IP version.
+
 	cfg.Observer = e.observer
 	var err error
 	if e.codec, err = aggregate.NewLane(cfg); err != nil {
 		return nil, err
 	}
+
 	var maxAge time.Duration
 	if version >= stampVersion {
 		maxAge = l.Queue.MinAge()
@@ -122,9 +125,11 @@ func (e *epoch) postponeStall() {
 
 // chargeMemory reports a change in memory use to the budget. The caller holds mu.
 func (e *epoch) chargeMemory() {
-	l, m := e.lane, e.codec.Memory()
+	l := e.lane
+	m := e.codec.Memory()
 	m.Received += int(e.buffered.Load()) + l.flows.held() + e.observer.held()
 	m.Sent += l.Queue.Memory() + e.inherited
+
 	if m != e.memory {
 		e.memory = m
 		l.Budget.Hold(l.Class, m)

@@ -34,9 +34,11 @@ func (s *peerFlows) held() int { return len(s.next) * streamBytes }
 // the sequence numbers that their hosts expect.
 func (s *peerFlows) begin(h wire.Hello) (over map[parsers.FlowKey]uint32) {
 	if h.Instance != s.instance {
-		over, s.next = s.next, nil
+		over = s.next
+		s.next = nil
 	}
-	s.instance, s.ends = h.Instance, h.Ends
+	s.instance = h.Instance
+	s.ends = h.Ends
 	return over
 }
 
@@ -46,6 +48,7 @@ func (s *peerFlows) keep(list func(func(parsers.FlowKey, uint32))) {
 	if !s.ends {
 		return
 	}
+
 	old := s.next
 	s.next = make(map[parsers.FlowKey]uint32)
 	add := func(key parsers.FlowKey, next uint32) {
@@ -54,6 +57,7 @@ func (s *peerFlows) keep(list func(func(parsers.FlowKey, uint32))) {
 			s.next[key] = next
 		}
 	}
+
 	list(add)
 	for key, next := range old {
 		if _, newer := s.next[key]; !newer {
@@ -69,16 +73,19 @@ func (l *Lane) resetFlows(flows map[parsers.FlowKey]uint32) {
 	}
 	l.Log.Info("peer restarted or was replaced, resetting the connections that ended there",
 		"peer", l.Peer, "lane", l.Class, "connections", len(flows))
+
 	var buf []byte
 	var packets [][]byte
 	for key, next := range flows {
 		start := len(buf)
-		from, to := netip.AddrPortFrom(key.SrcAddr(), key.SrcPort), netip.AddrPortFrom(key.DstAddr(), key.DstPort)
+		from := netip.AddrPortFrom(key.SrcAddr(), key.SrcPort)
+		to := netip.AddrPortFrom(key.DstAddr(), key.DstPort)
 		buf = netstack.AppendReset(buf, from, to, next)
 		packets = append(packets, buf[start:len(buf):len(buf)])
 		if len(packets) == resetBatch {
 			l.Deliver(packets)
-			buf, packets = buf[:0], packets[:0]
+			buf = buf[:0]
+			packets = packets[:0]
 		}
 	}
 	if len(packets) > 0 {

@@ -38,6 +38,7 @@ func NewHello(instance [8]byte, ends bool) wire.Hello {
 func handshake(s Stream, own wire.Hello) (theirs wire.Hello, limits wire.Limits, err error) {
 	_ = s.SetWriteDeadline(time.Now().Add(helloTimeout(s.Path())))
 	_, unsent := s.Write(wire.AppendHello(nil, own))
+
 	// The write fails if the peer has already declined the lane. Its Hello then shows why.
 	theirs, err = readHello(s)
 	if errors.Is(err, wire.ErrHello) {
@@ -46,6 +47,7 @@ func handshake(s Stream, own wire.Hello) (theirs wire.Hello, limits wire.Limits,
 	if err != nil {
 		return theirs, limits, noHello(own, cmp.Or(unsent, err))
 	}
+
 	_, limits, err = wire.Negotiate(own, theirs)
 	if e, ok := errors.AsType[*wire.VersionError](err); ok {
 		return theirs, limits, fmt.Errorf("%w: %w", tunnel.ReasonVersion, e)
@@ -56,6 +58,7 @@ func handshake(s Stream, own wire.Hello) (theirs wire.Hello, limits wire.Limits,
 	if unsent != nil {
 		return theirs, limits, noHello(own, unsent)
 	}
+
 	_ = s.SetReadDeadline(time.Time{})
 	return theirs, limits, nil
 }
@@ -70,6 +73,7 @@ func readHello(s Stream) (wire.Hello, error) {
 		if err == nil || !errors.Is(err, wire.ErrShort) {
 			return h, err
 		}
+
 		_ = s.SetReadDeadline(time.Now().Add(lanecore.StallCheckInterval(minHelloTimeout, s.Path())))
 		got, err := s.Read(buf[n:])
 		n += got
@@ -100,6 +104,7 @@ func noHello(own wire.Hello, err error) error {
 			return fmt.Errorf("%w: %w", ErrNoHello, err)
 		}
 	}
+
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return ErrSilent

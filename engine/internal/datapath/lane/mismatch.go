@@ -28,12 +28,15 @@ type Mismatch struct {
 func (m *Mismatch) record(err error) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	if m.cause != nil {
-		isRepeat, isVaguer := m.cause.Error() == err.Error(), errors.Is(err, ErrNoHello)
+		isRepeat := m.cause.Error() == err.Error()
+		isVaguer := errors.Is(err, ErrNoHello)
 		if isRepeat || isVaguer {
 			return false
 		}
 	}
+
 	m.cause = err
 	return true
 }

@@ -74,9 +74,11 @@ func (e *epoch) endFrame(now time.Duration, d tunnel.Direction, n, packets int) 
 	if d == tunnel.Received {
 		e.lane.counters.Topics.EndFrame()
 	}
+
 	if o.advisor != nil {
 		path := e.core.Path()
-		o.frames[d].Size, o.frames[d].IsReport = n, packets == 0
+		o.frames[d].Size = n
+		o.frames[d].IsReport = packets == 0
 		o.advisor.Add(now, d, o.frames[d], advice.Link{
 			Stream: e.transport, RTT: path.RTT, ReportDelay: lanecore.ReportDelay(e.lane.Stall, path),
 			Thin: e.datagrams != nil && !e.lane.StreamOnly, Reliable: e.overTCP, Split: e.split.agreed,

@@ -37,6 +37,7 @@ func (e *epoch) readStream(ctx context.Context) error {
 			size *= 2
 		}
 		e.buffered.Store(int64(cap(held)))
+
 		rest := held
 		for len(rest) > 0 {
 			e.expanding <- struct{}{}
@@ -46,13 +47,14 @@ func (e *epoch) readStream(ctx context.Context) error {
 			}
 			<-e.expanding
 			if errors.Is(err, wire.ErrShort) {
-				break
+				break // The rest of the frame has yet to arrive.
 			}
 			if err != nil {
 				return err
 			}
 			rest = rest[used:]
 		}
+
 		now := e.lane.Clock()
 		beganInThisRead := len(rest) <= n
 		arrivesSlowly := n > 0 && now-since > e.lane.Stall/4
@@ -61,6 +63,7 @@ func (e *epoch) readStream(ctx context.Context) error {
 		} else if arrivesSlowly {
 			e.postponeStall() // The acknowledgement may be behind this frame.
 		}
+
 		held = held[:copy(held, rest)]
 		if err != nil {
 			return fmt.Errorf("read: %w", err)
@@ -74,8 +77,10 @@ func (e *epoch) throttle(ctx context.Context) error {
 	l := e.lane
 	wait := l.Meter.Throttle(l.Clock(), l.Class)
 	if e.decodeTook >= longDecode {
-		wait, e.decodeTook = max(wait, decodePause), 0
+		wait = max(wait, decodePause)
+		e.decodeTook = 0
 	}
+
 	if wait > 0 {
 		select {
 		case <-time.After(wait):
@@ -103,6 +108,7 @@ func blame(err error) error {
 	if err == nil || errors.Is(err, wire.ErrShort) || errors.Is(err, ErrOwn) {
 		return err
 	}
+
 	reason := tunnel.ReasonMalformed
 	switch {
 	case errors.Is(err, aggregate.ErrDigest):
@@ -118,6 +124,7 @@ func (e *epoch) decode(b []byte, streamed bool) (packets [][]byte, n int, err er
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	defer e.recover(&err)
+
 	rawcall.Worked(time.Duration(len(b)) * worstByteTime) // A long frame must be preemptible from its start.
 	began := e.lane.Clock()
 	if streamed {
@@ -127,6 +134,7 @@ func (e *epoch) decode(b []byte, streamed bool) (packets [][]byte, n int, err er
 			return nil, n, err
 		}
 	}
+
 	packets, n, err = e.codec.Expander.Expand(b)
 	now := e.lane.Clock()
 	e.lane.Meter.ChargeCPU(began, now)
@@ -136,6 +144,7 @@ func (e *epoch) decode(b []byte, streamed bool) (packets [][]byte, n int, err er
 	if err != nil {
 		return packets, n, err
 	}
+
 	frame := lanecore.Frame{Size: n, Packets: len(packets), Datagram: !streamed}
 	e.countReceived(now, frame, packets)
 	if needsPoll := e.core.Decoded(now, frame); needsPoll {
@@ -144,6 +153,7 @@ func (e *epoch) decode(b []byte, streamed bool) (packets [][]byte, n int, err er
 	if e.datagrams != nil {
 		e.datagrams.Expect(e.core.Expected())
 	}
+
 	packets = e.dropExpired(now, frame, packets)
 	if len(packets) == 0 && e.split.agreed {
 		e.lane.Split.Receive(now, nil, nil) // Split mode waits for the end of each frame, and Deliver is not called.

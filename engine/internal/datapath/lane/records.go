@@ -34,6 +34,7 @@ func (e *epoch) takeRecord(now time.Duration, b []byte) (int, error) {
 	if e.split.awaited && b[0] != recordtype.Offer {
 		e.missOffer()
 	}
+
 	switch b[0] {
 	case recordtype.Offer:
 		if e.split.awaited {

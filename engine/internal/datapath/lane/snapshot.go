@@ -16,6 +16,7 @@ func (l *Lane) source(timeout <-chan struct{}) lanestatus.Source {
 		Class: l.Class, Registry: l.Codec.Registry, Counters: &l.counters, Health: &l.health,
 		Totals: func(visit func(lanestatus.Totals)) { l.visitTotals(timeout, visit) },
 	}
+
 	s.Dropped, s.DroppedBytes = l.Queue.Drops()
 	s.Dropped += l.expired.Load()
 	s.DroppedBytes += l.expiredBytes.Load()
@@ -29,6 +30,7 @@ func (l *Lane) visitTotals(timeout <-chan struct{}, visit func(lanestatus.Totals
 	e := l.current
 	visit(l.totals)
 	l.mu.Unlock()
+
 	if e != nil {
 		e.recount(timeout)
 		if t := e.counted.Load(); t != nil {
@@ -44,6 +46,8 @@ func (e *epoch) recount(timeout <-chan struct{}) {
 		e.counted.Store(e.totals())
 		return
 	}
+
+	// The epoch is busy. Callers share one wait for mu, so that their timeouts do not pile up goroutines.
 	select {
 	case <-timeout:
 	case <-e.counting.DoChan("", func() (any, error) {

@@ -22,6 +22,7 @@ func (e *epoch) offerSplit(version uint8) {
 	l := e.lane
 	e.split.version = version
 	e.split.awaited = version >= wire.SplitVersion && l.Class == tunnel.ClassMessages
+
 	switch {
 	case !l.Split.Enabled():
 		l.Split.Reset()
@@ -47,6 +48,7 @@ func (e *epoch) takeOffer(b []byte) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	e.split.awaited = false
 	if l := e.lane; e.split.offered {
 		e.split.agreed = true

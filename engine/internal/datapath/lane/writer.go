@@ -41,6 +41,7 @@ func (e *epoch) write(ctx context.Context) error {
 	w := &writer{epoch: e, short: time.NewTimer(0), long: time.NewTimer(0)}
 	defer w.short.Stop()
 	defer w.long.Stop()
+
 	for ctx.Err() == nil {
 		w.stream.CatchUp(ctx)
 		w.observe()
@@ -48,9 +49,11 @@ func (e *epoch) write(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+
 		if err := w.send(out); err != nil {
 			return err
 		}
+		// More may be due after a write to the stream, so the writer then polls again at once.
 		if len(out.Stream) == 0 {
 			w.sleep(ctx)
 		}
@@ -64,11 +67,13 @@ func (w *writer) observe() {
 		w.acked = true
 	default:
 	}
+
 	wasSilent := w.path.Silent
 	w.path = w.stream.Path()
 	if w.overTCP && w.path.Silent && !wasSilent {
 		w.lane.OnFailure()
 	}
+
 	w.lane.observe(w.setPath())
 }
 
@@ -86,12 +91,15 @@ func (w *writer) poll() (out *thin.Output, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	defer w.recover(&err)
-	l, now := w.lane, w.lane.Clock()
+
+	l := w.lane
+	now := w.lane.Clock()
 	l.noteSuspend()
 	w.updateSpare(now)
 	if l.Timing != nil {
 		w.core.Retime(l.Timing.Load())
 	}
+
 	w.records = w.appendRecords(w.records[:0], now)
 	out, err = w.core.Poll(now, w.records)
 	w.chargeMemory()
@@ -118,6 +126,7 @@ func (w *writer) writeStream(b []byte) error {
 		if err := w.stream.SetWriteDeadline(time.Now().Add(lanecore.StallCheckInterval(l.Stall, w.path))); err != nil {
 			return err
 		}
+
 		n, err := w.stream.Write(b)
 		b = b[n:]
 		if peerMadeRoom := waited && n > 0; peerMadeRoom {
@@ -127,6 +136,8 @@ func (w *writer) writeStream(b []byte) error {
 		if !errors.Is(err, os.ErrDeadlineExceeded) {
 			return err
 		}
+
+		// The deadline only interrupts a blocked write, so that the writer can check for a stall.
 		w.observe()
 		if stall.Check(l.Clock(), w.path) {
 			return lanecore.StallError(lanecore.StallTime(l.Stall, w.path))
@@ -145,6 +156,7 @@ func (w *writer) sleep(ctx context.Context) {
 		timer.Reset(wait)
 		due = timer.C
 	}
+
 	select {
 	case <-ctx.Done():
 	case <-w.lane.Queue.Ready():
