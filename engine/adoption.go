@@ -23,12 +23,15 @@ func newRelay(e *env, keys *tlskeys.Keys) *adoptrelay.Hub {
 	var file, proofs string
 	if bills := config.BillsPath(e.cfg); bills != "" { // Like the bills, the addresses outlast a change of key.
 		stem := strings.TrimSuffix(bills, ".bills")
-		file, proofs = stem+statedir.AdoptedSuffix, stem+statedir.ProofsSuffix
+		file = stem + statedir.AdoptedSuffix
+		proofs = stem + statedir.ProofsSuffix
 	}
+
 	var keyLog io.Writer
 	if e.cfg.Listen != "" && netstack.HasStack {
 		keyLog = keys.Writer()
 	}
+
 	return adoptrelay.New(adoptrelay.Config{
 		Start: e.cfg, File: file, Proofs: proofs, Network: adoptrelay.NetworkOf(e.network.tunnel), KeyLog: keyLog,
 		Stack: relayStackConfig(e),

@@ -39,6 +39,7 @@ func (c controller) Peers(sel status.Selection) ([]PeerStatus, error) {
 	if len(sel.Peers) == 0 {
 		return c.path.peers.Statuses(c.path.peers.Sorted(), c.cfg.TUN, sel.OmitUnusedLanes), nil
 	}
+
 	var selected []*peers.Peer
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(sel.Peers))) {
 		p, err := c.path.peers.Find(name)
@@ -71,6 +72,7 @@ func (c controller) SyncPeer(name string) (present bool, err error) {
 func (c controller) Settings(name string) (status.SettingList, error) {
 	c.live.mu.Lock()
 	defer c.live.mu.Unlock()
+
 	var peer *Peer
 	if name != "" {
 		peer = c.routing.roster.Lookup(name)
@@ -78,6 +80,7 @@ func (c controller) Settings(name string) (status.SettingList, error) {
 			return status.SettingList{}, fmt.Errorf("the running gateway has no peer %q", name)
 		}
 	}
+
 	return status.SettingList{Local: setkeys.DescribeLocal(c.live.reloaded, c.live.inEffect()), Sites: setkeys.Describe(c.live.reloaded, peer)}, nil
 }
 

@@ -27,6 +27,7 @@ func newDecryption(e *env) (*decryption, error) {
 			tables[i] = TLS{Servers: t.Servers}
 		}
 	}
+
 	keys, err := tlskeys.Open(tables, e.log)
 	if err != nil {
 		return nil, err
@@ -40,6 +41,7 @@ func (d *decryption) newTable(p *peers.Peer) *seal.Table {
 	if !d.keys.HasServers() && !p.Adopted.DecryptsAny() {
 		return nil
 	}
+
 	c := d.keys.SealConfig()
 	isListed := c.Served
 	c.Served = func(server netip.AddrPort) bool { return isListed(server) || p.Adopted.Decrypts(server) }

@@ -70,6 +70,7 @@ func (r *reflecting) nextHop(now time.Duration, from origin, h ip.Header, route 
 	if from == fromDetour || !r.reflector.IsNeighbour(h.Dst()) {
 		return r.detour.nextHop(now, from, h, route)
 	}
+
 	switch r.reflector.Take(&h) {
 	case nil:
 		return nil, consumed

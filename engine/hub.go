@@ -64,10 +64,12 @@ func (h *hubRole) release(siteKey string) {
 	if p == nil {
 		return
 	}
+
 	if p.Tunnel.Status().Remote != nil {
 		h.path.log.Info("the site has moved to another replica", "peer", p.Name)
 		p.Tunnel.Reconnect()
 	}
+
 	p.Split.Abort(tunnel.ReasonSuperseded)
 	h.path.local.resetTerminated(p.PacketMode.TakeAll())
 }

@@ -53,6 +53,7 @@ func (in *inbound) deliver(p *peers.Peer, class tunnel.Class, packets [][]byte) 
 	if class == tunnel.ClassMessages && p.Split.WasEnabled() {
 		packets = in.takeSegments(now, p, packets)
 	}
+
 	n := p.Meter.Admit(now, class, packets)
 	if excess := len(packets) - n; excess > 0 {
 		p.Refused.Rate.Add(uint64(excess))
@@ -62,15 +63,18 @@ func (in *inbound) deliver(p *peers.Peer, class tunnel.Class, packets [][]byte) 
 		p.Attempts.Dropped(now, tunnel.Received, &h, monitor.RateLimited)
 		in.log.Warn("packets refused: the peer exceeded its rate limit", "peer", p.Name, "lane", class, "packets", excess)
 	}
+
 	if m := p.PrefixMap.Load(); m != nil {
 		buf := translationBuffers.Get().(*[]byte)
 		defer translationBuffers.Put(buf)
 		*buf = appendTranslated((*buf)[:0], m, packets[:n])
 	}
+
 	permitted := in.detour.divert(now, p, in.filter(now, p, packets[:n]))
 	if class == tunnel.ClassMessages && p.Split.WasEnabled() {
 		permitted = slices.DeleteFunc(permitted, in.isSecondAnswer)
 	}
+
 	for chunk := range slices.Chunk(permitted, in.contention.quantum(now, p)) {
 		if err := in.local.write(chunk); err != nil && !lifecycle.IsClosed(err) {
 			in.log.Warn("packets not delivered", "peer", p.Name, "packets", len(chunk), "err", err)
@@ -86,13 +90,18 @@ func (in *inbound) deliver(p *peers.Peer, class tunnel.Class, packets [][]byte) 
 func (in *inbound) takeSegments(now time.Duration, p *peers.Peer, packets [][]byte) [][]byte {
 	buf := translationBuffers.Get().(*[]byte)
 	defer translationBuffers.Put(buf)
+
 	others, bytes := p.Split.Receive(now, packets, func(segment []byte, isReply bool) bool {
 		one := [][]byte{segment}
 		if m := p.PrefixMap.Load(); m != nil {
 			*buf = appendTranslated((*buf)[:0], m, one)
 		}
-		return isReply && in.acceptReply(now, p, one[0]) || len(in.filter(now, p, one)) == 1
+		if isReply && in.acceptReply(now, p, one[0]) {
+			return true
+		}
+		return len(in.filter(now, p, one)) == 1
 	})
+
 	if bytes > 0 {
 		p.Meter.Charge(now, len(packets)-len(others), bytes)
 	}
@@ -146,6 +155,7 @@ func (in *inbound) filter(now time.Duration, p *peers.Peer, packets [][]byte) []
 	for i, b := range packets {
 		_ = h.Parse(b) // Only the addresses have to be valid.
 		src, dst := h.Src(), h.Dst()
+
 		var message, setting string
 		var result monitor.Result
 		switch {
@@ -167,8 +177,9 @@ func (in *inbound) filter(now time.Duration, p *peers.Peer, packets [][]byte) []
 			in.noteAccepted(now, p, &h)
 			continue
 		}
+
 		p.CountRefused(now, b)
-		if len(keep) == i {
+		if isFirstRefusal := len(keep) == i; isFirstRefusal {
 			p.Attempts.Dropped(now, tunnel.Received, &h, result)
 			p.Symptoms.Refused(now, RefusedPacket{Key: setting, From: src, To: dst})
 			_, port := h.Ports()
@@ -203,7 +214,10 @@ func (in *inbound) noteRejection(now time.Duration, p *peers.Peer, h *ip.Header)
 
 // sourceAllowed enforces the peer's allowed setting.
 func (in *inbound) sourceAllowed(p *peers.Peer, h *ip.Header, src netip.Addr) bool {
-	if h.Version == 0 || in.local.hasGuests() && in.local.guests.Spoofed(src) {
+	if h.Version == 0 {
+		return false
+	}
+	if in.local.hasGuests() && in.local.guests.Spoofed(src) {
 		return false
 	}
 	return in.detour.maySend(p, *h, in.router.BelongsTo(src, p) || in.isRelatedError(p, h))
@@ -229,12 +243,16 @@ func (in *inbound) destinationAllowed(now time.Duration, p *peers.Peer, h *ip.He
 // whose TLS the gateway terminates count as local.
 func (in *inbound) isWithinReach(p *peers.Peer, h *ip.Header, dst netip.Addr, at routes.Location) bool {
 	reach := p.Reach.Load()
-	if at.Within(reach, dst) || reach.Local && in.local.tlsStack != nil && in.local.tlsStack.Accepts(h.Packet) {
+	if at.Within(reach, dst) {
+		return true
+	}
+	if reach.Local && in.local.tlsStack != nil && in.local.tlsStack.Accepts(h.Packet) {
 		return true
 	}
 	if p.Adopted.Permits(h) {
 		return true
 	}
+
 	_, port := h.Ports()
 	for _, service := range reach.Services {
 		if service.Addr() == dst && (service.Port() == port || in.isAuxiliary(p, h)) {
@@ -309,12 +327,14 @@ type rejecter struct {
 func (r *rejecter) reject(now time.Duration, p *peers.Peer, h *ip.Header) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	if r.limit == nil {
 		r.limit = icmplimit.New()
 	}
 	if layer4.TCPFlags(h).Contains(header.TCPFlagRst) || !r.limit.Allow(now, h, &p.RejectReserve) {
 		return
 	}
+
 	report, reset := netstack.AppendRejection(r.buf[:0], h.Packet)
 	for _, b := range [][]byte{report, reset} {
 		if b != nil {

@@ -69,9 +69,11 @@ func (l *liveConfig) reloadPeers(cfg *Config, key tunnel.Key) (applied bool, err
 	if cfg.SettingsFrom != l.own.SettingsFrom {
 		return false, errors.New("restart the gateway to change settings_from")
 	}
+
 	// These keys need a restart, so the hub's settings must not carry them into effect.
 	c := new(*cfg)
-	c.TLS, c.TUN = l.own.TLS, l.own.TUN
+	c.TLS = l.own.TLS
+	c.TUN = l.own.TUN
 	l.fromHub.Reload(c, func(merged *Config) bool {
 		applied, err = l.roster.Reload(merged, key)
 		return applied
@@ -95,8 +97,10 @@ func (l *liveConfig) configureBrokers(cfg *Config) error {
 		return err
 	}
 	l.bindings.Store(&bindings)
+
 	l.path.peers.FollowOwnSettings(cfg)
 	l.decryption.setAdopted(decryptedByHub, l.path.peers)
+
 	decrypted := l.decryption.keys.ServerPorts()
 	addedTo := func(base []string) []uint16 {
 		return slices.DeleteFunc(binding.NewPorts(bindings, base), func(port uint16) bool { return slices.Contains(decrypted, port) })
@@ -105,6 +109,7 @@ func (l *liveConfig) configureBrokers(cfg *Config) error {
 		All: slices.Concat(binding.Ports(bindings), decrypted), FromHub: addedTo(l.reloaded.Bindings()), ForSites: addedTo(cfg.Protocols),
 		AdoptedByHub: byHub, AdoptedHere: here,
 	}
+
 	l.path.outbound.setBrokerPorts(slices.Concat(ports.All, portsOf(byHub, here)))
 	return l.termination.configure(cfg, ports)
 }

@@ -76,7 +76,8 @@ type localSide struct {
 // newLocalSide takes ownership of port, which replaces all configured ports unless it is nil.
 func newLocalSide(e *env, port Port, divert func(packets [][]byte) [][]byte) *localSide {
 	l := &localSide{env: e, isGiven: port != nil, main: port, divert: divert}
-	l.userspaceMode = port == nil && e.cfg.TUN == nil && (len(e.cfg.Forward) > 0 || e.cfg.Terminate != nil)
+	needsStack := len(e.cfg.Forward) > 0 || e.cfg.Terminate != nil
+	l.userspaceMode = port == nil && e.cfg.TUN == nil && needsStack
 	l.closeMain = sync.OnceValue(func() error { return l.main.Close() })
 	if port != nil {
 		l.closers.Push(l.closeMain)
@@ -120,6 +121,7 @@ func (l *localSide) openTUN(servers tlsterm.Servers, own tunnel.Fingerprint) (er
 	}
 	l.main = l.tun
 	l.closers.Push(l.tun.Close)
+
 	if err := l.openTLSStack(servers); err != nil {
 		return err
 	}
@@ -131,6 +133,7 @@ func (l *localSide) openTLSStack(servers tlsterm.Servers) (err error) {
 	if !netstack.HasStack || l.cfg.TUN == nil || servers.Empty() {
 		return nil
 	}
+
 	stack := netstack.StackConfig{MTU: l.cfg.TUN.MTU, Memory: l.cfg.Memory.Connections, Pool: l.memory.Connections()}
 	if l.tlsStack, err = tlsterm.NewStack(servers.TerminateConfig(), stack); err != nil {
 		return fmt.Errorf("[[tls]]: %w", err)
@@ -140,14 +143,17 @@ func (l *localSide) openTLSStack(servers tlsterm.Servers) (err error) {
 }
 
 func (l *localSide) openUserspace(servers tlsterm.Servers) (err error) {
-	if l.stack, err = userspace.NewStack(l.cfg, l.network.local, l.memory.Connections(), &l.prober, l.log); err != nil || !netstack.HasStack {
+	l.stack, err = userspace.NewStack(l.cfg, l.network.local, l.memory.Connections(), &l.prober, l.log)
+	if err != nil || !netstack.HasStack {
 		return err
 	}
 	l.main = l.stack.Stack
 	l.closers.Push(l.stack.Close)
+
 	if err := l.openGuests(vm.Host{Stack: l.stack.Stack, Vsock: l.stack.Vsock, Log: l.log}); err != nil {
 		return err
 	}
+
 	var source userspace.GuestSource
 	if l.hasGuests() {
 		source = l.guests.VsockSource
@@ -162,6 +168,7 @@ func (l *localSide) openGuests(host vm.Host) (err error) {
 	if !netstack.HasStack {
 		return vm.Supported()
 	}
+
 	if state := config.StatePath(l.cfg, l.startKey.Fingerprint()); state != "" {
 		host.LeaseFile = state + statedir.GuestsSuffix
 	}
@@ -169,8 +176,10 @@ func (l *localSide) openGuests(host vm.Host) (err error) {
 		return err
 	}
 	l.closers.Push(l.guests.Close)
+
 	if l.main == nil {
-		l.main, l.guestsOnly = l.guests.Router(), true
+		l.main = l.guests.Router()
+		l.guestsOnly = true
 	}
 	if l.tun != nil && l.cfg.VM.Host {
 		for _, prefix := range config.GuestNetworks(l.cfg.VM) {
@@ -210,11 +219,13 @@ func (l *localSide) writeSplit(packets [][]byte) (err error) {
 	if l.tlsStack != nil {
 		packets = l.tlsStack.Divert(packets)
 	}
+
 	if l.tun != nil && !l.hasGuests() && len(packets) > 0 {
 		l.writeMu.RLock()
 		defer l.writeMu.RUnlock()
 		return l.tun.Write(packets)
 	}
+
 	l.writeMu.Lock()
 	defer l.writeMu.Unlock()
 	if l.hasGuests() && !l.guestsOnly {
@@ -274,6 +285,7 @@ func (l *localSide) logRepair(r netstack.Repair) {
 	for _, f := range r.Mended {
 		what = append(what, f.What)
 	}
+
 	if len(what) > 0 {
 		l.log.Warn("restored network settings that another program changed", "device", l.tun.Name(), "what", strings.Join(what, ", "), "next_not_before", r.Pause)
 	}
@@ -297,8 +309,10 @@ func (l *localSide) relayStack() *netstack.Stack {
 func (l *localSide) report(s *Status) {
 	if l.tun != nil {
 		stats := l.tun.Stats()
-		s.Device, s.Joined = l.tun.Name(), stats.Joined
-		s.Losses.Unsplit, s.Losses.Untaken = stats.Unsplit, stats.Refused
+		s.Device = l.tun.Name()
+		s.Joined = stats.Joined
+		s.Losses.Unsplit = stats.Unsplit
+		s.Losses.Untaken = stats.Refused
 	}
 	if stack := l.relayStack(); stack != nil {
 		s.Stack = new(stack.Stats())

@@ -17,6 +17,7 @@ func newNameWatcher(path *packetPath) *namewatch.Watcher {
 	if resolver == nil {
 		return nil
 	}
+
 	return namewatch.New(namewatch.Config{
 		Look:   func() (map[string]string, hubname.Tunnel) { return endpointNames(path) },
 		Lookup: resolver.LookupNetIP,
@@ -34,6 +35,7 @@ func endpointNames(path *packetPath) (map[string]string, hubname.Tunnel) {
 		}
 		return netip.Prefix{}
 	}}
+
 	for _, p := range path.peers.Active() {
 		if p.Endpoint() == "" {
 			continue

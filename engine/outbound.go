@@ -88,7 +88,9 @@ func readPort(port Port, maxPacket int, handle func(packets [][]byte)) error {
 	size := port.BatchSize()
 	bufs, free := readbuf.New(size, maxPacket)
 	defer free()
-	sizes, packets := make([]int, size), make([][]byte, size)
+	sizes := make([]int, size)
+	packets := make([][]byte, size)
+
 	for {
 		n, err := port.Read(bufs, sizes)
 		for i := range n {
@@ -105,6 +107,7 @@ func readPort(port Port, maxPacket int, handle func(packets [][]byte)) error {
 func (o *outbound) route(from origin, packets ...[]byte) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
 	now := o.clock.Now()
 	for _, packet := range packets {
 		if l := o.selectLane(now, from, packet); l != nil {
@@ -112,6 +115,7 @@ func (o *outbound) route(from origin, packets ...[]byte) {
 		}
 	}
 	o.batch.Flush(now)
+
 	if len(o.hairpin) > 0 {
 		_ = o.local.write(o.hairpin) // Like any router, the gateway drops what a link rejects.
 		o.hairpin = o.hairpin[:0]
@@ -126,10 +130,12 @@ func (o *outbound) selectLane(now time.Duration, from origin, packet []byte) *la
 		o.malformed.Add(1)
 		return nil
 	}
+	// Sending one of the tunnel's own packets through the tunnel would make it loop.
 	if tun := o.local.tun; tun != nil && tun.Looped(&h, o.router.IsOwn) {
 		o.unroutable.Add(1)
 		return nil
 	}
+
 	src, dst := h.Src(), h.Dst()
 	route := o.router.PeerRoute(dst)
 	if guests := o.local.guests; o.local.hasGuests() {
@@ -138,17 +144,20 @@ func (o *outbound) selectLane(now time.Duration, from origin, packet []byte) *la
 		}
 		switch {
 		case from == fromHost && guests.Spoofed(src):
-			return nil
+			return nil // The host may not send from a guest's address.
 		case from == fromHost && guests.HostToGuest(dst):
 			o.hairpin = append(o.hairpin, packet)
 			return nil
 		}
 	}
+
+	// The detour may override the route, and split mode may then take the packet.
 	p, turn := o.detour.nextHop(now, from, h, route)
+	isUnroutedGuest := from == fromGuests && route == nil
 	switch {
 	case turn != onward:
 		return o.follow(now, &h, p, turn)
-	case p == nil && from == fromGuests && route == nil && o.local.hasGuests() && o.local.guests.GuestToHost(dst):
+	case p == nil && isUnroutedGuest && o.local.hasGuests() && o.local.guests.GuestToHost(dst):
 		return o.follow(now, &h, nil, backToHost)
 	case p == nil:
 		o.unroutable.Add(1)
@@ -157,6 +166,8 @@ func (o *outbound) selectLane(now time.Duration, from origin, packet []byte) *la
 	case o.divert(now, &h, p):
 		return nil
 	}
+
+	// The packet crosses in packet mode. During an outage, it can be both queued and answered with an error.
 	p.Outgoing.Sent(now, &h, func() bool { return o.awaitsReplies(p, &h) }) // A flow also stays alive during an outage.
 	l, unreachable := o.admit(now, &h, p)
 	if unreachable {
@@ -165,6 +176,8 @@ func (o *outbound) selectLane(now time.Duration, from origin, packet []byte) *la
 	if l == nil {
 		return nil
 	}
+
+	// The translation comes last, because the steps above need the addresses that this end uses.
 	p.PrefixMap.Load().Outbound(packet)
 	return l
 }
@@ -173,12 +186,18 @@ func (o *outbound) selectLane(now time.Duration, from origin, packet []byte) *la
 // A datagram from an address within reach may itself be an answer, which must not outlast a change of that setting.
 func (o *outbound) awaitsReplies(p *peers.Peer, h *ip.Header) bool {
 	port, _ := h.Ports()
-	src, reach := netip.AddrPortFrom(h.Src(), port), p.Reach.Load()
+	src := netip.AddrPortFrom(h.Src(), port)
+	reach := p.Reach.Load()
 	at := o.router.Locate(src.Addr())
 	if at.Zone == routes.ZonePeers || reach == nil {
 		return false
 	}
-	return h.Proto == ip.TCP || !at.Within(reach, src.Addr()) && !slices.Contains(reach.Services, src)
+	if h.Proto == ip.TCP {
+		return true
+	}
+
+	isWithinReach := at.Within(reach, src.Addr()) || slices.Contains(reach.Services, src)
+	return !isWithinReach
 }
 
 // follow is the rest of selectLane for a packet that the detour has turned aside.
@@ -197,11 +216,13 @@ func (o *outbound) follow(now time.Duration, h *ip.Header, p *peers.Peer, turn t
 func (o *outbound) admit(now time.Duration, h *ip.Header, p *peers.Peer) (_ *lane.Lane, unreachable bool) {
 	class := o.classify(h)
 	p.TrackSent(now, h, class == tunnel.ClassMessages)
+
 	l := p.Lanes[class]
 	enqueue, unreachable := l.Admit(now, h)
 	if !enqueue {
 		return nil, unreachable
 	}
+
 	p.Attempts.Observe(now, tunnel.Sent, h)
 	return l, unreachable
 }
@@ -220,9 +241,11 @@ func (o *outbound) divert(now time.Duration, h *ip.Header, p *peers.Peer) bool {
 		if port, _ := h.Ports(); o.local.prober.IsSource(netip.AddrPortFrom(h.Src(), port)) {
 			return false
 		}
+		// A handshake that has begun in packet mode stays there, or it would be answered twice.
 		if p.PacketMode.IsRepeatedSYN(now, h) {
 			return false
 		}
+
 		if _, unreachable := p.Lanes[tunnel.ClassMessages].Admit(now, h); unreachable {
 			o.reject(now, h, &p.ICMPReserve)
 		} else if verdict == split.Open {
@@ -252,5 +275,6 @@ func (o *outbound) reject(now time.Duration, h *ip.Header, reserve *limit.Bucket
 
 // report adds the counts of dropped packets to s.
 func (o *outbound) report(s *Status) {
-	s.Unroutable, s.Losses.Malformed = o.unroutable.Load(), o.malformed.Load()
+	s.Unroutable = o.unroutable.Load()
+	s.Losses.Malformed = o.malformed.Load()
 }

@@ -52,12 +52,14 @@ func (p *packetPath) reserveMemory(link *tunnel.Peer) *tunnel.Deferral {
 // short, it also ends the connections of peers that have long been silent.
 func (p *packetPath) reclaimMemory() {
 	p.memory.Expire(p.clock.Now())
+
 	crowded := p.memory.Crowded()
 	for _, peer := range p.peers.Active() {
 		if crowded && isAsleep(peer.Tunnel.Status()) {
 			p.log.Info("dropping the connection of a silent peer to make room", "peer", peer.Name)
 			peer.Tunnel.Reconnect()
 		}
+
 		for _, l := range peer.Lanes {
 			l.Queue.Trim()
 		}

@@ -62,6 +62,7 @@ func newPacketPath(e *env, cfg pathConfig) (*packetPath, error) {
 		return nil, err
 	}
 	codec.Pool = aggregate.NewPool(new(sync.Mutex), runtime.GOMAXPROCS(0))
+
 	local := newLocalSide(e, cfg.port, cfg.relay.Divert)
 	p := &packetPath{
 		env:     e,
@@ -69,6 +70,7 @@ func newPacketPath(e *env, cfg pathConfig) (*packetPath, error) {
 		peers:   peers.NewSet(e.registry, &e.memory, cfg.relay, e.log),
 		changes: peers.NewChanges(),
 	}
+
 	t, err := newTermination(p, cfg.roster, cfg.relay, cfg.decryption.keys)
 	if err != nil {
 		return nil, err
@@ -77,9 +79,11 @@ func newPacketPath(e *env, cfg pathConfig) (*packetPath, error) {
 	if cfg.fromHub != nil {
 		p.steering = newSteering(p, t, &cfg.decryption.hubs, cfg.firewall, cfg.fromHub.Wake)
 	}
+
 	detour := newDetour(t, p.steering)
 	p.outbound = &outbound{clock: e.clock, router: e.router, local: local, hosts: t.hosts, split: t.split, detour: detour, icmpLimit: icmplimit.New()}
 	p.inbound = &inbound{clock: e.clock, router: e.router, local: local, split: t.split, detour: detour, log: e.log}
+
 	p.factory = &peerFactory{
 		env: e, codec: codec, rules: advice.NewRules(codec.Registry),
 		inbound: p.inbound, local: local, changes: p.changes, split: t.split, openTLS: cfg.decryption.newTable,
@@ -90,11 +94,19 @@ func newPacketPath(e *env, cfg pathConfig) (*packetPath, error) {
 
 // listen opens the tunnel, which accepts no peer until start is called. The argument says which peers it may then accept.
 func (p *packetPath) listen(tc tunnel.Config) (err error) {
-	tc.Key, tc.Listen, tc.Network, tc.Logger, tc.Paused = p.startKey, p.cfg.Listen, p.network.tunnel, p.log, true
-	tc.KeepAlive, tc.Repeat, tc.Metered = p.cfg.Times().Keepalive, p.cfg.Repeat.Duration, p.cfg.Profile == ProfileMetered
-	tc.StateFile, tc.WatchInitiators = config.StatePath(p.cfg, p.startKey.Fingerprint()), p.cfg.TUN.ConnectedRoutes()
+	tc.Key = p.startKey
+	tc.Listen = p.cfg.Listen
+	tc.Network = p.network.tunnel
+	tc.Logger = p.log
+	tc.Paused = true
+	tc.KeepAlive = p.cfg.Times().Keepalive
+	tc.Repeat = p.cfg.Repeat.Duration
+	tc.Metered = p.cfg.Profile == ProfileMetered
+	tc.StateFile = config.StatePath(p.cfg, p.startKey.Fingerprint())
+	tc.WatchInitiators = p.cfg.TUN.ConnectedRoutes()
 	tc.Registry = p.peers.ForTunnel(p.factory.newPeer)
 	tc.OnChange = func(link *tunnel.Peer) { p.changes.Add(p.peers.ByName(link.Name())) }
+
 	if tc.Carriers, err = config.Transports(p.cfg); err != nil {
 		return err
 	}
@@ -102,6 +114,7 @@ func (p *packetPath) listen(tc tunnel.Config) (err error) {
 		p.underlay = underlay.New()
 		tc.Network = p.underlay
 	}
+
 	p.tunnel, err = tunnel.New(tc)
 	return err
 }
@@ -111,6 +124,7 @@ func (p *packetPath) open() error {
 	if err := p.local.open(p.termination.tlsServers, p.startKey.Fingerprint()); err != nil {
 		return err
 	}
+
 	p.termination.open()
 	if p.steering != nil {
 		p.steering.open()
@@ -130,9 +144,12 @@ func (p *packetPath) start(tasks *lifecycle.Group) (portFailed <-chan error, err
 	if err := p.tunnel.Start(); err != nil {
 		return nil, err
 	}
+
 	p.peers.Start(tasks.Context())
 	tasks.Start(p.local.maintain)
-	inputs, failed := p.local.inputs(), make(chan error, 1)
+
+	inputs := p.local.inputs()
+	failed := make(chan error, 1)
 	for _, in := range inputs[1:] {
 		tasks.Start(func(context.Context) { _ = p.outbound.run(in) }) // These ports fail only when they are closed.
 	}
@@ -187,6 +204,7 @@ func (p *packetPath) resetConnection(c conntrack.Conn) {
 	if p.local.hasGuests() && p.local.guests.BehindRouter(c.Local.Addr()) {
 		from = fromGuests
 	}
+
 	p.outbound.route(from, netstack.AppendReset(nil, c.Local, c.Remote, c.RemoteExpects))
 	_ = p.local.write([][]byte{netstack.AppendReset(nil, c.Remote, c.Local, c.LocalExpects)}) // The port fails only when it is closed.
 }

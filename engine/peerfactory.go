@@ -44,6 +44,7 @@ type peerFactory struct {
 // newPeer returns a peer whose lanes are not running yet.
 func (f *peerFactory) newPeer(name string, link *tunnel.Peer) *peers.Peer {
 	p := &peers.Peer{Name: name, Clock: f.clock, Tunnel: link, Budget: f.memory.NewBudget()}
+
 	wake := func() { p.Lanes[tunnel.ClassMessages].WakeIfDown() }
 	isDown := func() bool { return p.Lanes[tunnel.ClassMessages].IsDown() }
 	p.Attempts.IsBroker = f.split.IsBrokerPort
@@ -52,10 +53,12 @@ func (f *peerFactory) newPeer(name string, link *tunnel.Peer) *peers.Peer {
 		ServesSitePorts: func() bool { return p.Settings.Coverage().Servers },
 		OnStream:        func(client, server netip.AddrPort, isOpen bool) { f.inbound.noteStream(p, client, server, isOpen) },
 	})
+
 	p.Logins.Init(logins.Config{
 		Registry: f.codec.Registry, Clock: f.clock.Now, IsBroker: f.split.IsBrokerPort, HasStream: p.Split.HasStream,
 		Translate: func(remote netip.Addr) netip.Addr { return p.PrefixMap.Load().Local(remote) },
 	})
+
 	for i := range p.Lanes {
 		p.Lanes[i] = f.newLane(p, tunnel.Class(i))
 	}
@@ -79,6 +82,7 @@ func (f *peerFactory) newLane(p *peers.Peer, class tunnel.Class) *lane.Lane {
 			p.Lanes[tunnel.NumClasses-1-class].ReportOtherLane()
 		}
 	}
+
 	l := lane.Config{
 		Peer:       p.Name,
 		Class:      class,
@@ -105,12 +109,16 @@ func (f *peerFactory) newLane(p *peers.Peer, class tunnel.Class) *lane.Lane {
 		Log:        f.log,
 	}
 	l.Hello.Limits = wire.Limits{} // The lane derives its limits from the budget.
+
 	if class != tunnel.ClassMessages {
 		l.PortFinder = advice.NewPortFinder(f.codec.Registry, f.clock.Now, p.LinkBytes)
 		return lane.New(l)
 	}
-	l.Self.Announce, l.Split = true, p.Split
-	l.Advisor, l.Settings = advice.New(f.rules, p.LinkBytes), &p.Settings
+
+	l.Self.Announce = true
+	l.Split = p.Split
+	l.Advisor = advice.New(f.rules, p.LinkBytes)
+	l.Settings = &p.Settings
 	l.OnHello = func(instance [8]byte) {
 		p.CheckForClone(instance, f.log)
 		isGateway := instance != [8]byte{} // A diagnostic tool has no instance.

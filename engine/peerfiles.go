@@ -32,6 +32,7 @@ func (g *Gateway) AddPeer(p Peer) error {
 		return err
 	}
 	defer lock.Release()
+
 	if replica.DirOf(g.cfg).MayBeShared() {
 		g.routing.roster.Poll()
 	}
@@ -45,11 +46,13 @@ func SavePeer(ctx context.Context, cfg *Config, c *Client, p *Peer) (applied boo
 	if err := cmp.Or(checkPeersDir(cfg), tabledir.CheckName(p.Name)); err != nil {
 		return false, err
 	}
+
 	lock, err := replica.LockHub(ctx, cfg)
 	if err != nil {
 		return false, err
 	}
 	defer lock.Release()
+
 	apply := func(name string) error {
 		present, running, err := syncPeer(ctx, c, name)
 		applied = present
@@ -58,12 +61,14 @@ func SavePeer(ctx context.Context, cfg *Config, c *Client, p *Peer) (applied boo
 		}
 		return err
 	}
+
 	// A running gateway checks for conflicts itself, which saves reading every file here.
 	// A replica cannot, because it may not have seen the latest files yet.
 	if _, running, err := syncPeer(ctx, c, p.Name); running && err == nil && !replica.DirOf(cfg).MayBeShared() {
 		err = peerdir.Create(cfg.PeersDir, p, apply)
 		return applied, err
 	}
+
 	dir, err := inspectPeerDir(cfg)
 	if err == nil {
 		err = dir.Create(p, apply)
@@ -83,11 +88,13 @@ func ForgetPeer(ctx context.Context, cfg *Config, c *Client, name string) (appli
 	if err := tabledir.CheckName(name); err != nil {
 		return false, err
 	}
+
 	lock, err := replica.LockHub(ctx, cfg)
 	if err != nil {
 		return false, err
 	}
 	defer lock.Release()
+
 	var confirmErr error
 	site := siteidentity.Site(name)
 	text, _ := config.ReadPeerFile(tabledir.Path(cfg.PeersDir, name)) // Without a valid file, the name has to do.
@@ -97,6 +104,7 @@ func ForgetPeer(ctx context.Context, cfg *Config, c *Client, name string) (appli
 			confirmErr = enrol.ConfirmPeer(InvitationStore(cfg.Enrol.Directory), config.TunnelPeer(p).Fingerprints)
 		}
 	}
+
 	applied, err = removePeerFile(ctx, cfg, c, name)
 	if forgetErr := forgetIdentities(cfg, site); forgetErr != nil {
 		err = errors.Join(err, fmt.Errorf("deleting the identities of %s: %w", name, forgetErr))
@@ -110,11 +118,13 @@ func forgetIdentities(cfg *Config, site siteidentity.Holder) error {
 	if !store.Exists() {
 		return nil
 	}
+
 	remaining, _ := InspectPeers(cfg)
 	err := store.Forget(site, remaining)
 	if cfg.Enrol == nil {
 		return err
 	}
+
 	invitations, _ := InvitationStore(cfg.Enrol.Directory).List() // The identities of unreadable ones expire.
 	for _, e := range invitations {
 		if e.Name == site.Site && len(e.Replaces) > 0 {
@@ -131,6 +141,7 @@ func removePeerFile(ctx context.Context, cfg *Config, c *Client, name string) (a
 	case err != nil:
 		return false, err
 	}
+
 	present, running, err := syncPeer(ctx, c, name)
 	if err == nil && present {
 		err = advice.Errorf(`it still has the peer from a [[peer]] table or another directory: run "%s"`, advice.Here("sheaf reload"))

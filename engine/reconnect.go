@@ -42,7 +42,9 @@ func (c *reconnector) reconnect(ctx context.Context, name string) (r status.Reco
 		}
 		selected = []*peers.Peer{p}
 	}
+
 	awaitAgreement(ctx, selected)
+
 	marked := map[*peers.Peer]int{}
 	for _, p := range selected {
 		r.Detours += p.Adopted.Reconnect()
@@ -50,6 +52,7 @@ func (c *reconnector) reconnect(ctx context.Context, name string) (r status.Reco
 			marked[p] = n
 		}
 	}
+
 	r.Connections, r.Duration = c.resets.Add(marked)
 	r.Direct = c.returnDirect(name)
 	return r, nil
@@ -64,7 +67,9 @@ func (c *reconnector) returnDirect(name string) *status.DirectReturn {
 			p.RequestReconnect(&r)
 		}
 	}
-	if name == "" && c.site != nil && len(c.site.steering.Status()) > 0 {
+
+	steersHere := name == "" && c.site != nil && len(c.site.steering.Status()) > 0
+	if steersHere {
 		devices, _ := c.site.steering.Direct()
 		r.Devices += devices
 		c.site.Reconnect()
@@ -78,6 +83,7 @@ func (c *reconnector) returnDirect(name string) *status.DirectReturn {
 func awaitAgreement(ctx context.Context, all []*peers.Peer) {
 	ctx, cancel := context.WithTimeout(ctx, agreementTimeout)
 	defer cancel()
+
 	undecided := func(p *peers.Peer) bool { return p.Split.Undecided() && p.Tunnel.Status().Connected }
 	for tick := time.Tick(agreementPoll); slices.ContainsFunc(all, undecided); {
 		select {
@@ -97,6 +103,7 @@ func (c *reconnector) resetOne(p *peers.Peer) bool {
 	if !ok {
 		return false
 	}
+
 	c.path.log.Debug("resetting a connection in packet mode", "peer", p.Name, "local", conn.Local, "remote", conn.Remote)
 	isLeg := c.site != nil && c.site.steering.packets.Take(conn.Remote, conn.Local, netstack.AppendReset(nil, conn.Remote, conn.Local, conn.LocalExpects))
 	if isLeg { // The relay passes the reset on to the client.

@@ -40,6 +40,7 @@ func newRouting(path *packetPath, roster *roster.Roster, site *siteRole) (*routi
 	}
 	r.openGuard()
 	r.editor = routes.NewEditor(r.cfg, path.peers, path.local.tun, r.guard, r.log)
+
 	cfg := hubs.Config{TUN: r.cfg.TUN, Site: r.startKey.Fingerprint(), Peers: path.peers, Routes: r.editor, Changes: path.changes, Log: r.log}
 	if site != nil {
 		cfg.OnChange = site.steering.Wake
@@ -52,6 +53,7 @@ func (r *routing) openHost() (err error) {
 	tun := r.path.local.tun
 	terminatesSubnet := r.cfg.Terminate != nil && slices.ContainsFunc(r.cfg.Terminate.Prefixes, func(p Prefix) bool { return !p.IsSingleIP() })
 	r.needsHost = tun != nil || terminatesSubnet && r.network.local.IsHost()
+
 	var networks netstack.HostNetworks
 	switch {
 	case r.needsHost:
@@ -64,6 +66,7 @@ func (r *routing) openHost() (err error) {
 	case r.network.isHost():
 		r.host, _ = netstack.OpenHost(nil) // Where netlink is forbidden, the tunnel relies on keepalives.
 	}
+
 	r.router.SetLocal(r.cfg, networks, tun != nil)
 	return nil
 }
@@ -73,10 +76,12 @@ func (r *routing) openGuard() {
 	if r.path.local.tun == nil || !config.Refuses(r.cfg.TUN) {
 		return
 	}
+
 	var err error
 	if r.guard, err = refusal.Open(subnetsPath(r.cfg, r.startKey.Fingerprint()), r.log); err != nil {
 		r.log.Warn("cannot read the record of subnets, so those removed before the last reboot are not refused", "err", err)
 	}
+
 	r.guard.Configure(r.cfg.Enrol)
 	if r.site != nil { // Only the hub may be able to reach this site, so a removal there must be enough.
 		host := describeHost(true)
@@ -105,6 +110,7 @@ func (r *routing) install() error {
 	if err != nil {
 		return err
 	}
+
 	r.path.peers.SetTunnelNetworks(ownAddresses(r.cfg), r.cfg.Enrol)
 	for _, warning := range append(config.RoutingWarnings(r.cfg, r.roster.All()), r.editor.Faults()...) {
 		r.log.Warn("some packets will not use the tunnel", "why", warning)
@@ -119,6 +125,7 @@ func (r *routing) adoptFallbacks() error {
 	if tun == nil {
 		return nil
 	}
+
 	var keep []netip.Prefix
 	if r.guard != nil {
 		leftovers, err := tun.Fallbacks()
@@ -131,6 +138,7 @@ func (r *routing) adoptFallbacks() error {
 			keep = append(keep, slices.DeleteFunc(leftovers, func(p netip.Prefix) bool { return !refusal.IsDefault(p) })...)
 		}
 	}
+
 	_, err := netstack.DropFallbacks(FallbackMetric(r.startKey.Fingerprint()), keep)
 	return err
 }
@@ -148,6 +156,7 @@ func (r *routing) watchHost(ctx context.Context) {
 		return
 	}
 	defer context.AfterFunc(ctx, func() { _ = r.Close() })()
+
 	var own []netip.Prefix
 	r.host.Watch(func(networks netstack.HostNetworks) {
 		if r.needsHost {
@@ -156,6 +165,7 @@ func (r *routing) watchHost(ctx context.Context) {
 		if r.site != nil {
 			r.site.settings.HostChanged()
 		}
+
 		r.path.tunnel.NetworkChanged()
 		if !slices.Equal(own, networks.Own) {
 			own = slices.Clone(networks.Own)

@@ -50,6 +50,7 @@ func (g *Gateway) setUp(cfg *Config, log *slog.Logger, port Port, network networ
 	if err != nil {
 		return err
 	}
+
 	current := newCurrentConfig(cfg, key, port == nil, log)
 	if g.env, err = newEnv(current.inEffect(), key, log, network); err != nil {
 		return err
@@ -69,16 +70,20 @@ func (g *Gateway) setUp(cfg *Config, log *slog.Logger, port Port, network networ
 	if err := g.buildPath(current, roster, port); err != nil {
 		return err
 	}
+
 	gate := tunnel.Config{Peers: config.TunnelPeers(roster.All()), Admit: g.path.reserveMemory}
 	if g.cfg.Listen != "" || g.cfg.PeersDir != "" {
 		g.hub = newHubRole(g.path, roster)
-		gate.Admit, gate.Enrol = g.hub.admit, g.hub.enrolHandler()
+		gate.Admit = g.hub.admit
+		gate.Enrol = g.hub.enrolHandler()
 	}
+
 	defer g.path.allowDials()
 	if err := g.path.listen(gate); err != nil {
 		return err
 	}
 	g.closers.Push(g.path.Close)
+
 	g.account = newAccount(g.path)
 	g.closers.Push(g.account.Close)
 	if err := g.account.configure(g.cfg); err != nil {
@@ -93,6 +98,7 @@ func (g *Gateway) setUp(cfg *Config, log *slog.Logger, port Port, network networ
 		g.site = newSiteRole(g.live)
 		g.closers.Push(g.site.Close)
 	}
+
 	if g.routing, err = newRouting(g.path, roster, g.site); err != nil {
 		return err
 	}
@@ -100,6 +106,7 @@ func (g *Gateway) setUp(cfg *Config, log *slog.Logger, port Port, network networ
 	if err := g.routing.install(); err != nil {
 		return err
 	}
+
 	g.live.settleAdopted()
 	if g.hub != nil {
 		g.hub.enrolment.Configure(g.cfg)
@@ -121,8 +128,10 @@ func (g *Gateway) buildPath(current *currentConfig, roster *roster.Roster, port 
 		return err
 	}
 	g.closers.Push(decryption.keys.Close)
+
 	g.adoption = newRelay(g.env, decryption.keys)
 	g.closers.Push(g.adoption.Close)
+
 	g.path, err = newPacketPath(g.env, pathConfig{
 		port:       port,
 		roster:     roster,
@@ -136,6 +145,7 @@ func (g *Gateway) buildPath(current *currentConfig, roster *roster.Roster, port 
 	}
 	g.termination = g.path.termination
 	g.closers.Push(g.termination.Close)
+
 	g.live = &liveConfig{currentConfig: current, roster: roster, decryption: decryption, relay: g.adoption, termination: g.termination, path: g.path}
 	return g.live.configureBrokers(g.cfg)
 }
@@ -145,12 +155,14 @@ func openAdmin(cfg *Config, network localnet.Network, log *slog.Logger) (*admin.
 	if err != nil {
 		return nil, err
 	}
+
 	sockets := admin.Config{
 		Control: config.ControlPath(cfg), Metrics: cfg.Metrics, Page: cfg.PageAddress(), PageToken: token,
 		SummaryMetrics: cfg.MetricsDetail == config.MetricsSummary,
 		Network:        network,
 		File:           cfg.File(),
 	}
+
 	server, err := admin.Listen(sockets)
 	if errors.Is(err, ErrControl) && cfg.Control == "" {
 		// A gateway that has started at the same moment may have taken the shared socket.

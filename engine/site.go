@@ -55,6 +55,7 @@ func (s *siteRole) Apply(cfg *Config) (err error) {
 		if err := displacedPeerFile(s.settings.Config(), cfg); err != nil {
 			return fmt.Errorf("%w: %w", settings.ErrUnchanged, err)
 		}
+
 		var applied bool
 		applied, err = s.live.roster.Reload(cfg, s.live.key)
 		if !applied {
@@ -119,10 +120,12 @@ func (g *Gateway) SetFirewallFault(err error) {
 	if err != nil {
 		fault = err.Error()
 	}
+
 	before := cmp.Or(g.firewall.fault.Swap(&fault), new(string))
 	if *before == fault {
 		return
 	}
+
 	if err != nil {
 		g.log.Warn("cannot read the firewall, which may block the devices of adopted servers", "err", err, "fix", "sudo sheaf doctor")
 	}
@@ -152,8 +155,10 @@ func describeHost(routes bool) func() settings.Host {
 		if !routes {
 			return host
 		}
+
 		host.LANs, host.Routers = underlay.LANs()
 		host.Containers = underlay.Containers()
+
 		all, _ := net.InterfaceAddrs() // Adding a route checks for the worst conflicts again.
 		for _, a := range all {
 			if p, err := netip.ParsePrefix(a.String()); err == nil {

@@ -69,11 +69,14 @@ func newSteering(path *packetPath, t *termination, hubs *legs.Hubs, firewall *fi
 // open finds out how the ports can steer, and which rules an earlier run has left. It needs the open ports, and must be
 // called before those rules are removed.
 func (s *steering) open() {
-	path, local, t := s.path, s.path.local, s.termination
+	path := s.path
+	local := s.path.local
+	t := s.termination
 	cfg := steer.Config{
 		Clock: path.clock.Now, Log: path.log, IsOwn: path.router.IsOwn, Hub: s.hubs, Reset: path.resetConnection, OnProblem: s.onProblem,
 		ToClient: func(packet []byte) { _ = local.write([][]byte{packet}) }, // The port fails only when it is closed.
 	}
+
 	if port, ok := local.main.(steeringPort); ok {
 		cfg.Rules = port
 	}
@@ -81,6 +84,7 @@ func (s *steering) open() {
 		s.guests = config.GuestNetworks(path.cfg.VM)
 		cfg.Guests = s.guests
 	}
+
 	port, hasDirectPath := local.main.(legs.DirectPort)
 	if (hasDirectPath || local.hasGuests()) && t.hosts.TakesPackets() {
 		cfg.Paths = &steer.Paths{
@@ -90,13 +94,18 @@ func (s *steering) open() {
 			IsConfined: func(client netip.Addr) bool { return !hasDirectPath || s.guests.Has(client) && !path.cfg.VM.Host },
 		}
 	}
+
 	if tun := local.tun; tun != nil {
-		cfg.Conns, cfg.Forwards, cfg.Overrides = steer.Kernel{}, steer.Kernel{}, tun
-		cfg.IsFirewallUnread, cfg.Probe = s.firewall.isUnread, path.probe
+		cfg.Conns = steer.Kernel{}
+		cfg.Forwards = steer.Kernel{}
+		cfg.Overrides = tun
+		cfg.IsFirewallUnread = s.firewall.isUnread
+		cfg.Probe = path.probe
 		// The interface fails only when it is closed.
 		cfg.ToHost = func(packet []byte) { _ = tun.Write([][]byte{packet}) }
 		cfg.Orphaned, _ = tun.Unsteered() // Removing those rules reports the same error.
 	}
+
 	s.Site = steer.New(cfg)
 }
 
@@ -126,6 +135,7 @@ func (s *steering) adopt(cfg *Config, hubs []config.Peer, host settings.Host) (p
 		}
 	}
 	s.hubs.Set(selected)
+
 	survey := steer.Survey{
 		Subnets: cfg.AdoptedFrom, Addresses: host.Addresses, LANs: host.LANs, Unsupported: s.cannotSteer,
 		RouteOf: func(a netip.Addr) (peer string, isHub bool) {
@@ -139,12 +149,14 @@ func (s *steering) adopt(cfg *Config, hubs []config.Peer, host settings.Host) (p
 		},
 		Dropped: s.firewallDrops,
 	}
+
 	if s.path.local.guestsOnly { // No client has the gateway's tunnel address, so leaving it out is no problem.
 		survey.Subnets = slices.DeleteFunc(slices.Clone(survey.Subnets), func(p netip.Prefix) bool { return p.IsSingleIP() && !s.guests.Cover(p) })
 	}
 	if !s.termination.hosts.HasRedirectPort() { // A redirected connection would keep the container's address.
 		survey.Containers = host.Containers
 	}
+
 	for _, a := range cfg.Adopted {
 		survey.Servers = append(survey.Servers, steer.Plan{Server: a.Server, TLS: a.TLS})
 	}
@@ -153,6 +165,7 @@ func (s *steering) adopt(cfg *Config, hubs []config.Peer, host settings.Host) (p
 			survey.Endpoints = append(survey.Endpoints, a)
 		}
 	}
+
 	_, withKeys := adoptedAtHub(cfg)
 	s.keyless.Set(withKeys)
 	s.Configure(survey)
@@ -175,14 +188,20 @@ func (s *steering) blocksSubnet(hubs []*peers.Peer, subnet netip.Prefix, server 
 	if subnet.IsSingleIP() && zone == routes.ZoneGateway { // The host always gets the replies to its own connections.
 		return nil
 	}
+
 	isHere := zone == routes.ZoneLocal || zone == routes.ZoneGateway
 	for _, hub := range hubs {
 		reach := hub.Reach.Load()
-		isListed := reach != nil && slices.ContainsFunc(reach.Prefixes, func(p netip.Prefix) bool { return p.Contains(a) && p.Bits() <= subnet.Bits() })
-		if reach != nil && !isListed && !(reach.Local && isHere) {
+		if reach == nil {
+			continue
+		}
+		isListed := slices.ContainsFunc(reach.Prefixes, func(p netip.Prefix) bool { return p.Contains(a) && p.Bits() <= subnet.Bits() })
+		isWithinReach := isListed || (reach.Local && isHere)
+		if !isWithinReach {
 			return fmt.Errorf("the site's reach setting for %s does not include %v", hub.Name, subnet)
 		}
 	}
+
 	if s.guests.Cover(subnet) {
 		return nil
 	}
@@ -208,6 +227,7 @@ func (s *steering) nextHop(now time.Duration, from origin, h ip.Header, route *p
 	if route != nil {
 		return route.NextHop, onward
 	}
+
 	switch s.Route(now, &h) {
 	case steer.Taken:
 		return nil, consumed
@@ -235,6 +255,7 @@ func (s *steering) divert(now time.Duration, from *peers.Peer, packets [][]byte)
 	if !s.HasServers() || !s.hubs.Has(from) {
 		return packets
 	}
+
 	others := packets[:0]
 	var h ip.Header
 	for _, packet := range packets {
@@ -254,10 +275,12 @@ func (s *steering) take(now time.Duration, hub *peers.Peer, h *ip.Header) bool {
 	if s.packets.Take(server, client, h.Packet) {
 		return true
 	}
+
 	flags := layer4.TCPFlags(h)
 	if s.IsForHost(server, client, flags) {
 		return false
 	}
+
 	if s.IsOrphanedGuest(server, client) { // The guest's answer has the sequence number for its reset.
 		_ = s.path.local.write([][]byte{tcpsegment.AppendSYN(nil, server, client, true)})
 	}
