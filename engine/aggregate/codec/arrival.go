@@ -32,18 +32,27 @@ func (d *Decoder) report(g *Group, member, start int, payload []byte) {
 	if d.OnArrival == nil {
 		return
 	}
+
 	a := &d.arrival
 	if member == 0 {
+		// The whole group has been read before its first packet is built, so its cost is known here.
 		now := d.coder.Cost()
-		g.Cost.Bits, g.Cost.Literals = now-d.reported.Bits, d.reported.Literals-len(d.coder.Literals)
+		g.Cost.Bits = now - d.reported.Bits
+		g.Cost.Literals = d.reported.Literals - len(d.coder.Literals)
 		d.reported = Cost{Bits: now, Literals: len(d.coder.Literals)}
 	}
+
 	*a = Arrival{Group: g, Segment: parsers.Segment{Packet: d.out.Packets[start:]}, Payload: payload, Member: member}
 	if g.Kind != Verbatim {
 		mb, seg := &g.Members[member], &a.Segment
-		a.Flow, a.Fresh = int(mb.cid.index()), mb.fresh
-		seg.Key, seg.Seq, seg.Flags = mb.context.key, mb.seq, g.Flags
-		seg.HeaderLen, seg.TransportLen = mb.layout.ip, len(mb.layout.bytes)-mb.layout.ip
+		a.Flow = int(mb.cid.index())
+		a.Fresh = mb.fresh
+		seg.Key = mb.context.key
+		seg.Seq = mb.seq
+		seg.Flags = g.Flags
+		seg.HeaderLen = mb.layout.ip
+		seg.TransportLen = len(mb.layout.bytes) - mb.layout.ip
 	}
+
 	d.OnArrival(a)
 }

@@ -35,6 +35,7 @@ const unresolved sumMode = 0xff
 func (f *Fields) resolveIP(correct uint16) {
 	switch {
 	case f.sumMode != unresolved:
+		// Only the decoder knows the modes already.
 		if f.ipSumMode == ipSumCorrect {
 			f.ipSum = correct
 		}
@@ -52,6 +53,7 @@ func (f *Fields) resolve(correct, partial uint16) {
 	if correct == 0 || correct == 0xffff {
 		other = ^correct
 	}
+
 	switch f.sumMode {
 	case unresolved:
 		switch f.sum {
@@ -86,7 +88,9 @@ func (x *codec) codeSums(g *Group) error {
 		mb := &g.Members[i]
 		res[i] = int64(mb.sums()) - int64(mb.context.sums)
 	}
+
 	x.models.sums[g.payload].Code(&x.coder, res)
+
 	limit := int64(numSumModes)
 	if g.Kind.v4() {
 		limit *= int64(numIPSumModes)
@@ -97,7 +101,9 @@ func (x *codec) codeSums(g *Group) error {
 		if mode < 0 || mode >= limit {
 			return invalid("checksum mode")
 		}
-		mb.sumMode, mb.ipSumMode = sumMode(mode%int64(numSumModes)), ipSumMode(mode/int64(numSumModes))
+		mb.sumMode = sumMode(mode % int64(numSumModes))
+		mb.ipSumMode = ipSumMode(mode / int64(numSumModes))
+
 		switch mb.ipSumMode {
 		case ipSumSame:
 			mb.ipSum = mb.context.ipSum
@@ -108,5 +114,6 @@ func (x *codec) codeSums(g *Group) error {
 			mb.sum = uint16(x.coder.Bits(uint64(mb.sum), 16))
 		}
 	}
+
 	return nil
 }

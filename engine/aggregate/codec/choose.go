@@ -43,6 +43,7 @@ func (e *Encoder) chooseClock(f *Frame) uint32 {
 			}
 		}
 	}
+
 	return e.clock + uint32((f.Now - e.now).Milliseconds())
 }
 
@@ -70,14 +71,17 @@ func (e *Encoder) chooseNew(g *Group) {
 		if !mb.fresh {
 			continue
 		}
+
 		mb.cid = CID{}
 		if len(e.reuse) > 0 {
-			mb.cid, e.reuse = e.reuse[0], e.reuse[1:]
+			mb.cid = e.reuse[0]
+			e.reuse = e.reuse[1:]
 		}
 		if mb.cid.none() {
 			mb.cid = cidAt(next)
 			next++
 		}
+
 		e.fresh--
 		mb.Flow.cid = mb.cid
 		mb.reverse = e.reverse(&mb.Flow.Key)
@@ -103,6 +107,7 @@ func (e *Encoder) chooseMembers(g *Group) {
 			e.positions[mb.cid.index()] = memberPosition{e.group, uint32(i)}
 		}
 	}
+
 	g.source = sourceNone
 	e.present = e.present[:0]
 	if len(*e.set(g)) == 0 && len(g.Spans) > 0 && len(g.Members) >= setMinimum {
@@ -110,8 +115,10 @@ func (e *Encoder) chooseMembers(g *Group) {
 		// set. Most brokers serve subscribers in a fixed order, so the TSvals are then sorted too.
 		return
 	}
+
 	cost := 4 * len(g.Members)
 	for _, from := range [...]memberSource{sourceExpected, sourceSet} {
+		// A list with many more candidates than members is skipped, which bounds the work for each member.
 		if n := e.numCandidates(g, from); n == 0 || n > 16*len(g.Members) {
 			continue
 		}
@@ -122,6 +129,7 @@ func (e *Encoder) chooseMembers(g *Group) {
 	if g.source == sourceNone {
 		return
 	}
+
 	e.listed = e.candidates(g, g.source, e.listed[:0])
 	for _, cid := range e.listed {
 		e.present = append(e.present, e.inGroup(cid))
@@ -139,7 +147,9 @@ func (e *Encoder) inGroup(c CID) bool {
 // four. ok is false if the list has none of the members.
 func (e *Encoder) sourceCost(g *Group, from memberSource) (cost int, ok bool) {
 	e.listed = e.candidates(g, from, e.listed[:0])
-	hits, turns, last := 0, 0, true
+	hits := 0
+	turns := 0
+	last := true
 	for _, cid := range e.listed {
 		there := e.inGroup(cid)
 		if there {
@@ -150,6 +160,7 @@ func (e *Encoder) sourceCost(g *Group, from memberSource) (cost int, ok bool) {
 		}
 		last = there
 	}
+
 	return 4*(len(g.Members)-hits) + turns, hits > 0
 }
 
@@ -160,6 +171,7 @@ func (e *Encoder) order(g *Group) {
 		if !e.present[i] {
 			continue
 		}
+
 		if from := int(e.positions[cid.index()].index); from != at {
 			other := &g.Members[at]
 			if !other.fresh {
@@ -192,6 +204,7 @@ func (e *Encoder) chooseShuffled(g *Group) {
 	if !g.Kind.TCP() || len(g.Members) < setMinimum {
 		return
 	}
+
 	near, far := 0, 0
 	var first, last int32
 	begun := false
@@ -200,6 +213,7 @@ func (e *Encoder) chooseShuffled(g *Group) {
 		if mb.layout.tsval == 0 || !mb.context.hasTSval {
 			continue
 		}
+
 		now := int32(mb.tsval - mb.context.offset - e.clock)
 		if begun {
 			near += halfBits(now - last)
@@ -209,6 +223,7 @@ func (e *Encoder) chooseShuffled(g *Group) {
 		}
 		last = now
 	}
+
 	g.shuffled = far < near
 }
 
@@ -223,10 +238,12 @@ func halfBits(d int32) int {
 // chooseBody chooses how to code a span's body: as a reference to a stored body, with the body model, or as
 // literal bytes.
 func (e *Encoder) chooseBody(g *Group, s *Span) {
-	s.depth, s.literal = e.templates.at(s.template).find(s.Body), false
+	s.depth = e.templates.at(s.template).find(s.Body)
+	s.literal = false
 	if s.At == 0 && len(g.Members) > 0 {
 		g.Members[0].Flow.chance = 0
 	}
+
 	if s.depth < 0 {
 		e.search.hurried = e.mustHurry(g)
 		s.literal = e.findRepeats(s) || e.chooseLiteral(g, s)
@@ -248,6 +265,7 @@ func (e *Encoder) noteBody(g *Group, s *Span, p *payloadCoding) {
 	if s.depth >= 0 || s.literal {
 		return
 	}
+
 	g.Cost.Topics += e.topic
 	g.noteModelled(s)
 	if e.mixes() {

@@ -70,13 +70,19 @@ func (x *codec) codeHead(h *head) {
 	if x.models == nil {
 		x.models = new(models)
 	}
+
 	md := x.models
 	h.record = x.coder.Bool(&md.record, h.record)
 	h.acked = x.acked + md.acked.Uint(&x.coder, h.acked-x.acked)
 	x.acked = h.acked
+
 	x.clock += uint32(md.step.Int(&x.coder, int64(int32(h.clock-x.clock))))
-	h.clock, x.ahead, x.mixed = x.clock, 0, 0
-	if x.limits.Model != 0 && !x.limits.Version6 && x.coder.Bool(&md.spare, h.spare != x.spare) {
+	h.clock = x.clock
+	x.ahead = 0
+	x.mixed = 0
+
+	announcesSpare := x.limits.Model != 0 && !x.limits.Version6
+	if announcesSpare && x.coder.Bool(&md.spare, h.spare != x.spare) {
 		x.spare = uint8(x.coder.Bits(uint64(h.spare), spareBits))
 	}
 }
@@ -88,10 +94,12 @@ func (x *codec) codePairs(h *head) error {
 	if !x.coder.Bool(&md.paired, len(h.pairs) > 0) {
 		return nil
 	}
+
 	n := int(md.pairs.Uint(&x.coder, uint64(len(h.pairs))))
 	if n < 0 || n > len(x.contexts) {
 		return invalid("number of pairs")
 	}
+
 	for i := range n {
 		var p pair
 		if i < len(h.pairs) {
@@ -104,6 +112,7 @@ func (x *codec) codePairs(h *head) error {
 		}
 		x.pair(p.own, p.peer)
 	}
+
 	return nil
 }
 
@@ -120,10 +129,13 @@ func (x *codec) codeShape(g *Group) error {
 		return invalid("unknown kind of group")
 	}
 	x.lastKind = g.Kind
-	g.payload, g.single = 1, len(g.Members) == 1
+
+	g.payload = 1
+	g.single = len(g.Members) == 1
 	if g.Kind == Verbatim {
 		return nil
 	}
+
 	if !x.coder.Bool(&md.payload[g.Kind], len(g.Spans) > 0) {
 		g.payload = 0
 	}
@@ -131,6 +143,8 @@ func (x *codec) codeShape(g *Group) error {
 		g.Flags = uint8(x.coder.Symbol(md.flags[g.payload][:], uint32(g.Flags)))
 	}
 	g.single = x.coder.Bool(&md.single[g.payload], g.single)
+
+	// The remaining properties concern decrypted TLS.
 	if !x.seals || !g.Kind.TCP() {
 		return nil
 	}
@@ -154,16 +168,19 @@ func (x *codec) codeSecrets(g *Group) error {
 	if !x.coder.Bool(&md.secrets, len(g.Secrets) > 0) {
 		return nil
 	}
+
 	n := int(md.secretsLen.Uint(&x.coder, uint64(len(g.Secrets))))
 	if n < 1 || n > maxSecrets {
 		return invalid("length of secrets")
 	}
+
 	if x.coder.Reading() {
 		g.Secrets = make([]byte, n)
 	}
 	for i := range g.Secrets {
 		g.Secrets[i] = byte(x.coder.Bits(uint64(g.Secrets[i]), 8))
 	}
+
 	return x.checkBounds()
 }
 

@@ -81,7 +81,9 @@ func (x *codec) codeLabel(g *Group) error {
 		mb := &g.Members[i]
 		res[i] = int64(int32(mb.label - mb.context.label))
 	}
+
 	x.models.label[g.payload].Code(&x.coder, res)
+
 	for i := range g.Members {
 		mb := &g.Members[i]
 		mb.label = mb.context.label + uint32(res[i])
@@ -104,7 +106,9 @@ func (x *codec) codeID(g *Group) error {
 			mb.id = uint16(x.coder.Bits(uint64(mb.id), 16)) // A flow's first value is random.
 		}
 	}
+
 	x.models.id[g.payload].Code(&x.coder, res)
+
 	for i := range g.Members {
 		if mb := &g.Members[i]; !mb.fresh {
 			mb.id = mb.context.predictID() + uint16(res[i])
@@ -126,7 +130,9 @@ func (x *codec) codeSeq(g *Group) error {
 			mb.seq = uint32(x.coder.Bits(uint64(mb.seq), 32))
 		}
 	}
+
 	x.models.seq[g.payload].Code(&x.coder, res)
+
 	for i := range g.Members {
 		mb := &g.Members[i]
 		if base, ok := x.predictSeq(mb.context); ok {
@@ -165,6 +171,7 @@ func (s *state) predictAck(f *context, selector int) (uint32, bool) {
 	case selector == ackSame:
 		return f.ack, true
 	case v == nil || v.count == 0:
+		// No segment of the reverse direction is known, so selector 0 stands for an unchanged number.
 		return f.ack, selector == ackEdge
 	case selector < v.count && selector < ackSame:
 		return v.edges[selector].end, true
@@ -215,7 +222,9 @@ func (x *codec) codeSelectors(n int, w selectedField) {
 			res[i] = int64(w.selector(i))
 		}
 	}
+
 	w.column.Code(&x.coder, res)
+
 	x.explicit = x.explicit[:0]
 	for i := range res {
 		if res[i] < 0 || res[i] >= int64(w.other) {
@@ -227,6 +236,7 @@ func (x *codec) codeSelectors(n int, w selectedField) {
 	if len(x.explicit) == 0 {
 		return
 	}
+
 	w.explicit.Code(&x.coder, x.explicit)
 	k := 0
 	for i := range res {
@@ -246,7 +256,9 @@ func (x *codec) codeWindow(g *Group) error {
 		mb := &g.Members[i]
 		res[i] = int64(int16(mb.window - x.predictWindow(mb.context, g.Flags)))
 	}
+
 	x.models.window[g.payload].Code(&x.coder, res)
+
 	for i := range g.Members {
 		mb := &g.Members[i]
 		mb.window = x.predictWindow(mb.context, g.Flags) + uint16(res[i])

@@ -22,6 +22,7 @@ func (x *codec) codeContext(kind Kind, mb *Member) error {
 	default:
 		mb.cid = cidAt(uint32(len(x.contexts)))
 	}
+
 	f := &context{}
 	if mb.Flow != nil {
 		f.key = mb.Flow.Key
@@ -35,6 +36,7 @@ func (x *codec) codeContext(kind Kind, mb *Member) error {
 		} else {
 			mb.reverse = peerCIDAt(x.coder.Index(mb.reverse.index(), uint32(len(p.table))))
 		}
+
 		v := x.viewAt(mb.reverse)
 		if v == nil {
 			return invalid("other direction unknown")
@@ -44,6 +46,7 @@ func (x *codec) codeContext(kind Kind, mb *Member) error {
 	} else {
 		x.codeKey(kind, &f.key)
 	}
+
 	if KindOf(&f.key) != kind {
 		return invalid("context of another kind")
 	}
@@ -62,6 +65,7 @@ func (x *codec) enterContext(c CID, f *context) {
 		x.marks[c.index()] = 0
 		return
 	}
+
 	x.contexts = append(x.contexts, f)
 	x.marks = append(x.marks, 0)
 }
@@ -72,6 +76,7 @@ func (x *codec) enterContext(c CID, f *context) {
 func (x *codec) codeKey(kind Kind, key *parsers.FlowKey) {
 	md := x.models
 	old := &x.newest
+
 	n := 16
 	key.Version = 6
 	if kind.v4() {
@@ -79,6 +84,7 @@ func (x *codec) codeKey(kind Kind, key *parsers.FlowKey) {
 	}
 	x.codeAddress(0, old.Src[:n], key.Src[:n])
 	x.codeAddress(1, old.Dst[:n], key.Dst[:n])
+
 	for i, port := range [...]*uint16{&key.SrcPort, &key.DstPort} {
 		was := [...]uint16{old.SrcPort, old.DstPort}[i]
 		if x.coder.Bool(&md.keySame[32+i], *port == was) {
@@ -87,6 +93,7 @@ func (x *codec) codeKey(kind Kind, key *parsers.FlowKey) {
 			*port = uint16(x.coder.Bits(uint64(*port), 16))
 		}
 	}
+
 	if kind.TCP() {
 		key.Proto = ip.TCP
 		return
@@ -109,6 +116,7 @@ func (x *codec) codeAddress(which int, old, b []byte) {
 			others++
 		}
 	}
+
 	explicit := x.coder.Bool(&md.keyBits[which], 5*others > 4*len(b))
 	for i := range b {
 		switch {

@@ -95,6 +95,7 @@ func (c *copySearch) beginFrame(groups []Group) {
 			size += len(groups[i].Spans[k].Body)
 		}
 	}
+
 	c.dense = size <= maxDenseFrame
 }
 
@@ -110,6 +111,7 @@ func (x *codec) codeLiteral(s *Span, limit int) error {
 		return invalid("more literal bytes than fit the packet")
 	}
 	n := int(length)
+
 	if !x.hasHistory() {
 		var ok bool
 		if s.Body, ok = c.Literal(s.Body, n); !ok {
@@ -117,6 +119,7 @@ func (x *codec) codeLiteral(s *Span, limit int) error {
 		}
 		return nil
 	}
+
 	if c.Reading() {
 		x.body = slices.Grow(x.body[:0], n)[:n]
 		s.Body = x.body
@@ -125,6 +128,7 @@ func (x *codec) codeLiteral(s *Span, limit int) error {
 	if err != nil {
 		return invalid(err.Error())
 	}
+
 	x.copyPlan.store = x.history.CodeStore(c, copied, x.copyPlan.store)
 	return nil
 }
@@ -156,10 +160,12 @@ func (e *Encoder) findRepeats(s *Span) bool {
 	if !e.hasHistory() || s.Encrypted {
 		return false
 	}
+
 	copies := e.search.finder.Long(&e.history, s.Body)
 	if e.editBudgetSpent() {
 		copies = nil
 	}
+
 	novel := len(s.Body)
 	for _, c := range copies {
 		novel -= c.Len
@@ -169,12 +175,15 @@ func (e *Encoder) findRepeats(s *Span) bool {
 	if s.noise && e.copyPlan.store && len(s.Body) > maxTrial {
 		e.searchNoise(s)
 	}
-	if len(copies) == 0 || len(s.Body) < minRepeat && s.At == 0 && !s.noise {
+
+	isShortMessage := len(s.Body) < minRepeat && s.At == 0 && !s.noise
+	if len(copies) == 0 || isShortMessage {
 		return false
 	}
 	if novel == 0 && len(copies) == 1 {
 		return true
 	}
+
 	// The message header is not counted, because each device may receive the same data under its own topic.
 	cost := max(novel-s.Split, 0) + copyCost*len(copies)
 	return cost <= len(s.Body)/repeatRatio && !similar(e.base(s), s.Body)
@@ -185,12 +194,14 @@ func (e *Encoder) planCopies(g *Group, s *Span) {
 	if !e.stores(s) {
 		return
 	}
+
 	if s.literal && !s.noise && !e.editBudgetSpent() && e.search.admit(e.now, len(s.Body)) {
 		e.copyPlan.copies = e.search.finder.All(&e.history, s.Body)
 		if s.At >= largeMessage && len(g.Members) > 0 {
 			g.Members[0].Flow.chance.add(e.copyPlan.isChance(s))
 		}
 	}
+
 	e.copyPlan.target = min(e.search.sizer.Target(&e.history, e.now, len(s.Body)), e.search.maxTarget)
 }
 

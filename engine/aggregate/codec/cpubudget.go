@@ -49,12 +49,16 @@ func (b *cpuBudget) beginFrame(elapsed, slack time.Duration) {
 		b.backlog = max(b.backlog+peerSlowdown*b.frame-elapsed, 0)
 		slack -= b.backlog
 	}
+
 	share := time.Duration(cpuShare)
 	if slack < 0 {
 		share = lateShare
 	}
+
 	b.ample = slack >= ampleSlack
-	b.slack, b.debt, b.frame = max(slack, 0), max(b.debt-elapsed/share, 0), 0
+	b.slack = max(slack, 0)
+	b.debt = max(b.debt-elapsed/share, 0)
+	b.frame = 0
 }
 
 func (b *cpuBudget) allows() bool { return b.slack > 0 || b.debt < cpuBurst }
@@ -68,13 +72,16 @@ func (b *cpuBudget) covers(elapsed, d time.Duration) bool {
 func (b *cpuBudget) spend(decisions int) {
 	d := time.Duration(decisions) * (decisionTime + b.slower)
 	free := min(d, b.slack)
-	b.frame, b.slack, b.debt = b.frame+d, b.slack-free, b.debt+d-free
+	b.frame += d
+	b.slack -= free
+	b.debt += d - free
 }
 
 // Took reports how long the last Encode took, from which the Encoder learns the speed of its CPU. Without it the
 // Encoder assumes a server's core at both ends.
 func (e *Encoder) Took(d time.Duration) {
 	e.slicer.took(d, e.coder.Work)
+
 	b := &e.cpu
 	b.measured = true
 	if b.frame > 0 {

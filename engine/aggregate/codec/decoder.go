@@ -37,18 +37,25 @@ type Rebuilt struct {
 func (d *Decoder) Decode(control, literals []byte) (Rebuilt, error) {
 	c := &d.coder
 	c.Read(control)
-	c.Literals, d.length = literals, len(control)
-	d.items, d.out = d.items[:0], Rebuilt{Packets: d.out.Packets[:0], Ends: d.out.Ends[:0]}
+	c.Literals = literals
+	d.length = len(control)
+	d.items = d.items[:0]
+	d.out = Rebuilt{Packets: d.out.Packets[:0], Ends: d.out.Ends[:0]}
+
 	if err := d.decode(); err != nil {
 		return Rebuilt{}, err
 	}
+
 	least := minControl(c.Work, len(d.out.Packets))
 	if len(control) < least || c.Work > MaxWork {
 		return Rebuilt{}, errWork
 	}
-	if !c.Complete() && (len(control) != least || !c.Padded()) || len(c.Literals) != 0 {
+	// The control field may be padded, but only to the length that the frame's work requires.
+	endsCleanly := c.Complete() || (len(control) == least && c.Padded())
+	if !endsCleanly || len(c.Literals) != 0 {
 		return Rebuilt{}, invalid("length")
 	}
+
 	// The caller may share the buffer of the literals, so nothing here must keep it alive.
 	c.Literals = nil
 	clear(d.read.Spans)
@@ -61,6 +68,7 @@ func (d *Decoder) decode() error {
 	if d.recorder != nil {
 		d.recorder.begin()
 	}
+
 	before := d.acked
 	d.codeHead(&h)
 	if err := d.sentLog.acknowledge(&d.state, before, h.acked); err != nil {
@@ -72,6 +80,7 @@ func (d *Decoder) decode() error {
 	if d.recorder != nil {
 		d.recorder.head()
 	}
+
 	needed := 0
 	d.reported = Cost{Bits: d.coder.Cost(), Literals: len(d.coder.Literals)}
 	for d.codeMore(false) {
@@ -79,17 +88,23 @@ func (d *Decoder) decode() error {
 		clear(g.Members) // Stale pointers would keep evicted state alive.
 		clear(g.Spans)
 		*g = Group{Members: g.Members[:0], Spans: g.Spans[:0], Values: g.Values[:0]}
-		d.texts, d.sacks, d.holes = d.texts[:0], d.sacks[:0], d.holes[:0]
+		d.texts = d.texts[:0]
+		d.sacks = d.sacks[:0]
+		d.holes = d.holes[:0]
+
 		if err := d.decodeGroup(g); err != nil {
 			return err
 		}
 		needed = max(needed, used(g.Spans)+used(g.Values)+used(d.texts)+used(d.holes))
 	}
+
 	if d.recorder != nil {
 		d.recorder.end()
 	}
+
 	d.trimScratch(needed)
 	if !h.record {
+		// The peer has not logged this frame's segments, so the Encoder must not predict from them.
 		d.items = d.items[:0]
 	}
 	return nil
@@ -103,20 +118,26 @@ func (d *Decoder) decodeGroup(g *Group) error {
 	if d.recorder != nil {
 		d.recorder.shape()
 	}
+
+	// A single member precedes the payload, because its flow predicts the template.
 	if g.single {
 		if err := d.decodeMembers(g); err != nil {
 			return err
 		}
 	}
+
 	if g.payload == 1 {
 		if err := d.decodeSpans(g); err != nil {
 			return err
 		}
 	}
 	g.CountHoles()
+
 	if g.Kind == Verbatim {
 		return d.buildVerbatim(g)
 	}
+
+	// Several members follow the payload, because the template's recipient set predicts them.
 	if !g.single {
 		if err := d.decodeMembers(g); err != nil {
 			return err
@@ -125,6 +146,7 @@ func (d *Decoder) decodeGroup(g *Group) error {
 	if err := d.decodeColumns(g); err != nil {
 		return err
 	}
+
 	if err := d.build(g); err != nil {
 		return err
 	}
@@ -139,6 +161,7 @@ func (d *Decoder) decodeMembers(g *Group) (err error) {
 	} else {
 		err = d.codeMembers(g)
 	}
+
 	if d.recorder != nil {
 		d.recorder.members(g)
 	}
@@ -159,6 +182,7 @@ func (d *Decoder) decodeSpans(g *Group) error {
 	if err != nil {
 		return err
 	}
+
 	d.payload = d.payload[:0]
 	meter := d.meterSpans(p.number)
 	for i := range p.number {
@@ -170,6 +194,7 @@ func (d *Decoder) decodeSpans(g *Group) error {
 		if d.recorder != nil {
 			d.recorder.template(s)
 		}
+
 		if err := d.codeBody(s, &p); err != nil {
 			return err
 		}
@@ -177,6 +202,7 @@ func (d *Decoder) decodeSpans(g *Group) error {
 			d.recorder.sharedBytes(s)
 		}
 		d.learnBody(s)
+
 		if err := d.codeHoles(s); err != nil {
 			return err
 		}
@@ -185,6 +211,7 @@ func (d *Decoder) decodeSpans(g *Group) error {
 		if d.recorder != nil {
 			d.recorder.span(s)
 		}
+
 		if len(s.Body)+len(s.Holes) == 0 {
 			return invalid("empty span")
 		}
@@ -196,6 +223,7 @@ func (d *Decoder) decodeSpans(g *Group) error {
 			return err
 		}
 	}
+
 	d.learnSpans(g)
 	return nil
 }
@@ -215,10 +243,12 @@ func (d *Decoder) buildVerbatim(g *Group) error {
 	if g.holes != 0 {
 		return invalid("holes in a packet")
 	}
+
 	start := len(d.out.Packets)
 	for i := range g.Spans {
 		d.out.Packets = append(d.out.Packets, g.Spans[i].Body...)
 	}
+
 	d.out.Digest.AddVerbatim(d.out.Packets[start:])
 	d.report(g, 0, start, nil)
 	return d.end()
@@ -229,17 +259,21 @@ func (d *Decoder) build(g *Group) error {
 	if err := d.checkBounds(); err != nil {
 		return err
 	}
+
 	var filled []byte
 	var b []byte
 	var p payload
 	for i := range g.Members {
 		mb := &g.Members[i]
+		// Without holes, all members have the same payload, so it is built only once.
 		if i == 0 || g.holes > 0 {
 			filled = d.fill(g, i)
 			if len(filled) > maxFilled {
 				return invalid("packet too long")
 			}
 		}
+
+		// The payload's checksum is shared too, unless each member is re-encrypted with its own keys.
 		if i == 0 || g.holes > 0 || g.Opened {
 			var err error
 			if b, err = d.seal(g, mb, filled); err != nil {
@@ -250,14 +284,17 @@ func (d *Decoder) build(g *Group) error {
 		if len(mb.layout.bytes)+len(b) > g.Kind.maxPacketLen() {
 			return invalid("packet too long")
 		}
+
 		start := len(d.out.Packets)
 		d.out.Packets = appendHeader(d.out.Packets, &mb.context.key, &mb.Fields, g.Flags, p)
 		d.out.Packets = append(d.out.Packets, b...)
+
 		sum := d.sum(mb)
 		*sum = d.out.Digest.Add(*sum, d.out.Packets[start:])
 		if err := d.end(); err != nil {
 			return err
 		}
+
 		d.report(g, i, start, filled)
 		if d.sealer != nil && notifiesSealer(g, b) {
 			d.sealer.Passed(&mb.context.key, g.Flags, b)
@@ -276,9 +313,11 @@ func (d *Decoder) seal(g *Group, mb *Member, filled []byte) ([]byte, error) {
 			return nil, err
 		}
 	}
+
 	if !g.Opened {
 		return filled, nil
 	}
+
 	b, err := d.sealer.Seal(d.sealed[:0], &mb.context.key, filled)
 	if err != nil {
 		return nil, err
@@ -293,9 +332,11 @@ func notifiesSealer(g *Group, payload []byte) bool {
 	if !g.Kind.TCP() {
 		return false
 	}
+
 	const handshake, major = 22, 3 // content type and major version in a TLS record header (RFC 8446 section 5.1)
-	return g.Flags&(parsers.FlagSYN|parsers.FlagFIN|parsers.FlagRST) != 0 ||
-		len(payload) > 2 && payload[0] == handshake && payload[1] == major
+	opensOrCloses := g.Flags&(parsers.FlagSYN|parsers.FlagFIN|parsers.FlagRST) != 0
+	startsHandshake := len(payload) > 2 && payload[0] == handshake && payload[1] == major
+	return opensOrCloses || startsHandshake
 }
 
 // sum returns a pointer to the running CRC of a member's flow. It resets the CRC if the flow is new.
@@ -303,6 +344,7 @@ func (d *Decoder) sum(mb *Member) *uint32 {
 	for len(d.sums) < len(d.contexts) {
 		d.sums = append(d.sums, 0)
 	}
+
 	sum := &d.sums[mb.cid.index()]
 	if mb.fresh {
 		*sum = 0
@@ -316,11 +358,14 @@ func (d *Decoder) fill(g *Group, i int) []byte {
 	if g.holes == 0 && len(g.Spans) == 1 {
 		return g.Spans[0].Body
 	}
+
 	b := d.filled[:0]
 	v := i * g.holes
 	for k := range g.Spans {
 		s := &g.Spans[k]
-		at, from, first := 0, len(b), v
+		at := 0
+		from := len(b)
+		first := v
 		for _, h := range s.Holes {
 			b = append(b, s.Body[at:h.at]...)
 			b = h.append(b, g.Values[v], d.texts)
@@ -328,10 +373,12 @@ func (d *Decoder) fill(g *Group, i int) []byte {
 			v++
 		}
 		b = append(b, s.Body[at:]...)
+
 		if len(s.Holes) > 0 {
 			s.mask(b[from:], g.Values[first])
 		}
 	}
+
 	d.filled = b
 	return b
 }

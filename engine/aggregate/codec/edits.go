@@ -24,12 +24,15 @@ func (x *codec) codeEdit(s *Span, limit int) error {
 		Base: x.base(s), Body: s.Body, Plan: &x.plan, Split: s.Split, Limit: limit,
 		Elapsed: int64(int32(x.clock - x.templates.at(s.template).clock)),
 	}
+
 	before := x.coder.Len() + len(x.coder.Literals)
 	b, err := x.edit(x.templates.at(s.template).private, x.body[:0], &e)
 	if err != nil {
 		return invalid(err.Error())
 	}
-	x.codedBytes, x.topic = x.coder.Len()+len(x.coder.Literals)-before, e.SplitCost
+
+	x.codedBytes = x.coder.Len() + len(x.coder.Literals) - before
+	x.topic = e.SplitCost
 	if x.coder.Reading() {
 		x.body, s.Body = b, b
 	}
@@ -42,6 +45,7 @@ func (x *codec) codeEditedText(p *private, t []byte, counter uint8) ([]byte, err
 	if p != nil {
 		e.Base = p.texts[counter][:p.lengths[counter]]
 	}
+
 	if !x.coder.Reading() {
 		if x.wholeTexts || x.editBudgetSpent() {
 			x.plan.Replace(e.Base, t)
@@ -49,6 +53,7 @@ func (x *codec) codeEditedText(p *private, t []byte, counter uint8) ([]byte, err
 			x.plan.Make(e.Base, t, len(t))
 		}
 	}
+
 	b, err := x.edit(p, x.scratch[:0], &e)
 	if err != nil {
 		return nil, invalid(err.Error())
@@ -71,14 +76,17 @@ const maxEditBytes = 4 << 10
 
 // rejectEdit reports whether a body should be sent as literal bytes. If not, it plans the edit.
 func (e *Encoder) rejectEdit(g *Group, s *Span) bool {
-	body, base := s.Body, e.base(s)
+	body := s.Body
+	base := e.base(s)
 	if e.similarity&ByNothing != 0 || s.Encrypted || e.editBudgetSpent() {
 		return true
 	}
+
 	// If the message body is random, an edit would save only the few header bytes before it.
 	if s.noise && len(body) > model.MaxLiterals && s.Split <= len(body)/8 && !similar(base, body) {
 		return true
 	}
+
 	if f := g.singleton(); f != nil && f.futile >= futileAfter && !similar(base, body) {
 		f.futile++
 		if f.futile <= futileAfter+futileFor {
@@ -86,18 +94,24 @@ func (e *Encoder) rejectEdit(g *Group, s *Span) bool {
 		}
 		f.futile = futileAfter - 1 // The flow gets one more attempt.
 	}
-	if e.editBytes <= maxEditBytes && (len(body) <= model.MaxLiterals && len(base) == 0 || len(body) <= 128) {
+
+	isShort := len(body) <= 128 || (len(body) <= model.MaxLiterals && len(base) == 0)
+	if e.editBytes <= maxEditBytes && isShort {
 		e.editBytes += e.plan.Make(base, body, len(body))
 		return false
 	}
+
 	long := s.Protocol == parsers.Opaque || len(body) > 4*model.MaxLiterals
 	if len(base) == 0 || long && !similar(base, body) || e.editBytes > maxEditBytes {
 		return true
 	}
+
 	n := e.plan.Make(base, body, model.MaxLiterals)
-	if n > model.MaxLiterals || n > 64 && n > len(body)*3/4 {
+	insertsMost := n > 64 && n > len(body)*3/4
+	if n > model.MaxLiterals || insertsMost {
 		return true
 	}
+
 	e.editBytes += n
 	return false
 }

@@ -70,10 +70,16 @@ const maxSample = 2048
 // estimateZstd returns about how many bytes b adds to a zstd frame: a fixed price for each repeat within b, and the
 // entropy of the other bytes. It cannot see repeats of other segments, so it errs in favour of the model.
 func estimateZstd(b []byte) int {
-	const minMatch, matchBits, hashBits = 5, 16, 10
+	const (
+		minMatch  = 5
+		matchBits = 16
+		hashBits  = 10
+	)
+
 	var seen [1 << hashBits]uint16
 	var counts [256]uint16
 	matches, literals := 0, 0
+
 	for at := 0; at < len(b); {
 		n := 0
 		if at > 0 && at+minMatch <= len(b) {
@@ -87,15 +93,18 @@ func estimateZstd(b []byte) int {
 				}
 			}
 		}
+
 		if n >= minMatch {
 			matches++
 			at += n
 			continue
 		}
+
 		counts[b[at]]++
 		literals++
 		at++
 	}
+
 	entropy := 0
 	for _, n := range &counts {
 		if n > 0 {

@@ -120,7 +120,8 @@ func (x *codec) meterSpans(n int) spanMeter {
 func (m *spanMeter) end(s *Span) {
 	if m.coder != nil {
 		now := m.coder.Cost()
-		s.Bits, m.at = float32(now-m.at), now
+		s.Bits = float32(now - m.at)
+		m.at = now
 	}
 }
 
@@ -184,6 +185,7 @@ func (g *Group) Size(i int) int {
 	if g.Opened {
 		return g.Members[i].Sealed
 	}
+
 	n := 0
 	at := i * g.holes
 	for k := range g.Spans {

@@ -153,6 +153,7 @@ func dissect(seg *parsers.Segment, buf []byte, f *Fields) ([]byte, bool) {
 	if n > maxHeader || seg.HeaderLen < v4Len || len(seg.Packet) < n {
 		return nil, false
 	}
+
 	buf = append(buf[:0], seg.Packet[:n]...)
 	h := buf
 	if seg.Key.Version == 4 {
@@ -166,6 +167,7 @@ func dissect(seg *parsers.Segment, buf []byte, f *Fields) ([]byte, bool) {
 		clear(h[2:v6Next])
 		clear(h[v6Src:v6Len])
 	}
+
 	t := h[seg.HeaderLen:]
 	switch {
 	case seg.TransportLen == 0:
@@ -182,14 +184,17 @@ func dissect(seg *parsers.Segment, buf []byte, f *Fields) ([]byte, bool) {
 
 // dissectTCP copies the variable fields of the TCP header t to f, and zeroes them in t.
 func (f *Fields) dissectTCP(t []byte) {
-	f.seq, f.ack = binary.BigEndian.Uint32(t[tcpSeq:]), binary.BigEndian.Uint32(t[tcpAck:])
+	f.seq = binary.BigEndian.Uint32(t[tcpSeq:])
+	f.ack = binary.BigEndian.Uint32(t[tcpAck:])
 	f.window = binary.BigEndian.Uint16(t[tcpWindow:])
 	f.sum = binary.BigEndian.Uint16(t[tcpChecksum:])
 	clear(t[:tcpOffset])
 	clear(t[tcpFlags:tcpUrgent])
+
 	o := optionsOf(t)
 	if at := o.tsval; at != 0 {
-		f.tsval, f.tsecr = binary.BigEndian.Uint32(t[at:]), binary.BigEndian.Uint32(t[at+4:])
+		f.tsval = binary.BigEndian.Uint32(t[at:])
+		f.tsecr = binary.BigEndian.Uint32(t[at+4:])
 		clear(t[at : at+8])
 	}
 	if o.sack != 0 {
@@ -203,11 +208,15 @@ func newLayout(b []byte, ipLen int, proto uint8) (*layout, bool) {
 	if ipLen < v4Len || ipLen > len(b) || len(b) > maxHeader {
 		return nil, false
 	}
+
 	l := &layout{bytes: append([]byte(nil), b...), ip: ipLen, proto: proto}
 	version := b[0] >> 4
-	if version != 4 && (version != 6 || ipLen < v6Len) {
+	isIPv6 := version == 6 && ipLen >= v6Len
+	if version != 4 && !isIPv6 {
 		return nil, false
 	}
+
+	// KindOf asks only whether there are ports, so the length of the transport header stands in for one.
 	key := parsers.FlowKey{Version: version, Proto: proto, SrcPort: uint16(len(b) - ipLen)}
 	l.kind = KindOf(&key)
 	switch t := b[ipLen:]; {
@@ -223,8 +232,10 @@ func newLayout(b []byte, ipLen int, proto uint8) (*layout, bool) {
 			l.sack, l.blocks = ipLen+o.sack, o.blocks
 		}
 	case len(t) != 0 && (proto != ip.UDP || len(t) != udpLen):
+		// Apart from TCP, only UDP has a transport header in a layout.
 		return nil, false
 	}
+
 	l.runs = appendRuns(nil, b, ipLen, l.kind.TCP())
 	for _, r := range l.runs {
 		l.opaque += int(r.to - r.from)
@@ -248,6 +259,7 @@ func appendHeader(dst []byte, key *parsers.FlowKey, f *Fields, flags uint8, p pa
 	dst = append(dst, l.bytes...)
 	h := dst[at:]
 	paste(h, f.opaque, l.runs)
+
 	total := len(h) + p.len
 	var pseudo uint16
 	if l.kind.v4() {
@@ -265,14 +277,17 @@ func appendHeader(dst []byte, key *parsers.FlowKey, f *Fields, flags uint8, p pa
 		copy(h[v6Dst:v6Len], key.Dst[:])
 		pseudo = checksum.Checksum(h[v6Src:v6Len], 0)
 	}
+
 	t := h[l.ip:]
 	if len(t) == 0 {
 		f.sumMode = sumCorrect // There is no transport header and so no checksum.
 		return dst
 	}
+
 	binary.BigEndian.PutUint16(t[tcpSrcPort:], key.SrcPort)
 	binary.BigEndian.PutUint16(t[tcpDstPort:], key.DstPort)
 	pseudo = checksum.Combine(pseudo, checksum.Combine(uint16(l.proto), uint16(total-l.ip)))
+
 	sum := t[udpChecksum:udpLen]
 	if l.kind.TCP() {
 		f.putTCP(h, t, flags)
@@ -280,6 +295,7 @@ func appendHeader(dst []byte, key *parsers.FlowKey, f *Fields, flags uint8, p pa
 	} else {
 		binary.BigEndian.PutUint16(t[udpLength:], uint16(total-l.ip))
 	}
+
 	correct := ^checksum.Combine(checksum.Checksum(t, pseudo), p.sum)
 	f.resolve(correct, pseudo)
 	binary.BigEndian.PutUint16(sum, f.sum)
@@ -293,6 +309,7 @@ func (f *Fields) putTCP(h, t []byte, flags uint8) {
 	binary.BigEndian.PutUint32(t[tcpAck:], f.ack)
 	t[tcpFlags] = flags
 	binary.BigEndian.PutUint16(t[tcpWindow:], f.window)
+
 	if l.tsval != 0 {
 		binary.BigEndian.PutUint32(h[l.tsval:], f.tsval)
 		binary.BigEndian.PutUint32(h[l.tsval+4:], f.tsecr)

@@ -52,10 +52,12 @@ func (h Hole) len(v uint64) int {
 	case parsers.HoleBig:
 		return int(h.width)
 	case parsers.HoleMask:
+		// The result is 4 if the hole holds a masking key, and 0 if its width is an index into the previous key.
 		return int(h.width &^ (withKey - 1))
 	case parsers.HoleText:
 		return int(v & 0xff)
 	}
+
 	n := 1
 	for ; v >= 10; v /= 10 {
 		n++
@@ -68,6 +70,7 @@ func (h Hole) append(dst []byte, v uint64, texts []byte) []byte {
 	if h.kind == parsers.HoleText {
 		return append(dst, text(v, texts)...)
 	}
+
 	n := h.len(v)
 	dst = append(dst, make([]byte, n)...)
 	b := dst[len(dst)-n:]
@@ -101,6 +104,7 @@ func (s *Span) mask(b []byte, v uint64) {
 	if h.kind != parsers.HoleMask {
 		return
 	}
+
 	phase := h.width
 	if h.width == withKey {
 		phase = 0

@@ -31,8 +31,10 @@ func (t *layouts) enter(l *layout, group groupNumber) *layout {
 	} else {
 		at = t.oldest(group)
 	}
+
 	e := *l
-	e.number, e.used = layoutAt(uint32(at)), group
+	e.number = layoutAt(uint32(at))
+	e.used = group
 	t.table[at] = &e
 	return &e
 }
@@ -86,7 +88,9 @@ func (x *codec) codeLayouts(g *Group) error {
 			res[i] = 1
 		}
 	}
+
 	x.models.layout[g.payload].Code(&x.coder, res)
+
 	for i := range g.Members {
 		mb := &g.Members[i]
 		if res[i] == 0 {
@@ -108,11 +112,13 @@ func (x *codec) codeLayout(mb *Member, first bool) error {
 	t := &x.layouts
 	l := mb.layout // nil in the decoder
 	is := func(e *layout) bool { return l != nil && e != nil && e.same(l) }
+
 	guess := t.guess(mb.context.layout, first)
 	if next := t.at(orFirst(*guess)); next != nil && x.coder.Bool(&md.layoutNext, is(next)) {
 		mb.layout = next
 		return nil
 	}
+
 	var hint layoutNumber
 	if l != nil {
 		hint = orFirst(l.number)
@@ -122,6 +128,7 @@ func (x *codec) codeLayout(mb *Member, first bool) error {
 		if err != nil {
 			return err
 		}
+
 		if len(t.table) == t.max {
 			x.extras += layoutBytes // Contexts may still point to the evicted layout.
 		}
@@ -133,6 +140,7 @@ func (x *codec) codeLayout(mb *Member, first bool) error {
 			return invalid("layout unknown")
 		}
 	}
+
 	t.last = mb.layout
 	*guess = mb.layout.number
 	return x.checkWork()
@@ -150,16 +158,19 @@ func (x *codec) codeNewLayout(l *layout, proto uint8) (*layout, error) {
 	if last := x.layouts.last; last != nil {
 		was = last.bytes
 	}
+
 	ip = int(md.layoutLen.Uint(&x.coder, uint64(ip)))
 	n := int(md.layoutLen.Uint(&x.coder, uint64(len(b))))
 	if n < v4Len || n > maxHeader {
 		return nil, invalid("length of a layout")
 	}
+
 	x.scratch = append(x.scratch[:0], b...)
 	if l == nil {
 		x.scratch = append(x.scratch, make([]byte, n)...)
 	}
 	b = x.scratch
+
 	for i := range n {
 		var old byte
 		if i < len(was) {
@@ -171,6 +182,7 @@ func (x *codec) codeNewLayout(l *layout, proto uint8) (*layout, error) {
 			b[i] = byte(x.coder.Bits(uint64(b[i]), 8))
 		}
 	}
+
 	if l != nil {
 		return l, nil
 	}

@@ -13,6 +13,7 @@ func (x *codec) learn(g *Group) {
 	if g.Kind == Verbatim {
 		return
 	}
+
 	for i := range g.Members {
 		mb := &g.Members[i]
 		f := mb.context
@@ -22,10 +23,12 @@ func (x *codec) learn(g *Group) {
 		if mb.ipSumMode != ipSumCorrect {
 			f.ipSum = mb.ipSum
 		}
+
 		f.clock = x.clock
 		if n := len(g.Spans); n > 0 {
 			f.template = g.Spans[n-1].template
 		}
+
 		if g.Kind.v4() {
 			f.idStep = 0
 			if mb.id != f.id {
@@ -35,10 +38,12 @@ func (x *codec) learn(g *Group) {
 		} else {
 			f.label = mb.label
 		}
+
 		if g.Kind.TCP() {
 			x.learnTCP(g, mb, uint32(g.Size(i)))
 		}
 	}
+
 	x.learnSet(g)
 	x.evictExtras()
 }
@@ -48,22 +53,26 @@ func (x *codec) learn(g *Group) {
 func (x *codec) learnTCP(g *Group, mb *Member, n uint32) {
 	f := mb.context
 	end := mb.seq + n
+	// SYN and FIN each occupy a sequence number (RFC 9293 section 3.4).
 	if g.Flags&parsers.FlagSYN != 0 {
 		end++
 	}
 	if g.Flags&parsers.FlagFIN != 0 {
 		end++
 	}
+
 	// A retransmission does not move the flow's end backwards, but a new connection may.
 	if !f.started || g.Flags&parsers.FlagSYN != 0 || !seqnum.Value(end).LessThan(seqnum.Value(f.end)) {
 		f.end = end
 	}
+
 	x.learnWindow(f, mb.window, g.Flags)
 	if mb.layout.sack != 0 {
 		x.rareFieldsOf(f).sack = *mb.sack
 	} else if f.rare != nil {
 		f.rare.sack = sack{}
 	}
+
 	f.syn = g.Flags&parsers.FlagSYN != 0
 	f.ack = mb.ack
 	f.started = true
@@ -71,6 +80,7 @@ func (x *codec) learnTCP(g *Group, mb *Member, n uint32) {
 		f.hasTSval = true
 		f.tsecr = mb.tsecr
 	}
+
 	x.items = append(x.items, item{
 		key: f.key, cid: mb.cid, fresh: mb.fresh, reverse: f.reverse, payload: len(g.Spans) > 0,
 		begin: mb.seq, end: f.end, ack: mb.ack, hasAck: g.Flags&parsers.FlagACK != 0,
@@ -100,10 +110,13 @@ func (s *state) learnWindow(f *context, window uint16, flags uint8) {
 // learnSet updates the set of flows that receive the group's template. It adds new members, and drops flows that
 // were absent from setMisses groups in a row.
 func (x *codec) learnSet(g *Group) {
+	// A later span of the group may have evicted the template of the first.
 	if len(g.Members) < setMinimum || len(g.Spans) > 0 && !x.templates.holds(g.Spans[0].template) {
 		return
 	}
-	set, grown := x.set(g), 0
+
+	set := x.set(g)
+	grown := 0
 	keep := (*set)[:0]
 	for _, e := range *set {
 		switch {
@@ -119,6 +132,7 @@ func (x *codec) learnSet(g *Group) {
 			keep = append(keep, e)
 		}
 	}
+
 	limit := x.setLimit()
 	for i := range g.Members {
 		if c := g.Members[i].cid; x.marked(c) && len(keep) < limit {
@@ -126,6 +140,8 @@ func (x *codec) learnSet(g *Group) {
 		}
 	}
 	*set = keep
+
+	// A template's set counts towards the limit for bodies, whereas ackSet does not.
 	if len(g.Spans) > 0 {
 		x.templates.bytes += grown
 		x.templates.trim(x.templates.newest, int(x.limits.Bodies))

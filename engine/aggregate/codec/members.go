@@ -9,17 +9,20 @@ func (x *codec) codeMembers(g *Group) error {
 	if g.source > sourceExpected {
 		return invalid("source of members")
 	}
+
 	x.listed = x.candidates(g, g.source, x.listed[:0])
 	if n := len(x.listed); n <= cap(x.present) { // The encoder has already filled in x.present.
 		x.present = x.present[:n]
 	} else {
 		x.present = make([]bool, n, 2*n)
 	}
+
 	count := &md.count[g.payload]
 	if g.source != sourceNone {
 		md.members[g.source].Code(&x.coder, x.present)
 		count = &md.extra[g.payload]
 	}
+
 	listed := 0
 	for i, cid := range x.listed {
 		if !x.present[i] {
@@ -30,6 +33,7 @@ func (x *codec) codeMembers(g *Group) error {
 		}
 		listed++
 	}
+
 	extra := int(count.Uint(&x.coder, uint64(len(g.Members)-listed)))
 	switch {
 	case extra < 0 || listed+extra == 0:
@@ -37,6 +41,7 @@ func (x *codec) codeMembers(g *Group) error {
 	case extra > int(x.limits.Packets)-listed:
 		return pastLimit("members of a group")
 	}
+
 	for i := listed; i < listed+extra; i++ {
 		if err := x.codeMember(g, i); err != nil {
 			return err
@@ -55,10 +60,12 @@ func (x *codec) listMember(g *Group, i int, cid CID) error {
 	if f == nil || KindOf(&f.key) != g.Kind {
 		return invalid("member listed twice, or without a context")
 	}
+
 	mark := &x.marks[cid.index()]
 	if *mark == x.group {
 		return invalid("member listed twice, or without a context")
 	}
+
 	*mark = x.group
 	mb.context, mb.cid = f, cid
 	return nil
@@ -70,6 +77,7 @@ func (x *codec) codeMember(g *Group, i int) error {
 	md := x.models
 	mb := g.member(i)
 	last := x.context(x.lastMember[g.payload])
+
 	mb.fresh = x.coder.Bool(&md.fresh[g.payload], mb.fresh)
 	if mb.fresh {
 		if err := x.codeContext(g.Kind, mb); err != nil {
@@ -83,6 +91,7 @@ func (x *codec) codeMember(g *Group, i int) error {
 			mb.cid = cidAt(x.coder.Index(mb.cid.index(), uint32(len(x.contexts))))
 		}
 	}
+
 	f := x.context(mb.cid)
 	if f == nil || KindOf(&f.key) != g.Kind {
 		return invalid("member without a context")
@@ -90,6 +99,7 @@ func (x *codec) codeMember(g *Group, i int) error {
 	if i > 0 && x.marked(mb.cid) {
 		return invalid("member listed twice")
 	}
+
 	mb.context = f
 	x.learnMember(g, mb.cid, last)
 	return nil

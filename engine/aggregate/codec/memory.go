@@ -41,6 +41,7 @@ func grow[T any](s []T, n int, held *int) []T {
 	if n <= cap(s) {
 		return s
 	}
+
 	size := int(unsafe.Sizeof(s[0]))
 	larger := append(make([]T, 0, sizeClass(n*size)/size), s...)
 	*held += Held(larger) - Held(s)
@@ -60,7 +61,10 @@ const maxSpareScratch = 256 << 10
 // trimScratch frees the arrays that an unusually large group of an earlier frame has left.
 func (d *Decoder) trimScratch(needed int) {
 	if g := &d.read; Held(g.Spans)+Held(g.Values)+Held(d.texts)+Held(d.holes) > maxSpareScratch+2*needed {
-		g.Spans, g.Values, d.texts, d.holes = nil, nil, nil, nil
+		g.Spans = nil
+		g.Values = nil
+		d.texts = nil
+		d.holes = nil
 	}
 }
 
@@ -89,6 +93,7 @@ func (s *state) dropExtras(f *context) {
 	if f.rare != nil {
 		s.extras -= rareFieldsBytes + cap(f.rare.opaque)
 	}
+
 	f.texts, f.rare = nil, nil
 }
 
@@ -97,6 +102,7 @@ func (s *state) evictExtras() {
 	if s.extras <= maxExtras(&s.limits) {
 		return
 	}
+
 	for _, f := range s.contexts {
 		s.dropExtras(f)
 		if f.layout != nil && s.layouts.at(f.layout.number) != f.layout {
@@ -168,16 +174,22 @@ func MostHeld[T any](n int) int {
 
 // MostReceived returns an upper bound on Received between frames, under the given limits.
 func MostReceived(l wire.Limits) int {
-	flows, packets, templates := int(l.Flows), int(l.Packets), int(l.Templates)
+	flows := int(l.Flows)
+	packets := int(l.Packets)
+	templates := int(l.Templates)
+
 	contexts := MostHeld[*context](flows) + flows*contextBytes + maxExtras(&l) + 2*MostHeld[uint32](flows) + MostHeld[expectedNode](flows)
 	views := MostHeld[view](flows) + flows*unpairedBytes + MostHeld[pair](maxPairs)
+
 	set := sizeClass(min(setLimit, packets) * int(unsafe.Sizeof(setMember{})))
 	bodies := max(int(l.Bodies), templateDepth*maxBody+set+privateBytes) // The newest template is never evicted.
 	tables := MostHeld[*template](templates) + templates*templateBytes + MostHeld[templateNumber](templates) + bodies + set +
 		min(maxLayouts, templates)*layoutBytes + dedup.MaxHeld(int(l.History)) + maxModelBytes(l)
+
 	members := MostHeld[Member](packets) + MostHeld[item](packets) +
 		MostHeld[sack](packets) + 5*MostHeld[int64](packets) // residuals, candidate lists and packet ends
 	payload := MostHeld[Span](MaxSpans) + MostHeld[Hole](MaxSpans*parsers.MaxHoles) + MostHeld[uint64](MaxValues) +
 		MostHeld[byte](min(MaxValues*parsers.MaxHoleText, int(l.Bytes))) + 3*MostHeld[byte](maxFilled)
+
 	return int(unsafe.Sizeof(Decoder{})) + fieldModelBytes + maxIntBytes + contexts + views + tables + members + payload + MostHeld[byte](int(l.Bytes))
 }

@@ -49,15 +49,19 @@ const (
 // codeMixedTemplate codes a span's template with the context-mixing model, which predicts it from the sender's
 // last four templates.
 func (x *codec) codeMixedTemplate(s *Span, p *payloadCoding, which int) error {
-	guess, isSuccessor := p.previous, p.before != nil && x.templates.holds(*p.before)
+	guess := p.previous
+	isSuccessor := p.before != nil && x.templates.holds(*p.before)
 	if isSuccessor {
 		guess = *p.before
 	}
-	previous, older := p.previous.index()<<16, uint32(*p.trail)
+
+	previous := p.previous.index() << 16
+	older := uint32(*p.trail)
 	contexts := mix.Contexts{
 		uint32(which<<2 | b2i(isSuccessor)<<1 | b2i(guess.none())),
 		previous, previous | older&0xffff, older, p.sender, previous | uint32(x.trail&0xffff),
 	}
+
 	// Templates are coded as their index plus one, and 0 stands for a new template.
 	v := x.mixer().Number(&x.coder, mix.ForTemplate, &contexts, guess.index()+1, (s.template.index()+1)*uint32(b2i(s.known)))
 	s.known = v != 0
@@ -68,12 +72,15 @@ func (x *codec) codeMixedTemplate(s *Span, p *payloadCoding, which int) error {
 		}
 		return nil
 	}
+
+	// The template is new, so its base follows.
 	named := [baseByIndex]templateNumber{basePrevious: p.previous, baseNewest: x.templates.newest}
 	v = baseByIndex + s.base.index()
 	if i := slices.Index(named[:], s.base); i >= 0 {
 		v = uint32(i)
 	}
 	v = x.mixer().Number(&x.coder, mix.ForBase, &contexts, basePrevious, v)
+
 	if v < baseByIndex {
 		s.base = named[v]
 	} else {
@@ -100,13 +107,18 @@ func (x *codec) codeMixedMethod(s *Span, t *template) {
 	} else if s.literal {
 		v = methodLiteral
 	}
-	id, past := s.template.index()<<16, t.methods
+
+	id := s.template.index() << 16
+	past := t.methods
 	contexts := mix.Contexts{
 		uint32(t.count)<<8 | past&0xff, id, id | past&0xff, id*0x9e37 + past, id | x.methods&0xfff, past & 0xffff,
 	}
 	v = x.mixer().Number(&x.coder, mix.ForMethod, &contexts, past&15, v)
-	t.methods, x.methods = past<<4|v&15, x.methods<<4|v&15
-	s.depth, s.literal = max(int(v)-methodCopy, -1), v == methodLiteral
+
+	t.methods = past<<4 | v&15
+	x.methods = x.methods<<4 | v&15
+	s.depth = max(int(v)-methodCopy, -1)
+	s.literal = v == methodLiteral
 	if s.literal {
 		t.topic.Bypass()
 	}
@@ -120,9 +132,12 @@ func (x *codec) codeMixedBody(s *Span, p *payloadCoding) error {
 		Limit: p.left, Suspend: p.last,
 		Bytes: s.Body, Header: s.header(), Format: s.format,
 	}
+
 	before := x.coder.Len()
 	b, err := x.codeMessage(&x.body, &msg)
-	s.Body, x.topic, x.codedBytes = b, msg.HeaderCost, x.coder.Len()-before
+	s.Body = b
+	x.topic = msg.HeaderCost
+	x.codedBytes = x.coder.Len() - before
 	return err
 }
 
@@ -146,17 +161,20 @@ func (x *codec) codeMixedText(t []byte, counter uint8) ([]byte, error) {
 		}
 		return t, nil
 	}
+
 	return x.codeMessage(&x.scratch, &mix.Message{Topic: topic, Base: x.newestText[counter], Limit: parsers.MaxHoleText, Bytes: t})
 }
 
 // codeMessage runs the model and accounts for its CPU time. The decoder stores the result in *buf.
 func (x *codec) codeMessage(buf *[]byte, msg *mix.Message) ([]byte, error) {
-	msg.Target, msg.Limit = x.modelTarget(), min(msg.Limit, maxMixed-x.mixed)
+	msg.Target = x.modelTarget()
+	msg.Limit = min(msg.Limit, maxMixed-x.mixed)
 	work := x.coder.Work
 	b, err := x.mixer().Code(&x.coder, *buf, msg)
 	if err != nil {
 		return nil, invalid(err.Error())
 	}
+
 	x.mixed += len(b)
 	if x.coder.Reading() {
 		*buf = b

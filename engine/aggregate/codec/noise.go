@@ -25,6 +25,7 @@ func isEncodedNoise(b []byte) bool {
 	if len(b) < fullSegment {
 		return false
 	}
+
 	decodesToNoise := func(encoding *base64.Encoding) bool {
 		var decoded [sample]byte
 		for _, at := range [...]int{len(b) / 8, len(b) / 2, len(b) - sample} {
@@ -59,6 +60,7 @@ func (e *Encoder) searchNoise(s *Span) {
 	if e.editBudgetSpent() || !e.search.admitNoise(e.now, len(s.Body)) {
 		return
 	}
+
 	before := e.copyPlan.saving()
 	e.copyPlan.copies = e.search.finder.All(&e.history, s.Body)
 	if e.copyPlan.saving()-before > len(s.Body)/noiseGain {

@@ -48,9 +48,11 @@ func (g *Group) judgeNoise(s *Span) bool {
 		r.extend()
 		return true
 	case *r > 0 && passesRetest(s.Body):
+		// A random segment sometimes fails the test by chance, which should not end the run.
 		r.extend()
 		return *r >= longRun
 	}
+
 	*r = 0
 	return false
 }
@@ -78,7 +80,9 @@ func passesRetest(b []byte) bool {
 // hasBalancedTopBits reports whether about half of 128 bytes from all over a full segment have their top bit set. Text
 // and padding fail this test, and about one random segment in 100,000 does.
 func hasBalancedTopBits(b []byte) bool {
-	const words, least, most = 16, 40, 88
+	const words = 16
+	const least, most = 40, 88
+
 	set := 0
 	for i := range words {
 		set += bits.OnesCount64(binary.LittleEndian.Uint64(b[i*(len(b)/words):]) & 0x8080808080808080)

@@ -31,6 +31,7 @@ func appendRuns(dst []run, h []byte, ip int, tcp bool) []run {
 	if !tcp {
 		return dst
 	}
+
 	stamped, sacked := false, false
 	for i := ip + tcpLen; i+1 < len(h); {
 		switch h[i] {
@@ -40,10 +41,13 @@ func appendRuns(dst []run, h []byte, ip int, tcp bool) []run {
 		case optionEnd: // The rest is padding.
 			return append(dst, run{uint8(i + 1), uint8(len(h))})
 		}
+
 		n := int(h[i+1])
 		if n < 2 || i+n > len(h) {
 			break
 		}
+
+		// An option of two bytes has no contents. Only the first SACK and timestamp options are coded as fields.
 		known := n == 2
 		switch h[i] {
 		case optionMSS:
@@ -57,6 +61,7 @@ func appendRuns(dst []run, h []byte, ip int, tcp bool) []run {
 			known = n == 10 && !stamped
 			stamped = stamped || known
 		}
+
 		if !known {
 			dst = append(dst, run{uint8(i + 2), uint8(i + n)})
 		}
@@ -98,15 +103,18 @@ func optionsOf(tcp []byte) (o options) {
 			i++
 			continue
 		}
+
 		n := int(tcp[i+1])
 		if n < 2 || i+n > len(tcp) {
 			return o
 		}
+
 		switch {
 		case tcp[i] == optionTimestamps && n == 10 && o.tsval == 0:
 			o.tsval = i + 2
 		case tcp[i] == optionSACK && sackBlocks(n) > 0 && o.sack == 0:
-			o.sack, o.blocks = i+2, sackBlocks(n)
+			o.sack = i + 2
+			o.blocks = sackBlocks(n)
 		}
 		i += n
 	}
@@ -123,6 +131,7 @@ func (x *codec) codeOpaque(g *Group) error {
 	if !some {
 		return nil
 	}
+
 	res := x.column(len(g.Members))
 	for i := range x.knownMembers(g) {
 		mb := &g.Members[i]
@@ -130,7 +139,9 @@ func (x *codec) codeOpaque(g *Group) error {
 			res[i] = 1
 		}
 	}
+
 	x.models.opaque[g.payload].Code(&x.coder, res)
+
 	var last *context
 	for i := range g.Members {
 		mb := &g.Members[i]
@@ -138,6 +149,7 @@ func (x *codec) codeOpaque(g *Group) error {
 		if n == 0 {
 			continue
 		}
+
 		if res[i] == 0 {
 			b := x.predictOpaque(f, n)
 			if b == nil {
@@ -150,6 +162,7 @@ func (x *codec) codeOpaque(g *Group) error {
 		}
 		mb.opaque, last = f.rare.opaque, f
 	}
+
 	x.newestOpaque = append(x.newestOpaque[:0], last.rare.opaque...)
 	return nil
 }

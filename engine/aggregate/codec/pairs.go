@@ -20,6 +20,7 @@ func (e *Encoder) Learned(d *Decoder) iter.Seq[NewFlow] {
 	return func(yield func(NewFlow) bool) {
 		e.rebuilt++
 		e.peerSpare = d.spare
+
 		more := true
 		for i := range d.items {
 			it := &d.items[i]
@@ -27,10 +28,13 @@ func (e *Encoder) Learned(d *Decoder) iter.Seq[NewFlow] {
 				e.forgetUnpaired(asPeerCID(it.cid))
 			}
 			e.apply(it)
+
 			if it.payload && it.end-it.begin < fullSegment {
 				connection := it.key.Reverse()
 				e.slicer.noteSmall(e.now, &connection)
 			}
+
+			// The loop continues after the caller has stopped, because the state needs every segment.
 			if it.fresh && more {
 				more = yield(NewFlow{it.key, asPeerCID(it.cid)})
 			}
@@ -44,6 +48,7 @@ func (e *Encoder) Pair(f *Flow, n NewFlow) {
 	if !e.views.table[n.peer.index()].own.none() {
 		return // The peer has already paired the flow.
 	}
+
 	if c := e.context(f.cid); c != nil && c.reverse.none() && len(e.pairs) < maxPairs {
 		e.pairs = append(e.pairs, pair{f.cid, n.peer})
 		return
@@ -74,6 +79,7 @@ func (e *Encoder) reverse(key *parsers.FlowKey) peerCID {
 	if !ok {
 		return peerCID{}
 	}
+
 	delete(e.unpaired, suffix)
 	if v := e.viewAt(peer); v == nil || !v.own.none() || v.key != suffix {
 		return peerCID{}
@@ -89,8 +95,10 @@ func (e *Encoder) reverse(key *parsers.FlowKey) peerCID {
 func (e *Encoder) commitPairs(pairs []pair) []pair {
 	keep := pairs[:0]
 	for _, p := range pairs {
-		v, f := e.viewAt(p.peer), e.context(p.own)
-		if f != nil && v != nil && v.own.none() && f.reverse.none() && v.key == f.key.Reverse() {
+		v := e.viewAt(p.peer)
+		f := e.context(p.own)
+		bothUnpaired := f != nil && v != nil && v.own.none() && f.reverse.none()
+		if bothUnpaired && v.key == f.key.Reverse() {
 			e.pair(p.own, p.peer)
 			keep = append(keep, p)
 		}

@@ -43,10 +43,13 @@ func (x *codec) codeKind(k Kind) Kind {
 	if x.wantPrivate && !x.private {
 		first = privateMark
 	}
+
 	first = Kind(x.coder.Symbol(nodes, uint32(first)))
+	// A mark that is repeated or follows a template is returned as a kind, which the caller rejects.
 	if first != privateMark || x.private || len(x.templates.table) > 0 {
 		return first
 	}
+
 	x.private = true
 	return Kind(x.coder.Symbol(nodes, uint32(k)))
 }
@@ -57,6 +60,7 @@ func (s *state) newPrivate(base templateNumber) *private {
 	if !s.private {
 		return nil
 	}
+
 	p := new(private)
 	if !base.none() {
 		*p = *s.templates.at(base).private

@@ -10,6 +10,7 @@ func (q *queue[T]) len() int { return len(q.all) - q.head }
 
 // push appends values at the end.
 func (q *queue[T]) push(v ...T) {
+	// Reuse the popped part before the array would grow, but only if that frees more values than it moves.
 	if q.head > len(q.all)/2 && len(q.all)+len(v) > cap(q.all) {
 		n := copy(q.all, q.all[q.head:])
 		clear(q.all[n:])

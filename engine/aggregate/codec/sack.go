@@ -75,6 +75,7 @@ func (x *codec) codeSacks(g *Group) error {
 		if len(x.sacked) == 0 {
 			return nil
 		}
+
 		member := func(i int) *Member { return &g.Members[x.sacked[i]] }
 		which := min(k, 1)
 		x.codeSelectors(len(x.sacked), selectedField{
@@ -83,6 +84,7 @@ func (x *codec) codeSacks(g *Group) error {
 			predict: func(i, selector int) (uint32, bool) { return x.predictRight(member(i), k, selector) },
 			base:    func(i int) uint32 { return x.baseRight(member(i), k) },
 		})
+
 		x.codeSelectors(len(x.sacked), selectedField{
 			column: &x.models.sackLeft[which], explicit: &x.models.leftOther, other: leftOther,
 			field:   func(i int) *uint32 { return &member(i).sack.blocks[k].left },
@@ -115,6 +117,7 @@ func guessBlock(mb *Member, k int) (block, bool) {
 	if mb.context.rare == nil {
 		return block{}, false
 	}
+
 	last := &mb.context.rare.sack
 	for _, b := range last.blocks[:last.n] {
 		if int32(b.right-mb.ack) > 0 && !mb.sack.contains(b, k) {
@@ -128,6 +131,7 @@ func (s *state) predictRight(mb *Member, k, selector int) (uint32, bool) {
 	if k > 0 && selector <= rightGuess { // A later block usually repeats an old one, so the guess comes first.
 		selector = (selector + rightGuess) % (rightGuess + 1)
 	}
+
 	if selector == rightAck {
 		return mb.ack, true
 	}
@@ -135,6 +139,7 @@ func (s *state) predictRight(mb *Member, k, selector int) (uint32, bool) {
 		b, ok := guessBlock(mb, k)
 		return b.right, ok
 	}
+
 	edges := s.edges(mb.context)
 	if selector-rightEdge < len(edges) {
 		return edges[selector-rightEdge].end, true
@@ -160,6 +165,7 @@ func (s *state) predictLeft(mb *Member, k, selector int) (uint32, bool) {
 		}
 		selector = leftEdge
 	}
+
 	edges := s.edges(mb.context)
 	if selector == leftEdge {
 		for _, e := range edges {
@@ -169,6 +175,7 @@ func (s *state) predictLeft(mb *Member, k, selector int) (uint32, bool) {
 		}
 		return 0, false
 	}
+
 	if selector-leftEnd < len(edges) {
 		return edges[selector-leftEnd].end, true
 	}

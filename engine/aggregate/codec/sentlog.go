@@ -34,6 +34,7 @@ func (h *sentLog) acknowledge(s *state, done, n uint64) error {
 	if n > h.frames || n < done {
 		return invalid("frames acknowledged that were never sent")
 	}
+
 	for h.unacked.len() > 0 && h.unacked.first(1)[0].number <= n {
 		items := h.items.first(h.unacked.first(1)[0].items)
 		for i := range items {

@@ -67,10 +67,12 @@ func (e *Encoder) Expected(g *Group) int {
 	if len(g.Spans) == 0 {
 		return len(e.ackSet)
 	}
+
 	s := &g.Spans[0]
 	if s.Protocol == parsers.Opaque || s.Encrypted {
 		return 0
 	}
+
 	n := e.templateOf(g.Domain, e.key(s))
 	if n.none() {
 		return 0
@@ -103,10 +105,12 @@ func (e *Encoder) noteTemplate(s *Span) {
 	if s.known {
 		return
 	}
+
 	n := s.template
 	for int(n.index()) >= len(e.notes) {
 		e.notes = append(e.notes, templateNotes{})
 	}
+
 	t := &e.notes[n.index()]
 	if k := (domainKey{t.domain, t.key}); e.byKey[k] == n {
 		delete(e.byKey, k)
@@ -116,6 +120,7 @@ func (e *Encoder) noteTemplate(s *Span) {
 			delete(e.byBaseKey, k)
 		}
 	}
+
 	*t = templateNotes{domain: s.domain, key: s.key, baseKeys: e.baseKeys(s)}
 	e.byKey[domainKey{s.domain, s.key}] = n
 	for _, k := range t.baseKeys {
@@ -132,6 +137,7 @@ func (e *Encoder) key(s *Span) uint64 {
 		// A message that spans several segments gets a template for each offset.
 		return s.Key + uint64(s.At)*0x9e3779b97f4a7c15
 	}
+
 	var a, b uint64
 	if by&ByName != 0 {
 		a = s.nameKey()
@@ -139,6 +145,7 @@ func (e *Encoder) key(s *Span) uint64 {
 	if by&ByLength != 0 {
 		b = 1 + uint64(len(s.Body))
 	}
+
 	if a == 0 && b == 0 {
 		return s.Key
 	}
@@ -153,20 +160,27 @@ func (s *Span) nameKey() uint64 {
 // chooseTemplate finds a span's template. If there is none, it looks for an existing template on which to base a
 // new one, preferring the same message type and length, then the same type, then the same length.
 func (e *Encoder) chooseTemplate(g *Group, s *Span) {
-	s.known, s.template, s.base, s.Hit = false, templateNumber{}, templateNumber{}, NoHit
+	s.known = false
+	s.template = templateNumber{}
+	s.base = templateNumber{}
+	s.Hit = NoHit
 	s.domain = g.Domain
+
 	if s.Encrypted { // Only exact repeats can match, so ciphertexts of one message type share a template.
 		s.key = hashKey(forCiphertext, uint64(s.Protocol)<<8|uint64(s.Name), uint64(min(s.At, 1)))
 		s.template = e.templateOf(s.domain, s.key)
 		s.known = !s.template.none()
 		return
 	}
+
 	s.noise = g.judgeNoise(s)
-	if s.Protocol != parsers.Opaque && e.similarity&(ByEvent|ByName|ByLength) != 0 {
+	matchesByMessage := s.Protocol != parsers.Opaque && e.similarity&(ByEvent|ByName|ByLength) != 0
+	if matchesByMessage {
 		s.key = e.key(s)
 		s.template = e.templateOf(s.domain, s.key)
 		if !s.template.none() {
-			s.known, s.Hit = true, e.similarity.hit()
+			s.known = true
+			s.Hit = e.similarity.hit()
 			return
 		}
 	} else {
@@ -174,19 +188,25 @@ func (e *Encoder) chooseTemplate(g *Group, s *Span) {
 		s.template = e.templateOf(s.domain, s.key)
 		if !s.template.none() {
 			s.known = true
+			// If matchContent reported no hit, the key alone has selected the template.
 			if s.Hit == NoHit {
 				s.Hit = Unasked
 			}
 			return
 		}
+
+		// A base that matchContent found by comparing bytes takes precedence over those by type or length.
 		if !s.base.none() {
 			s.Hit = HitContent
 			return
 		}
 	}
+
+	// The span needs a new template. The keys are in the same order as the hits from HitNameLength on.
 	for k, key := range e.baseKeys(s) {
 		if n := e.templateForBase(s.domain, key); !n.none() {
-			s.base, s.Hit = n, HitNameLength+Hit(k)
+			s.base = n
+			s.Hit = HitNameLength + Hit(k)
 			return
 		}
 	}
@@ -198,6 +218,7 @@ func (e *Encoder) baseKeys(s *Span) (keys [3]uint64) {
 	if s.Encrypted || s.noise && s.Protocol == parsers.Opaque {
 		return keys
 	}
+
 	by := e.similarity
 	if by&(ByName|ByLength) == ByName|ByLength {
 		keys[0] = hashKey(forBaseByBoth, s.nameKey(), uint64(len(s.Body)))
@@ -224,11 +245,13 @@ func (e *Encoder) matchContent(g *Group, s *Span) {
 		s.key = s.Key // The caller derives this key from the packet's length.
 		return
 	}
+
 	f := g.Members[0].Flow
 	own := uint64(0) // the flow's CID index, or 0 if it has no CID yet
 	if !f.cid.none() {
 		own = uint64(f.cid.index())
 	}
+
 	if e.similarity&ByContent == 0 {
 		if f.serial == 0 { // A CID is no unique key, because another flow may have had it.
 			e.serial++
@@ -237,27 +260,34 @@ func (e *Encoder) matchContent(g *Group, s *Span) {
 		s.key = hashKey(forFlow, f.serial, 0)
 		return
 	}
+
 	head := uint64(0)
 	for _, b := range s.Body[:min(4, len(s.Body))] {
 		head = head<<8 | uint64(b)
 	}
+	// The lower port is taken to be that of the service.
 	ports := uint64(min(f.Key.SrcPort, f.Key.DstPort))
 	s.key = hashKey(forFirstBytes, ports<<8|uint64(f.Key.Proto), head)
+
 	if s.noise && len(g.Members) == 1 {
 		e.matchNoise(s, own)
 		return
 	}
+
 	shared := e.templateOf(s.domain, s.key)
 	if shared.none() {
 		return
 	}
+
 	common := e.templates.at(shared)
 	near := matchingBytes(common.body(0), s.Body)
 	margin := 4 + len(s.Body)/16
+	// The shared template is kept for a fan-out, for a match too close to beat by the margin, and for a repeat.
 	if len(g.Members) > 1 || near+margin >= len(s.Body) || common.find(s.Body) >= 0 {
 		s.Hit = HitContent
 		return
 	}
+
 	key := hashKey(forFlow, own, uint64(s.Body[0])<<8|uint64(bits.Len(uint(len(s.Body)))))
 	mine := e.templateOf(s.domain, key)
 	if mine.none() {
@@ -267,6 +297,7 @@ func (e *Encoder) matchContent(g *Group, s *Span) {
 		}
 		return
 	}
+
 	if matchingBytes(e.templates.at(mine).body(0), s.Body) > near+margin {
 		s.key = key
 	}
@@ -279,18 +310,22 @@ func (e *Encoder) matchContent(g *Group, s *Span) {
 // s.key, which selects the template shared by payloads with those first bytes.
 func (e *Encoder) matchNoise(s *Span, flow uint64) {
 	own := hashKey(forFlowsNoise, flow, 0)
-	mine, common := e.templateOf(s.domain, own), e.templateOf(s.domain, s.key)
+	mine := e.templateOf(s.domain, own)
+	common := e.templateOf(s.domain, s.key)
 	if !common.none() {
 		if t := e.templates.at(common); similar(t.body(0), s.Body) || t.find(s.Body) >= 0 {
 			s.Hit = HitContent
 			return
 		}
 	}
+
 	seen := !common.none()
 	if !seen && s.domain == 0 { // Evictions from this shared cache would leak information between domains.
 		at := &e.heads[s.key%uint64(len(e.heads))]
-		seen, *at = *at == s.key, s.key
+		seen = *at == s.key
+		*at = s.key
 	}
+
 	if !mine.none() && similar(e.templates.at(mine).body(0), s.Body) {
 		s.Hit = HitContent
 		s.key = own
@@ -311,6 +346,7 @@ func matchingBytes(a, b []byte) int {
 	if n > 2*most {
 		return (matchingBytes(a[:most], b[:most]) + matchingBytes(a[len(a)-most:], b[len(b)-most:])) * (len(b) / most) / 2
 	}
+
 	a0, b0 := a[len(a)-n:], b[len(b)-n:]
 	suffix := 0
 	for i := range n {
@@ -318,6 +354,7 @@ func matchingBytes(a, b []byte) int {
 			suffix++
 		}
 	}
+
 	prefix, best := 0, suffix
 	for i := range n {
 		if a0[i] == b0[i] {
@@ -337,6 +374,7 @@ func similar(a, b []byte) bool {
 	if n == 0 {
 		return false
 	}
+
 	prefix := 0
 	for prefix < n && a[prefix] == b[prefix] {
 		prefix++
@@ -348,6 +386,8 @@ func similar(a, b []byte) bool {
 	if prefix+suffix >= max(len(a), len(b))/4 {
 		return true
 	}
+
+	// Bodies of equal length may differ at both ends and still agree in between, which a sample shows.
 	if len(a) != len(b) {
 		return false
 	}

@@ -33,11 +33,15 @@ func (x *codec) codeSpanCount(g *Group) (p payloadCoding, err error) {
 	if p.number < 1 || p.number > MaxSpans {
 		return p, invalid("number of spans")
 	}
+
 	p.left = wire.MaxPacket
 	p.before = x.before(g)
-	p.previous, p.trail = x.lastTemplate, &x.groupTrail
+	p.previous = x.lastTemplate
+	p.trail = &x.groupTrail
 	if f := g.first(); g.single && f != nil {
-		p.sender, p.previous, p.trail = g.Members[0].cid.index()+1, f.template, &f.trail
+		p.sender = g.Members[0].cid.index() + 1
+		p.previous = f.template
+		p.trail = &f.trail
 	}
 	return p, nil
 }
@@ -75,14 +79,18 @@ func (x *codec) codeTemplate(g *Group, p *payloadCoding, i int) error {
 		which = 2
 	}
 	p.last = i == p.number-1
+
 	if x.mixes() {
 		return x.codeMixedTemplate(s, p, which)
 	}
+
 	if p.before != nil && x.templates.holds(*p.before) &&
 		x.coder.Bool(&md.templateGuess[which], s.known && s.template == *p.before) {
-		s.template, s.known = *p.before, true
+		s.template = *p.before
+		s.known = true
 		return nil
 	}
+
 	size := uint32(len(x.templates.table))
 	s.known = !x.coder.Bool(&md.templateNew, !s.known)
 	switch {
@@ -106,15 +114,18 @@ func (x *codec) codeTemplate(g *Group, p *payloadCoding, i int) error {
 // successor of the previous template.
 func (x *codec) enterTemplate(s *Span, p *payloadCoding) {
 	if !s.known {
-		clock, own := x.clock, x.newPrivate(s.base)
+		clock := x.clock
+		own := x.newPrivate(s.base)
 		var topic mix.Topic
 		x.scratch = x.scratch[:0]
 		if !s.base.none() {
 			t := x.templates.at(s.base)
 			x.scratch = append(x.scratch, t.body(0)...) // Copy the body, because take may evict the base.
 			x.coder.Work += len(x.scratch) / copiedPerWork
-			clock, topic = t.clock, t.topic.Fork(s.base == p.previous)
+			clock = t.clock
+			topic = t.topic.Fork(s.base == p.previous)
 		}
+
 		s.template = x.templates.take(int(x.limits.Templates))
 		x.templates.at(s.template).clock = clock
 		x.templates.at(s.template).topic = topic
@@ -124,6 +135,7 @@ func (x *codec) enterTemplate(s *Span, p *payloadCoding) {
 			x.templates.trim(s.template, int(x.limits.Bodies))
 		}
 	}
+
 	x.templates.touch(s.template)
 	if p.before != nil {
 		*p.before = s.template
@@ -140,6 +152,7 @@ func (x *codec) base(s *Span) []byte {
 	if s.base.none() || s.known {
 		return nil
 	}
+	// enterTemplate has left a copy of the base's body here.
 	return x.scratch
 }
 
@@ -156,6 +169,7 @@ func (x *codec) codeBody(s *Span, p *payloadCoding) error {
 		s.Body = t.body(s.depth)
 		return nil
 	}
+
 	before := len(x.coder.Literals)
 	if s.literal {
 		if err := x.codeLiteral(s, p.left); err != nil {
@@ -164,6 +178,7 @@ func (x *codec) codeBody(s *Span, p *payloadCoding) error {
 	} else if err := x.codeModelled(s, p); err != nil {
 		return err
 	}
+
 	x.storeBody(s)
 	after := len(x.coder.Literals) // A writer's literals grow, and a reader's shrink.
 	s.Literals = max(after-before, before-after)
@@ -179,7 +194,8 @@ func (x *codec) codeMethod(s *Span, t *template, p *payloadCoding) {
 	case t.count > 0 && x.coder.Bool(&md.exact[b2i(t.exact)], s.depth >= 0):
 		s.depth = int(x.coder.Symbol(md.depth[:], uint32(s.depth)))
 	default:
-		s.depth, s.literal = -1, x.coder.Bool(&md.literal[b2i(t.count > 0)], s.literal)
+		s.depth = -1
+		s.literal = x.coder.Bool(&md.literal[b2i(t.count > 0)], s.literal)
 	}
 }
 
@@ -197,6 +213,7 @@ func (x *codec) learnBody(s *Span) {
 	if t.count > 0 {
 		t.exact = s.depth >= 0
 	}
+
 	if s.depth < 0 && len(s.Body) <= maxBody {
 		x.templates.remember(s.template, s.Body, x.clock, int(x.limits.Bodies))
 	}
@@ -213,10 +230,12 @@ func (x *codec) codeHoles(s *Span) error {
 		}
 		return s.checkHoles()
 	}
+
 	n := int(md.hole.Uint(&x.coder, uint64(len(s.Holes))))
 	if n < 0 || n > parsers.MaxHoles {
 		return invalid("number of holes")
 	}
+
 	if x.coder.Reading() {
 		s.Holes = x.holdHoles(make([]Hole, parsers.MaxHoles)[:n])
 	}

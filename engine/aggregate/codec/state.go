@@ -146,6 +146,7 @@ func (s *state) forget(c CID) {
 		s.dropExtras(f)
 		f.layout = nil
 	}
+
 	s.views.expected.remove(c)
 	s.contexts[c.index()] = nil
 }

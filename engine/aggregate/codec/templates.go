@@ -93,10 +93,12 @@ func (t *templates) take(max int) templateNumber {
 		t.link(i)
 		return i
 	}
+
 	if len(t.table) >= max {
 		t.drop(t.oldest)
 		return t.take(max)
 	}
+
 	t.table = append(t.table, new(template))
 	i := templateAt(uint32(len(t.table) - 1))
 	t.link(i)
@@ -122,6 +124,7 @@ func (t *templates) unlink(n templateNumber) {
 	} else {
 		t.oldest = e.newer
 	}
+
 	if !e.newer.none() {
 		t.at(e.newer).older = e.older
 	} else {
@@ -146,6 +149,7 @@ func (t *templates) drop(n templateNumber) {
 	if e.private != nil {
 		t.bytes -= privateBytes
 	}
+
 	t.unlink(n)
 	*e = template{holes: e.holes[:0]}
 	t.free = append(t.free, n)

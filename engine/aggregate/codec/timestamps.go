@@ -15,16 +15,19 @@ func (x *codec) codeTSval(g *Group) error {
 			continue
 		}
 		if !mb.context.hasTSval {
+			// Nothing predicts a flow's first TSval.
 			mb.tsval = uint32(x.coder.Bits(uint64(mb.tsval), 32))
 		} else {
 			ahead[i] = int64(int32(mb.tsval - mb.context.offset - x.clock))
 		}
 	}
+
 	g.shuffled = len(g.Members) >= setMinimum && x.coder.Bool(&x.models.shuffled[g.payload], g.shuffled)
 	column := &x.models.tsval[g.payload]
 	if g.shuffled {
 		column = &x.models.scattered[g.payload]
 	}
+
 	last := int32(x.ahead)
 	first := true
 	for i := range x.knownMembers(g) {
@@ -37,6 +40,7 @@ func (x *codec) codeTSval(g *Group) error {
 			last, first = now, false
 		}
 	}
+
 	column.Code(&x.coder, ahead)
 	x.moveOffsets(g, ahead)
 	return nil
@@ -57,6 +61,7 @@ func (x *codec) moveOffsets(g *Group, ahead []int64) {
 			f.offset = mb.tsval - x.clock - x.ahead
 			continue
 		}
+
 		residual := int32(ahead[i])
 		mb.tsval = x.ahead + uint32(residual) + f.offset + x.clock
 		if !g.shuffled || first {
@@ -83,21 +88,26 @@ func (f *context) adjust(residual int32) (by uint32, all bool) {
 	if residual < 0 {
 		sign, residual = -1, -residual
 	}
+
 	least := uint16(min(residual, 1<<16-1))
 	switch {
 	case residual == 0:
 		f.streak = 0
 		return 0, false
 	case f.streak*sign <= 0:
-		f.streak, f.least, f.uneven = sign, least, false
+		f.streak = sign
+		f.least = least
+		f.uneven = false
 	default:
 		f.streak += sign
 		f.uneven = f.uneven || f.least != least
 		f.least = min(f.least, least)
 	}
+
 	if n := f.streak * sign; n < maxStreak || n < maxEven && !f.uneven {
 		return 0, false
 	}
+
 	f.streak = 0
 	return uint32(int32(f.least) * int32(sign)), !f.uneven
 }
@@ -129,18 +139,22 @@ func (s *state) predictTSecr(mb *Member, selector int) (uint32, bool) {
 	if selector == tsecrSame {
 		return f.tsecr, true
 	}
+
 	if !f.hasTSval && (v == nil || v.count == 0) {
 		return 0, selector == tsecrEdge // A SYN has a TSecr of 0.
 	}
 	if v == nil || v.count == 0 {
+		// No segment of the reverse direction is known, so the echo is predicted to advance with the clock.
 		return f.tsecr + s.clock - f.clock, selector == tsecrEdge
 	}
+
 	if selector == tsecrNew {
 		return v.tsval, true
 	}
 	if mb.ack == f.ack && f.started {
 		return v.tsval, selector == tsecrEdge
 	}
+
 	for k := range v.count {
 		if v.edges[k].end != mb.ack {
 			continue
@@ -165,6 +179,7 @@ func (x *codec) codeTSecr(g *Group) error {
 			if mb := &g.Members[i]; mb.layout.tsval != 0 {
 				return x.predictTSecr(mb, selector)
 			}
+			// A member without timestamps matches selector 0, so no difference is coded for it.
 			return 0, true
 		},
 		base: func(i int) uint32 {

@@ -19,7 +19,8 @@ func (d *Decoder) Trace(f *frametrace.Frame) { d.recorder = &recorder{codec: &d.
 
 // charge adds what was read since its last call to c.
 func (t *recorder) charge(c *frametrace.Cost) {
-	bits, literals := t.coder.Cost(), len(t.coder.Literals)
+	bits := t.coder.Cost()
+	literals := len(t.coder.Literals)
 	c.Bits += bits - t.bits
 	c.Literals += t.literals - literals
 	t.bits, t.literals = bits, literals
@@ -47,6 +48,7 @@ func (t *recorder) members(g *Group) {
 	for i := range g.Members {
 		out.New += b2i(g.Members[i].fresh)
 	}
+
 	switch g.source {
 	case sourceNone:
 		return
@@ -55,6 +57,7 @@ func (t *recorder) members(g *Group) {
 	case sourceExpected:
 		out.List = frametrace.Owing
 	}
+
 	for _, present := range t.present {
 		out.Listed += b2i(present)
 	}
@@ -71,6 +74,7 @@ func (t *recorder) sharedBytes(s *Span) {
 	t.charge(&span.Body)
 	span.Bits += span.Body.Bits
 	span.Literals += span.Body.Literals
+
 	switch {
 	case s.depth >= 0:
 	case s.literal || !t.mixes():
@@ -112,6 +116,7 @@ func (t *recorder) readColumns(g *Group) error {
 		if err := c.code(t.codec, g); err != nil {
 			return err
 		}
+
 		column := frametrace.Column{Name: c.name}
 		t.charge(&column.Cost)
 		out.Columns = append(out.Columns, column)

@@ -18,14 +18,17 @@ func (x *codec) codeValues(g *Group) error {
 	if g.holes == 0 {
 		return nil
 	}
+
 	n := len(g.Members) * g.holes
 	if n > MaxValues {
 		return invalid("too many holes")
 	}
 	x.coder.Work += n
+
 	if x.coder.Reading() {
 		g.Values = slices.Grow(g.Values[:0], n)[:n]
 	}
+
 	k := 0
 	for s := range g.Spans {
 		p := x.privateOf(&g.Spans[s])
@@ -54,7 +57,9 @@ func (x *codec) codeNumbers(g *Group, p *private, h Hole, k int) {
 			res[i] = int64(h.wrap(uint64(res[i]))) // Masking keys are random, so a sign would waste a bit.
 		}
 	}
+
 	x.codeHoleColumn(p, h, res)
+
 	for i := range g.Members {
 		f := g.Members[i].context
 		v := h.wrap(predict(f) + uint64(res[i]))
@@ -73,19 +78,23 @@ func (x *codec) codeTexts(g *Group, p *private, h Hole, k int) error {
 			res[i] = 1
 		}
 	}
+
 	x.codeHoleColumn(p, h, res)
+
 	for i := range g.Members {
 		f := g.Members[i].context
 		if f.texts == nil {
 			f.texts = new([parsers.NumCounters][]byte)
 			x.extras += textsBytes
 		}
+
 		v := &g.Values[i*g.holes+k]
 		if res[i] != 0 {
 			if err := x.codeText(p, &f.texts[h.counter], *v, h.counter); err != nil {
 				return err
 			}
 		}
+
 		if x.coder.Reading() {
 			own := f.texts[h.counter]
 			if len(own) == 0 || len(x.texts) > int(x.limits.Bytes) {
@@ -104,6 +113,7 @@ func (x *codec) codeText(p *private, own *[]byte, v uint64, counter uint8) error
 	if !x.coder.Reading() {
 		t = text(v, x.texts)
 	}
+
 	var err error
 	if x.mixes() {
 		t, err = x.codeMixedText(t, counter)
@@ -113,6 +123,7 @@ func (x *codec) codeText(p *private, own *[]byte, v uint64, counter uint8) error
 	if err != nil {
 		return err
 	}
+
 	*own = append(grow((*own)[:0], len(t), &x.extras), t...)
 	if p != nil {
 		p.lengths[counter] = uint8(copy(p.texts[counter][:], t))

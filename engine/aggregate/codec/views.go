@@ -65,10 +65,13 @@ func (s *state) apply(it *item) {
 		s.views.table = append(s.views.table, view{})
 	}
 	v := &s.views.table[peer.index()]
+
 	if it.fresh {
+		// The CID may have belonged to another flow, whose pair ends here.
 		if f := s.context(v.own); f != nil && f.reverse == peer {
 			f.reverse = peerCID{}
 		}
+
 		*v = view{key: it.key, valid: true}
 		if own := asOwnCID(it.reverse); s.context(own) != nil {
 			s.pair(own, peer)
@@ -76,17 +79,21 @@ func (s *state) apply(it *item) {
 			s.views.unpaired = peer
 		}
 	}
+
+	// A segment that does not move the flow's end, such as a pure ACK or a retransmission, adds no edge.
 	if v.count == 0 || v.edges[0].end != it.end {
 		copy(v.edges[1:], v.edges[:3])
 		v.edges[0] = edge{it.begin, it.end, it.tsval}
 		v.count = min(v.count+1, len(v.edges))
 	}
+
 	if it.hasTSval {
 		v.tsval = it.tsval
 	}
 	if it.hasAck {
 		v.ack, v.hasAck = it.ack, true
 	}
+
 	if it.payload && !v.own.none() {
 		s.views.expected.push(v.own)
 	}
@@ -127,10 +134,12 @@ func (e *expected) push(c CID) {
 	for int(c.index()) >= len(e.nodes) {
 		e.nodes = append(e.nodes, expectedNode{})
 	}
+
 	n := &e.nodes[c.index()]
 	if n.listed {
 		return
 	}
+
 	*n = expectedNode{prev: e.tail, listed: true}
 	if !e.tail.none() {
 		e.nodes[e.tail.index()].next = c
@@ -145,6 +154,7 @@ func (e *expected) remove(c CID) {
 	if int(c.index()) >= len(e.nodes) || !e.nodes[c.index()].listed {
 		return
 	}
+
 	n := &e.nodes[c.index()]
 	if !n.prev.none() {
 		e.nodes[n.prev.index()].next = n.next
@@ -156,6 +166,7 @@ func (e *expected) remove(c CID) {
 	} else {
 		e.tail = n.prev
 	}
+
 	n.listed = false
 	e.count--
 }

@@ -36,6 +36,7 @@ var errWork = pastLimit("work of a frame")
 
 // checkWork returns an error in the decoder as soon as the frame can no longer finish within its work budget.
 func (x *codec) checkWork() error {
+	// The packets' total length is not known yet, so the check assumes the largest allowance that they can earn.
 	if w := x.coder.Work; w > workPerByte*workBytes && x.coder.Reading() && (w > MaxWork || minControl(w, workBytes) > x.length) {
 		return errWork
 	}
@@ -82,6 +83,7 @@ func MostWork(header int, spans []parsers.Span, first bool) int {
 	if first {
 		n += spanWork * max(len(spans), 1)
 	}
+
 	for i := range spans {
 		s := &spans[i]
 		for k := range s.NumHoles {
@@ -101,6 +103,7 @@ func (x *codec) editBudgetSpent() bool { return x.coder.Work > editWork }
 // covers the work done.
 func (e *Encoder) padForWork(control []byte, start int, groups []Group) []byte {
 	lacks := func(packets int) int { return minControl(e.coder.Work, packets) - (len(control) - start) }
+
 	packets := 0
 	for i := range groups {
 		g := &groups[i]
@@ -114,5 +117,6 @@ func (e *Encoder) padForWork(control []byte, start int, groups []Group) []byte {
 			packets += g.HeaderLen(k) + g.Size(k)
 		}
 	}
+
 	return append(control, make([]byte, max(lacks(packets), 0))...)
 }
