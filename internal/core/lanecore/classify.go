@@ -14,6 +14,7 @@ func Classify(h *ip.Header, isBroker func(port uint16) bool) tunnel.Class {
 	if h.Fragment.Part() {
 		return tunnel.ClassBulk
 	}
+
 	switch h.Proto {
 	case ip.ICMP, ip.ICMPv6:
 		return tunnel.ClassMessages

@@ -118,6 +118,7 @@ type End struct {
 func New(cfg Config) *End {
 	e := &End{cfg: cfg, path: cfg.Path, pacer: pacer{class: cfg.Class}, framer: framer{merger: &cfg.Codec.Merger}}
 	e.channel = newChannel(&e.cfg, &e.path)
+
 	began := e.withSuspends(cfg.Began)
 	e.stamper = stamper{began: began}
 	e.expiry = expiry{clock: newPeerClock(began), heardAt: began}
@@ -144,6 +145,7 @@ func (e *End) SetPath(now time.Duration, path tunnel.Path, acked bool) {
 	if acked {
 		e.pacer.acknowledged()
 	}
+
 	wasSilent := e.path.Silent
 	e.path = path
 	e.channel.pathChanged(now, wasSilent)
@@ -174,11 +176,14 @@ func (e *End) PostponeStall(now time.Duration) { e.channel.postponeStall(now) }
 func (e *End) Deadline() time.Duration {
 	frameAt, _ := e.FrameDue()
 	at := min(frameAt, e.channel.deadline())
+
+	// Blocked segments wait for room on the path. Their own deadline would only cause futile polls.
 	segmentsAt := Never
 	if !e.segmentsBlocked {
 		segmentsAt = e.segmentsDue()
 	}
 	at = min(at, e.turns.deadline(segmentsAt))
+
 	if e.blocked() && !e.path.Silent {
 		at = min(at, e.pacer.retryAt(e.path))
 	}

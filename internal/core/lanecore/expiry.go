@@ -38,13 +38,16 @@ func newPeerClock(began time.Duration) peerClock {
 // read returns the latest time at which a stamp that has just arrived can have been written.
 func (c *peerClock) read(now, stamped time.Duration) time.Duration {
 	sample := now - stamped
+	// The offset may rise only as fast as the clocks can drift, but a quicker stamp lowers it at once.
 	c.offset = min(c.offset+(now-c.sampleAt)/driftDivisor, sample)
 	c.sampleAt = now
+
 	if (sample - c.steady).Abs() > steadyTolerance {
 		c.steady, c.steadySince = sample, now
 	} else if now-c.steadySince >= steadyTime {
 		c.offset = sample
 	}
+
 	return stamped + c.offset + tick
 }
 
@@ -86,7 +89,9 @@ func (x *expiry) heard(now, ownMaxAge time.Duration) {
 }
 
 func (x *expiry) stamped(now time.Duration, s stamp) {
-	x.isStamped, x.stampedAt, x.maxAge = true, x.clock.read(now, s.at), s.maxAge
+	x.isStamped = true
+	x.stampedAt = x.clock.read(now, s.at)
+	x.maxAge = s.maxAge
 }
 
 // sentAt returns when a frame was sent, as far as that is known.

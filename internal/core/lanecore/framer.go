@@ -54,10 +54,12 @@ func (f *framer) add(arrived time.Duration, packet []byte) error {
 		f.applied = f.timing
 		f.merger.Retime(*f.timing)
 	}
+
 	f.latest = max(f.latest, arrived) // The Merger's clock must not run backwards.
 	if err := f.merger.Add(f.latest, packet); err != nil {
 		return err
 	}
+
 	f.bytes += len(packet)
 	f.hasPerishable = f.hasPerishable || isPerishable(packet)
 	if last := len(f.arrivals) - 1; last >= 0 && f.arrivals[last].At == arrived {
@@ -96,11 +98,12 @@ func (f *framer) due(p tunnel.Path) (time.Duration, aggregate.Reason) {
 	if !pending {
 		return Never, why
 	}
+
 	isLarge := f.incompressible && f.merger.Content() >= largeFrame
 	acksTransfer := f.merger.OnlyResponses() && f.unanswered >= smallFrame
 	switch {
 	case isLarge, acksTransfer && f.unanswered >= largeFrame:
-		at = f.sentAt
+		at = f.sentAt // That time has passed, so the frame is due at once.
 	case acksTransfer:
 		at = max(at, f.sentAt+ackSpacing(p))
 	}
@@ -128,6 +131,11 @@ func (f *framer) sent(now time.Duration) {
 	if f.bytes >= smallFrame {
 		f.incompressible = len(f.frame) > f.bytes/2
 	}
-	f.bytes, f.segments, f.hasPerishable, f.arrivals = 0, 0, false, f.arrivals[:0]
-	f.sentAt, f.unanswered = now, 0
+
+	f.bytes = 0
+	f.segments = 0
+	f.hasPerishable = false
+	f.arrivals = f.arrivals[:0]
+	f.sentAt = now
+	f.unanswered = 0
 }

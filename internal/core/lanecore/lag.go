@@ -27,6 +27,7 @@ func (l *lag) beginPoll(now time.Duration, held bool, rtt time.Duration) {
 	if held {
 		l.linkBusy = now + rtt
 	}
+
 	// Arrival times cannot show a backlog, because a busy thread does not read packets either. The
 	// packets of a lane that is rarely idle have waited for its previous poll.
 	l.poll, l.since = now, now

@@ -48,16 +48,17 @@ func (pc *pacer) grant(now time.Duration, p tunnel.Path) grant {
 	if pc.class == tunnel.ClassMessages {
 		window += window / 8 // Messages take precedence over bulk traffic.
 	}
+
 	frame := frameLimit(p)
 	switch {
 	case p.Silent:
 		return grant{}
-	case p.Window == 0:
+	case p.Window == 0: // The window is unknown, as over TCP, where a blocking write paces the lane.
 		return grant{frame: frame, bytes: frame}
 	case inFlight < window, now >= pc.retryAt(p):
 		pc.opened = now
 		return grant{frame: frame, bytes: min(max(window-inFlight, 1), frame)}
-	case inFlight < 2*(window+minFrameLimit):
+	case inFlight < 2*(window+minFrameLimit): // Sparse flows may exceed a full window, within this bound.
 		return grant{frame: frame, bytes: frame, sparseOnly: true}
 	}
 	return grant{}
@@ -72,6 +73,7 @@ func frameLimit(p tunnel.Path) int {
 	if pace := float64(p.Pace); pace > 0 && (rate == 0 || pace < rate) {
 		rate = pace
 	}
+
 	if rate == 0 {
 		return wire.MaxFrame
 	}

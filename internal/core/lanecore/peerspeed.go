@@ -44,7 +44,10 @@ func (p *peerSpeed) sent(now time.Duration, frame uint64, size int, took time.Du
 	if p.hasCaughtUp() {
 		p.first, p.work = now, 0
 	}
-	p.frame, p.size, p.last = frame, size, now
+
+	p.frame = frame
+	p.size = size
+	p.last = now
 	p.work += took
 }
 
@@ -64,10 +67,11 @@ func (p *peerSpeed) acknowledged(now time.Duration, frames uint64, minRTT time.D
 	if !isProgress || p.work == 0 {
 		return
 	}
+
 	ratio := float64(now-p.first-minRTT) / float64(p.work)
 	isBehind := frames < p.arrived && now-p.arrivedAt > peerMargin
 	switch estimate := p.estimate(now); {
-	case p.hasCaughtUp():
+	case p.hasCaughtUp(): // The acknowledgement may have waited for a frame, so the ratio is only an upper bound.
 		p.slowdown, p.measuredAt = min(estimate, ratio), now
 	case isBehind:
 		p.slowdown, p.measuredAt = min(max(estimate, ratio), maxSlowdown), now

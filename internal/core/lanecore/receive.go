@@ -15,6 +15,7 @@ import (
 func (e *End) Skip(now time.Duration, b []byte) (int, error) {
 	arrival := e.withSuspends(now)
 	e.expiry.heard(arrival, e.maxAge())
+
 	if e.hasStamps() && b[0] == recordtype.Stamp {
 		s, n, err := parseStamp(b)
 		if err == nil {
@@ -22,10 +23,12 @@ func (e *End) Skip(now time.Duration, b []byte) (int, error) {
 		}
 		return n, err
 	}
+
 	if r := e.channel.requests; r != nil && b[0] == recordtype.Ask {
 		r.peerAsks = true
 		return 1, nil
 	}
+
 	if e.channel.thin == nil {
 		return 0, nil
 	}
@@ -36,6 +39,7 @@ func (e *End) Skip(now time.Duration, b []byte) (int, error) {
 func (e *End) Receive(now time.Duration, d thin.Datagram) {
 	arrival := e.withSuspends(now)
 	e.expiry.heard(arrival, e.maxAge())
+
 	if ahead := d.Number - e.Expected(); ahead < thin.Window { // A late datagram wraps around.
 		e.expiry.arrivals[d.Number%thin.Window] = arrival
 	}
@@ -57,6 +61,7 @@ func (e *End) Decoded(now time.Duration, f Frame) (needsPoll bool) {
 	acked := e.framer.frames() - e.cfg.Codec.Outstanding()
 	e.framer.unanswered += f.Size
 	e.noteTransfer(now)
+
 	e.lag.acknowledged(now, acked, e.path.RTT)
 	if e.streams != nil {
 		e.streams.Heard(now, acked, e.path.RTT)
@@ -71,11 +76,13 @@ func (e *End) Expire(now time.Duration, f Frame, packets [][]byte) (fresh [][]by
 	if !e.hasStamps() || !slices.ContainsFunc(packets, isPerishable) {
 		return packets, 0
 	}
+
 	now = e.withSuspends(now)
 	sentAt := e.expiry.sentAt(now, e.channel.decoded, f.Datagram)
 	if !e.expiry.isExpired(now, sentAt, e.maxAge()) {
 		return packets, 0
 	}
+
 	fresh = packets[:0]
 	for _, p := range packets {
 		if isPerishable(p) {
@@ -104,6 +111,7 @@ func (e *End) Deliver(now time.Duration, in *thin.Output, use func(packets [][]b
 	for _, d := range in.Datagrams {
 		e.Receive(now, d)
 	}
+
 	for stream := in.Stream; ; {
 		datagram, err := e.Next()
 		n := 0
@@ -122,6 +130,7 @@ func (e *End) Deliver(now time.Duration, in *thin.Output, use func(packets [][]b
 		if err != nil {
 			return err
 		}
+
 		stream = stream[n:]
 	}
 }
@@ -132,6 +141,7 @@ func (e *End) decode(now time.Duration, b []byte, datagram bool, use func(packet
 	if err != nil {
 		return 0, err
 	}
+
 	f := Frame{Size: n, Packets: len(packets), Datagram: datagram}
 	e.Decoded(now, f)
 	packets, _ = e.Expire(now, f, packets)

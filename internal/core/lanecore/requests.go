@@ -31,12 +31,14 @@ func (r *requests) sent(now time.Duration, f outgoing) (asks bool) {
 	if f.packets == 0 {
 		return false
 	}
+
 	if r.frames == 0 {
 		r.since = now
 	}
 	r.frames++
 	r.bytes += len(f.data)
 	r.last = f.number
+
 	overdue := r.frames >= maxUnaskedFrames || r.bytes >= maxUnaskedBytes || now-r.since >= maxUnaskedAge
 	asks = overdue || f.request == thin.Ask
 	if asks {
@@ -51,6 +53,8 @@ func (r *requests) received(acked uint64) (asks bool) {
 	if acked >= r.last {
 		r.frames, r.bytes = 0, 0
 	}
-	asks, r.peerAsks = r.peerAsks, false
+
+	asks = r.peerAsks
+	r.peerAsks = false
 	return asks
 }

@@ -22,7 +22,10 @@ type roundTripCap struct {
 	sentAt time.Duration
 }
 
-func (r *roundTripCap) measured(d time.Duration) { r.latest, r.previous = d, r.latest }
+func (r *roundTripCap) measured(d time.Duration) {
+	r.previous = r.latest
+	r.latest = d
+}
 
 func (r *roundTripCap) pathChanged(p *tunnel.Path) {
 	if p.LatestRTT != r.sample {
@@ -56,7 +59,9 @@ func (r *roundTripCap) apply(p tunnel.Path) tunnel.Path {
 	if r.sample == 0 {
 		return p
 	}
+
 	limit := min(max(r.latest, r.previous), 2*min(r.sample, r.latest))
-	p.RTT, p.RTTVar = min(p.RTT, limit), min(p.RTTVar, limit/2)
+	p.RTT = min(p.RTT, limit)
+	p.RTTVar = min(p.RTTVar, limit/2)
 	return p
 }

@@ -29,6 +29,7 @@ func (e *End) Poll(now time.Duration, records []byte) (*thin.Output, error) {
 	if err := e.channel.checkStall(now); err != nil {
 		return nil, err
 	}
+
 	e.trimBuffers(now)
 	e.beginOutput(records)
 	e.channel.repair(&e.out, now)
@@ -48,9 +49,11 @@ func (e *End) Poll(now time.Duration, records []byte) (*thin.Output, error) {
 	} else if e.framer.segments > 0 {
 		e.flush(now, aggregate.FlushWindow)
 	}
+
 	if e.AckDue() <= now {
 		e.flush(now, aggregate.FlushAck)
 	}
+
 	e.insertStamp(now, len(records))
 	e.turns.endPoll(now)
 	e.pacer.wrote(e.path, len(e.out.Stream))
@@ -90,6 +93,7 @@ func (e *End) takePackets(now time.Duration, g grant) (blocked bool) {
 	if queue == nil {
 		return false
 	}
+
 	fillsAFrame := g.admitsBacklog() && queue.Bytes() > g.frame
 	if fillsAFrame && e.framer.incompressible {
 		// A frame is decoded when its last byte has arrived, so sparse flows go ahead of a transfer's frame.
@@ -98,6 +102,7 @@ func (e *End) takePackets(now time.Duration, g grant) (blocked bool) {
 			e.flush(now, aggregate.FlushFull)
 		}
 	}
+
 	// Stopping after what is queued now lets the driver read under any load.
 	for left := queue.Bytes(); left >= 0 && len(e.out.Stream) < g.bytes && !e.turns.isOver(); {
 		taken := e.take(now, e.framer.limit(g, len(e.out.Stream)), g.sparseOnly)
@@ -106,6 +111,7 @@ func (e *End) takePackets(now time.Duration, g grant) (blocked bool) {
 		}
 		left -= taken
 	}
+
 	return !g.admitsBacklog() && queue.Bytes() > 0
 }
 
@@ -116,6 +122,7 @@ func (e *End) take(now time.Duration, limit int, sparseOnly bool) (taken int) {
 	if !sparseOnly {
 		budget = e.turns.batch(now, budget)
 	}
+
 	for _, p := range e.cfg.Queue.Take(now, budget, sparseOnly) {
 		taken += len(p.Data)
 		e.fill(now, p, limit)
@@ -131,6 +138,7 @@ func (e *End) wantsSegments(now time.Duration) bool {
 	if e.streams == nil {
 		return false
 	}
+
 	frameAt, _ := e.FrameDue()
 	leavesAnyway := min(frameAt, e.channel.answerAt()) <= now
 	return leavesAnyway || e.streams.Deadline() <= now
@@ -142,6 +150,7 @@ func (e *End) sendSparseSegments(now time.Duration, g grant) {
 	if !e.path.Policed || !g.admitsBacklog() {
 		return
 	}
+
 	g.sparseOnly = true
 	hasBacklog := e.takeSegments(now, g)
 	if hasBacklog && e.framer.segments > 0 {
@@ -158,18 +167,22 @@ func (e *End) takeSegments(now time.Duration, g grant) (blocked bool) {
 		if used >= g.bytes || e.turns.isOver() {
 			break
 		}
+
 		e.segment = e.streams.Next(e.segment[:0], now, e.framer.frames()+1, g.sparseOnly)
 		if len(e.segment) == 0 {
-			return g.sparseOnly
+			return g.sparseOnly // Streams with a backlog may have been passed over.
 		}
+
 		if e.offerFirst {
 			e.offerFirst = false
 			e.channel.useStream()
 		}
+
 		taken += len(e.segment)
 		e.framer.segments++
 		e.fill(now, Packet{now, e.segment}, e.framer.limit(g, used))
 	}
+
 	return g.bytes == 0
 }
 
@@ -186,6 +199,7 @@ func (e *End) flush(now time.Duration, why aggregate.Reason) {
 	f := Frame{Packets: e.framer.merger.Pending()}
 	data := e.encode(now, why)
 	f.Size = len(data)
+
 	if now < e.transferUntil {
 		e.channel.useStream()
 	}
@@ -193,6 +207,7 @@ func (e *End) flush(now time.Duration, why aggregate.Reason) {
 		e.stamper.sent(e.withSuspends(now), e.framer.frames())
 	}
 	f.Datagram = e.channel.send(&e.out, now, outgoing{data, e.framer.frames(), f.Packets, e.request(now, f)})
+
 	if e.cfg.OnFrame != nil {
 		e.cfg.OnFrame(now, f, e.framer.arrivals)
 	}
@@ -205,10 +220,12 @@ func (e *End) encode(now time.Duration, why aggregate.Reason) []byte {
 	if stopwatch == nil || m.Pending() == 0 {
 		return e.framer.encode(now, why)
 	}
+
 	start := stopwatch()
 	m.SetLate(e.lag.late(start))
 	data := e.framer.encode(now, why)
 	end := stopwatch()
+
 	m.Took(e.turns.peer.scale(end, end-start))
 	e.turns.encoded(end, e.framer.frames(), len(data), end-start, m.SliceUsed())
 	e.lag.encoded(end, e.framer.frames())
@@ -218,15 +235,18 @@ func (e *End) encode(now time.Duration, why aggregate.Reason) []byte {
 // request returns whether the frame that was just encoded asks for an acknowledgement. The codec decides
 // that for packets, and the streams decide it for segments.
 func (e *End) request(now time.Duration, f Frame) thin.Request {
-	isReport, hasHostPackets := f.Packets == 0, f.Packets > e.framer.segments
+	isReport := f.Packets == 0
+	hasHostPackets := f.Packets > e.framer.segments
 	codecDecides := isReport || hasHostPackets
 	request := thin.AskIfOverdue
 	if codecDecides && e.framer.merger.Asks() {
 		request = thin.Ask
 	}
+
 	if e.streams == nil {
 		return request
 	}
+
 	answers := e.channel.answerAt() != Never
 	switch {
 	case e.streams.Flushed(now, e.framer.frames(), f.Size, answers):

@@ -60,6 +60,7 @@ func (t *StallTimer) Check(now time.Duration, p tunnel.Path) bool {
 	default:
 		t.score += busyDiscount
 	}
+
 	return t.score >= stallChecks*busyDiscount
 }
 

@@ -84,10 +84,14 @@ func (s *stamper) outageEnded(acked uint64) { s.isOwed = s.isOwed || s.lastFrame
 func (s *stamper) next(now time.Duration, usesStream bool, acked uint64) (at time.Duration, ok bool) {
 	at = (now - s.began).Truncate(tick)
 	isCurrent := s.hasWritten && at == s.written
-	isNeeded := s.isOwed || usesStream && s.lastFrame > acked && !isCurrent
+	mayCarryPerishable := usesStream && s.lastFrame > acked
+	isNeeded := s.isOwed || (mayCarryPerishable && !isCurrent)
 	if !isNeeded {
 		return 0, false
 	}
-	s.hasWritten, s.written, s.isOwed = true, at, false
+
+	s.hasWritten = true
+	s.written = at
+	s.isOwed = false
 	return at, true
 }

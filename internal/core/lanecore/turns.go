@@ -69,15 +69,20 @@ func (t *turns) endPoll(now time.Duration) {
 	if !t.isOver() {
 		return
 	}
+
 	slowest := t.peer.scale(now, t.took)
 	t.state = resting
 	t.ownRestEnd = t.peer.last + min(slowest, maxRest)
 	t.restEnd = t.ownRestEnd + min(slowest-t.took, maxPeerWait)
+
 	if !t.hadTrial && t.peer.work >= trialWork {
 		t.restEnd = t.peer.last + maxPeerWait
 		t.hadTrial = true
 	}
-	t.used, t.took, t.expectedUntil = 0, 0, now+turnMemory
+
+	t.used = 0
+	t.took = 0
+	t.expectedUntil = now + turnMemory
 }
 
 // batch limits the bytes that are taken from the queue at once. A packet cannot be put back, so they are taken
@@ -104,12 +109,14 @@ func (t *turns) deadline(segmentsDue time.Duration) time.Duration {
 // beginPoll starts a poll, and reports whether flows with a backlog may send in it. Otherwise it has taken the
 // packets and segments of the sparse flows.
 func (e *End) beginPoll(now time.Duration, g grant) (isTurn bool) {
-	t, since := &e.turns, e.lag.since
+	t := &e.turns
+	since := e.lag.since
 	e.lag.beginPoll(now, e.blocked(), e.path.RTT)
 	t.peer.observe(now, e.path)
 	if t.state == running {
 		return true
 	}
+
 	e.lag.since = since // The backlog has waited since before its first turn.
 	if t.state != yielded {
 		g.sparseOnly = true
@@ -117,6 +124,7 @@ func (e *End) beginPoll(now time.Duration, g grant) (isTurn bool) {
 		if e.wantsSegments(now) {
 			e.takeSegments(now, g)
 		}
+
 		if now < t.restEnd {
 			return false
 		}
@@ -127,6 +135,7 @@ func (e *End) beginPoll(now time.Duration, g grant) (isTurn bool) {
 			return false
 		}
 	}
+
 	t.state = running
 	return true
 }
@@ -136,10 +145,12 @@ func (e *End) beginPoll(now time.Duration, g grant) (isTurn bool) {
 func (e *End) noteAcknowledged(now time.Duration, frames uint64) (waitEnded bool) {
 	t := &e.turns
 	t.peer.acknowledged(now, frames, e.path.MinRTT)
+
 	earliest := max(now, t.ownRestEnd)
 	if t.restEnd <= earliest || !t.peer.hasCaughtUp() {
 		return false
 	}
+
 	t.restEnd = earliest
 	return true
 }
