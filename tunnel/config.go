@@ -119,6 +119,7 @@ func (c *PeerConfig) checkKey(got Fingerprint) error {
 		}
 		want = append(want, f.String())
 	}
+
 	return fmt.Errorf("%w: the gateway there has the fingerprint %v, expected %s", ErrWrongKey, got, strings.Join(want, " or "))
 }
 
@@ -157,17 +158,20 @@ func (c Config) withDefaults() (Config, error) {
 	if slices.Contains(c.Carriers, Plain) && len(c.Carriers) > 1 {
 		return c, fmt.Errorf("%w: the plain transport cannot be combined with others: anyone who reaches the port could impersonate a peer", ErrConfig)
 	}
+
 	if c.Listen != "" {
 		if err := checkAddress(c.Listen, true); err != nil {
 			return c, fmt.Errorf("listen: %w", err)
 		}
 	}
+
 	if c.Network == nil {
 		c.Network = socket.Host{}
 	}
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}
+
 	for _, d := range []struct {
 		name  string
 		value *time.Duration
@@ -187,6 +191,7 @@ func (c Config) withDefaults() (Config, error) {
 			*d.value = d.def
 		}
 	}
+
 	c.KeepAlive = min(c.KeepAlive, time.Hour)
 	if c.BackoffMax > 0 {
 		c.BackoffMax = max(c.BackoffMax, c.BackoffMin)
@@ -202,6 +207,7 @@ func (c Config) checkPeersOf(own Fingerprint) error {
 	if own == (Fingerprint{}) {
 		return fmt.Errorf("%w: no key", ErrConfig)
 	}
+
 	names, prints := map[string]bool{}, map[Fingerprint]string{}
 	for _, p := range c.Peers {
 		if err := p.Check(); err != nil {
@@ -215,6 +221,7 @@ func (c Config) checkPeersOf(own Fingerprint) error {
 		case p.Endpoint == "" && c.Listen == "":
 			return fmt.Errorf("%w: peer %q has no endpoint and this gateway does not listen: neither can connect", ErrConfig, p.Name)
 		}
+
 		for _, f := range p.Fingerprints {
 			if other, taken := prints[f]; taken && other != p.Name {
 				return fmt.Errorf("%w: peers %q and %q have the same fingerprint", ErrConfig, other, p.Name)
@@ -250,10 +257,12 @@ func checkAddress(s string, listen bool) error {
 	if err != nil {
 		return fmt.Errorf("%w %q: not host:port, such as gw.example.net:4747 or [2001:db8::1]:4747", ErrAddress, s)
 	}
+
 	n, err := strconv.ParseUint(port, 10, 16)
 	if err != nil || n == 0 && !listen {
 		return fmt.Errorf("%w %q: port %q is not a number from 1 to 65535", ErrAddress, s, port)
 	}
+
 	if host == "" && !listen {
 		return fmt.Errorf("%w %q: no host", ErrAddress, s)
 	}

@@ -95,30 +95,37 @@ func (s *connSet) all() (conns []connection) {
 // of the class.
 func (s *connSet) replacedBy(c connection, class Class) []connection {
 	return slices.DeleteFunc(s.all(), func(o connection) bool {
-		return o == c || !c.info().multiplexed() && o != s.byClass[class]
+		keepsOtherClass := !c.info().multiplexed() && o != s.byClass[class]
+		return o == c || keepsOtherClass
 	})
 }
 
 // check returns the reason why c may not carry the lane with header h, or nil.
 func (s *connSet) check(c connection, h header) error {
 	i := c.info()
+	// A change to or from a QUIC connection affects all classes, so the lane must then be newer than all of theirs.
 	whole := i.multiplexed() && !s.has(c)
 	for _, old := range s.replacedBy(c, h.class) {
 		o := old.info()
 		crossed := time.Since(o.since) <= max(minCrossing, crossingTimeouts*old.path().Timeout())
-		if crossed && o.dialed != i.dialed && i.dialed != i.keys.keepsOwn() {
+		losesTie := o.dialed != i.dialed && i.dialed != i.keys.keepsOwn()
+		if crossed && losesTie {
 			return ReasonDuplicate
 		}
 		whole = whole || o.multiplexed()
 	}
+
 	if i.dialed {
 		return nil
 	}
+
 	if s.opening && i.keys.keepsOwn() && !s.has(c) {
 		return ReasonDuplicate // The peer will see this end's lane and yield.
 	}
+
 	for class, seen := range s.seen {
-		if (whole || Class(class) == h.class) && seen.instance == h.instance && seen.epoch >= h.epoch {
+		isAffected := whole || Class(class) == h.class
+		if isAffected && seen.instance == h.instance && seen.epoch >= h.epoch {
 			return ReasonSuperseded // A later lane has overtaken this one.
 		}
 	}
@@ -132,6 +139,7 @@ func (s *connSet) add(c connection, h header) {
 			s.byClass[class] = c
 		}
 	}
+
 	if !c.info().dialed {
 		s.seen[h.class] = h
 	}

@@ -21,12 +21,14 @@ type connectionIDs struct {
 func (g *connectionIDs) GenerateConnectionID() (quic.ConnectionID, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	if len(g.issued) == 1<<16 {
 		return quic.ConnectionID{}, errors.New("all connection IDs have been used")
 	}
 	if g.issued == nil {
 		g.issued = map[[2]byte]bool{}
 	}
+
 	var id [2]byte
 	for {
 		rand.Read(id[:])

@@ -26,10 +26,12 @@ func (ct *connTable) install(c connection, h header, l *Lane) error {
 	if err := p.gate.check(c, h); err != nil {
 		return err
 	}
+
 	if !ct.has(c) {
 		ct.closeReplaced(c, h.class)
 		ct.connected(c, h.class)
 	}
+
 	ct.add(c, h)
 	p.lanes.offer(h.class, l)
 	return nil
@@ -46,7 +48,8 @@ const (
 // TCP connection can receive segments while its own still wait for a
 // retransmission timer that has backed off.
 func isStuck(c connection) bool {
-	i, path := c.info(), c.path()
+	i := c.info()
+	path := c.path()
 	recovering := time.Since(i.silentAt) < recoveryTime+recoveryTrips*path.RTT
 	return i.silent.Load() || recovering && path.InFlight > 0
 }
@@ -59,10 +62,13 @@ func (ct *connTable) closeReplaced(c connection, class Class) {
 		if !slices.Contains(replaced, old) && !isStuck(old) {
 			continue
 		}
+
 		why := ReasonSuperseded
+		// Transports are numbered in order of preference.
 		if p.t.cfg.transport(c.info().carrier) < p.t.cfg.transport(old.info().carrier) {
 			why = ReasonMoved
 		}
+
 		p.machine.Closed(time.Now(), ct.index(old), false)
 		ct.remove(old)
 		ct.disconnect(old, &ResetError{Reason: why})
@@ -72,21 +78,25 @@ func (ct *connTable) closeReplaced(c connection, class Class) {
 // connected records a new connection for a class.
 func (ct *connTable) connected(c connection, class Class) {
 	p := ct.peer
-	i, remote := c.info(), c.RemoteAddr()
+	i := c.info()
+	remote := c.RemoteAddr()
 	i.since = time.Now()
 	p.gate.release(c)
 	if i.multiplexed() {
 		class = 0 // It carries all classes.
 		p.lanes.resetBackoff()
 	}
+
 	if ct.first() == nil {
 		p.t.cfg.Logger.Log(p.ctx, ct.logLevel(), "peer connected", "peer", p.name, "carrier", i.carrier.String(),
 			"remote", remote.String(), "dialed", i.dialed, "failed_attempts", p.failureLog.attempts)
 	}
+
 	p.supervisor.silent.Store(false)
 	p.supervisor.activate()
 	p.t.connected.set(p, true)
 	p.failureLog.up(i.carrier)
+
 	p.machine.Connected(i.since, int(class), p.t.cfg.transport(i.carrier), i.dialed)
 	p.machine.SetReconnectWindow(i.window)
 	p.dialer.connected(c)
@@ -110,6 +120,7 @@ func (ct *connTable) disconnect(c connection, why *ResetError) {
 	p := ct.peer
 	ct.forget(c, why)
 	p.lanes.endOn(c, why)
+
 	if i := c.info(); i.dropped == nil { // Otherwise a later reason could overtake the first.
 		i.dropped = why
 		p.t.spawn(func() { c.close(why) })
@@ -123,8 +134,10 @@ func (ct *connTable) forget(c connection, err error) {
 	if !ct.has(c) {
 		return
 	}
+
 	p.machine.Closed(time.Now(), ct.index(c), resetOf(err).Remote)
 	ct.remove(c)
+
 	if ct.first() == nil {
 		p.supervisor.silent.Store(false)
 		p.t.connected.set(p, false)
@@ -137,6 +150,7 @@ func (ct *connTable) forget(c connection, err error) {
 			p.t.cfg.Logger.Log(p.ctx, ct.logLevel(), "peer disconnected", "peer", p.name, "err", describeEnd(err))
 		}
 	}
+
 	p.lanes.broadcast()
 }
 

@@ -56,11 +56,13 @@ func (c *quicConn) receiveDatagram(packet []byte) {
 		c.receiveTransfer(class, packet)
 		return
 	}
+
 	class, _ := datagram.Lane(packet)
 	d := c.datagrams[class].Load()
 	if d == nil {
 		return
 	}
+
 	switch g, err := d.channel.Open(packet); err {
 	case datagram.ErrDuplicate:
 		c.monitor.Counter.Classify(socket.Received, socket.Retransmissions, len(packet))
@@ -68,7 +70,7 @@ func (c *quicConn) receiveDatagram(packet []byte) {
 		c.peer.activity.dataArrived()
 		select {
 		case d.received <- g:
-		default:
+		default: // The socket's reader must not block, so the datagram is lost.
 		}
 	}
 }

@@ -55,7 +55,8 @@ type runningHandshake struct {
 }
 
 func (d *dialer) init(p *Peer) {
-	d.peer, d.tokens = p, quic.NewLRUTokenStore(1, 1)
+	d.peer = p
+	d.tokens = quic.NewLRUTokenStore(1, 1)
 	d.ctx, d.cancel = context.WithCancel(p.ctx)
 	d.setEndpoint(p.cfg.Load().Endpoint)
 }
@@ -64,6 +65,7 @@ func (d *dialer) setEndpoint(hostPort string) {
 	p := d.peer
 	d.setLastSocket(nil)
 	p.t.dialable.set(p, hostPort != "")
+
 	d.endpoint = nil
 	if hostPort != "" {
 		d.endpoint = addrbook.NewEndpoint(hostPort, p.t.book.Get(p.name))
@@ -85,11 +87,13 @@ func (d *dialer) connected(c connection) {
 	d.stop()
 	d.lastTransport = c.info().carrier
 	d.sourceChanged(c)
+
 	if q, ok := c.(*quicConn); ok && q.dialed {
 		d.setLastSocket(q.own)
 	} else {
 		d.setLastSocket(nil)
 	}
+
 	d.remember(c)
 }
 
@@ -98,6 +102,7 @@ func (d *dialer) remember(c connection) {
 	p := d.peer
 	e := addrbook.Entry{Remote: socket.AddrPort(c.RemoteAddr())}
 	p.t.networks.Add(p.name, e.Remote.Addr())
+
 	switch endpoint := p.cfg.Load().Endpoint; {
 	case c.info().dialed:
 		e.Endpoint = endpoint
@@ -108,6 +113,7 @@ func (d *dialer) remember(c connection) {
 	default:
 		e = addrbook.Entry{} // The kernel resets a TCP connection when this process dies.
 	}
+
 	if _, err := netip.ParseAddrPort(e.Endpoint); err != nil { // An IP endpoint needs no entry.
 		p.t.book.Put(p.name, e)
 	}
@@ -122,6 +128,7 @@ func (d *dialer) sourceChanged(c connection) bool {
 	if !to.IsValid() {
 		return d.endpoint != nil // The name server may have become reachable.
 	}
+
 	old := d.source
 	d.source = d.peer.t.cfg.Network.Source(net.UDPAddrFromAddrPort(to))
 	return d.source != old && d.source.IsValid()
@@ -147,7 +154,9 @@ func (d *dialer) act(a liveness.Action) bool {
 	carrier := d.peer.t.cfg.Carriers[a.Transport]
 	switch a.Op {
 	case liveness.Probe, liveness.QueryKey:
-		if a.Op == liveness.Probe && carrier == QUIC && d.lastSocket != nil && d.peer.machine.State() == liveness.Down {
+		isQUICProbe := a.Op == liveness.Probe && carrier == QUIC
+		if isQUICProbe && d.lastSocket != nil && d.peer.machine.State() == liveness.Down {
+			// A probe from the old socket also keeps the NAT binding for the listener's notification.
 			d.peer.t.spawn(d.lastSocket.keepalive)
 		} else if to := d.best(); to.IsValid() {
 			d.probe(a, to)
@@ -176,6 +185,7 @@ func (d *dialer) failed(via Carrier, err error) {
 	if _, ok := errors.AsType[*net.DNSError](err); ok {
 		via = viaDNS
 	}
+
 	// An attempt is over when nothing else can succeed. A firewall may reject one transport at once,
 	// long before the next one has its answer.
 	untried := slices.ContainsFunc(p.t.cfg.Carriers, func(c Carrier) bool { return c != via && p.failureLog.causes[c] == nil })
@@ -191,8 +201,10 @@ func (d *dialer) lookup(ctx context.Context, e *addrbook.Endpoint) ([]netip.Addr
 	if !ok {
 		resolver = net.DefaultResolver
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, t.cfg.DialTimeout)
 	defer cancel()
+
 	added, err := e.Resolve(ctx, resolver)
 	for _, a := range added {
 		t.networks.Add(d.peer.name, a.Addr())
@@ -202,23 +214,28 @@ func (d *dialer) lookup(ctx context.Context, e *addrbook.Endpoint) ([]netip.Addr
 
 // resolve looks the endpoint up in the background and probes its new addresses.
 func (d *dialer) resolve() {
-	p, e, search := d.peer, d.endpoint, d.ctx
+	p := d.peer
+	e := d.endpoint
+	search := d.ctx
 	if d.resolving || e == nil {
 		return
 	}
+
 	d.resolving = true
 	p.t.spawn(func() {
 		added, err := d.lookup(p.ctx, e)
 		p.event(p.ctx, func(time.Time) {
 			d.resolving = false
-			if e != d.endpoint {
+			if e != d.endpoint { // The endpoint was reconfigured during the lookup.
 				return
 			}
+
 			p.failureLog.causes[viaDNS] = nil
 			if err != nil {
 				d.failed(viaDNS, err)
 			}
-			if search.Err() != nil {
+
+			if search.Err() != nil { // Dialing has stopped during the lookup.
 				return
 			}
 			for t := range liveness.Transport(len(p.t.cfg.Carriers)) {
@@ -232,11 +249,14 @@ func (d *dialer) resolve() {
 
 // probe asks whether the peer is at an address, with a signal or with a TCP connection.
 func (d *dialer) probe(a liveness.Action, to netip.AddrPort) {
-	p, search, sent := d.peer, d.ctx, time.Now()
+	p := d.peer
+	search := d.ctx
+	sent := time.Now()
 	carrier := p.t.cfg.Carriers[a.Transport]
 	p.t.spawn(func() {
 		ctx, cancel := context.WithTimeout(search, a.Timeout)
 		defer cancel()
+
 		var conn *socket.TCP
 		var err error
 		switch {
@@ -247,6 +267,7 @@ func (d *dialer) probe(a liveness.Action, to netip.AddrPort) {
 		default:
 			conn, err = p.t.meter.DialTCP(ctx, p.t.cfg.Network, to, &p.account)
 		}
+
 		var parked parkedConn
 		p.event(search, func(now time.Time) {
 			switch {
@@ -260,13 +281,14 @@ func (d *dialer) probe(a liveness.Action, to netip.AddrPort) {
 						d.probed = parked
 					}
 				}
-			case a.Op == liveness.QueryKey:
+			case a.Op == liveness.QueryKey: // A listener does not answer while it would refuse the key.
 			case !isTimeout(err):
 				d.failed(carrier, err)
 			case a.Op == liveness.ProbeAll:
 				d.failed(carrier, errNoAnswer)
 			}
 		})
+
 		if parked != nil { // The tunnel's Close waits for this goroutine, and so for the reset.
 			conn = parked.reclaim(search, p.t.cfg.DialTimeout)
 		}
@@ -283,11 +305,13 @@ func (d *dialer) signal(ctx context.Context, to netip.AddrPort, op liveness.Op) 
 		return err
 	}
 	defer udp.Close()
+
 	request := []byte{socket.Keepalive}
 	if op == liveness.QueryKey {
 		token := d.token(d.peer.t.Fingerprint())
 		request = append([]byte{socket.KeyQuery}, token[:]...)
 	}
+
 	return udp.Exchange(ctx, to, request, []byte{socket.Notify})
 }
 
@@ -301,9 +325,11 @@ func (d *dialer) confirm(ctx context.Context, to netip.AddrPort, timeout time.Du
 	}
 	defer conn.Close()
 	defer context.AfterFunc(p.ctx, conn.Reset)()
+
 	if err := conn.CloseWrite(); err != nil {
 		return err
 	}
+
 	conn.SetReadDeadline(time.Now().Add(timeout))
 	_, err = conn.Read(make([]byte, 1))
 	if err == io.EOF || isReset(err) {
@@ -314,20 +340,26 @@ func (d *dialer) confirm(ctx context.Context, to netip.AddrPort, timeout time.Du
 
 // handshake connects over a transport and installs the connection.
 func (d *dialer) handshake(carrier Carrier) {
-	p, e, to, transport := d.peer, d.endpoint, d.best(), d.peer.t.cfg.transport(carrier)
+	p := d.peer
+	e := d.endpoint
+	to := d.best()
+	transport := d.peer.t.cfg.transport(carrier)
 	attempt, cancel := context.WithCancel(d.ctx)
 	d.handshakes[carrier] = runningHandshake{to, cancel}
 	class := p.lanes.toDial()
 	progress := func() { p.event(attempt, func(now time.Time) { p.machine.Progress(now, transport) }) }
+
 	p.t.spawn(func() {
 		defer cancel()
 		ctx, cancel := context.WithTimeout(attempt, maxHandshake)
 		defer cancel()
+
 		var err error
-		if !to.IsValid() {
+		if !to.IsValid() { // The endpoint's name has no known address yet.
 			_, err = d.lookup(ctx, e)
 			to = cmp.Or(e.Addresses()...)
 		}
+
 		var c connection
 		if err == nil {
 			c, err = d.connect(ctx, carrier, to, progress)
@@ -335,6 +367,7 @@ func (d *dialer) handshake(carrier Carrier) {
 		if err == nil {
 			err = d.take(ctx, c, class)
 		}
+
 		if err != nil {
 			err = dialError(err, p.t.Fingerprint())
 			p.event(attempt, func(now time.Time) {
@@ -352,6 +385,7 @@ func (d *dialer) reportFailure(now time.Time, transport liveness.Transport, err 
 		p.supervisor.deferredBy(now, deferral)
 		return
 	}
+
 	p.failureLog.deferred = ReasonUnknown
 	if errors.Is(err, errPeerBusy) {
 		p.machine.Busy(now, transport)
@@ -366,6 +400,7 @@ func (d *dialer) handshakeFailed(carrier Carrier, err error) {
 	if carrier != QUIC {
 		d.peer.conns.opening = false
 	}
+
 	if err != errNoAnswer { // Silence is no reason to give up the address that worked last.
 		d.endpoint.Demote(h.to)
 	}
@@ -379,6 +414,7 @@ func (d *dialer) connect(ctx context.Context, carrier Carrier, to netip.AddrPort
 	if carrier == QUIC {
 		return dialQUIC(ctx, d.peer, to, progress)
 	}
+
 	p := d.peer
 	var conn *socket.TCP
 	p.event(ctx, func(time.Time) { conn = d.probed.take() })
@@ -388,6 +424,7 @@ func (d *dialer) connect(ctx context.Context, carrier Carrier, to netip.AddrPort
 			return nil, err
 		}
 	}
+
 	progress()
 	began := time.Now()
 	c, err := dialTCP(ctx, p, carrier, conn, progress)
@@ -406,9 +443,11 @@ func (d *dialer) awaitSilent(ctx context.Context, wait time.Duration) {
 	p.mu.Lock()
 	old := p.conns.first()
 	p.mu.Unlock()
+
 	if old == nil || !old.info().multiplexed() || !p.supervisor.silent.Load() {
 		return
 	}
+
 	old.act(liveness.Action{Op: liveness.Ping})
 	select {
 	case <-ctx.Done():
@@ -421,7 +460,9 @@ func (d *dialer) awaitSilent(ctx context.Context, wait time.Duration) {
 func (d *dialer) take(ctx context.Context, c connection, class Class) error {
 	p := d.peer
 	p.mu.Lock()
-	h, err := p.lanes.nextHeader(class), ctx.Err()
+	h := p.lanes.nextHeader(class)
+	err := ctx.Err()
+
 	var l *Lane
 	if err == nil && !c.info().multiplexed() {
 		p.conns.opening = true
@@ -429,10 +470,12 @@ func (d *dialer) take(ctx context.Context, c connection, class Class) error {
 		l, err = c.open(ctx, h)
 		p.mu.Lock()
 	}
+
 	if err == nil {
 		err = p.conns.install(c, h, l)
 	}
 	p.mu.Unlock()
+
 	if err != nil {
 		c.close(cmp.Or(reasonOf(err), ReasonDuplicate))
 	}
@@ -443,12 +486,14 @@ func (d *dialer) take(ctx context.Context, c connection, class Class) error {
 func (d *dialer) tlsConfig(k *keys) *tls.Config {
 	id := d.peer.t.identity.Load()
 	k.own = id.Fingerprint
+
 	conf := id.TLSConfig(func(cs tls.ConnectionState) (err error) {
 		if k.peer, err = identity.PeerFingerprint(cs); err != nil {
 			return err
 		}
 		return d.peer.cfg.Load().checkKey(k.peer)
 	})
+
 	conf.NextProtos = append(conf.NextProtos, d.token(k.own).String())
 	return conf
 }

@@ -81,13 +81,16 @@ func (in *incoming) serveEnrolmentTLS(conn *tls.Conn, key Fingerprint) error {
 // admitEnrolment adds a connection to the table of enrolments. It calls
 // disconnect when the connection is evicted, times out or is released.
 func (in *incoming) admitEnrolment(disconnect func()) (release func()) {
-	table, entry := in.t.enrolments, in.t.networks.Classify(socket.IP(in.from), true)
+	table := in.t.enrolments
+	entry := in.t.networks.Classify(socket.IP(in.from), true)
 	ctx, cancel := context.WithTimeout(in.t.ctx, admission.HandshakeTimeout)
 	context.AfterFunc(ctx, disconnect)
+
 	table.OnEvict(entry, cancel)
 	if table.Enter(entry) != nil {
 		cancel()
 	}
+
 	return func() {
 		table.Leave(entry, nil)
 		cancel()
@@ -129,6 +132,7 @@ func readEnrolMessage(r io.Reader) ([]byte, error) {
 	if err := checkEnrolSize(int(n)); err != nil {
 		return nil, err
 	}
+
 	message := make([]byte, n)
 	_, err := io.ReadFull(r, message)
 	return message, err

@@ -42,10 +42,12 @@ func (e Enrolment) Exchange(ctx context.Context, request []byte) (EnrolReply, er
 	if err = cmp.Or(err, cfg.checkPeers(), checkAddress(e.Endpoint, false)); err != nil {
 		return EnrolReply{}, err
 	}
+
 	id, err := identity.New(e.Key)
 	if err != nil {
 		return EnrolReply{}, err
 	}
+
 	listener := PeerConfig{Fingerprints: []Fingerprint{e.Listener}}
 	x := exchange{
 		cfg: cfg, tls: enrolTLS(id, listener.checkKey), meter: socket.NewMeter(), account: new(socket.Account),

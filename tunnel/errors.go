@@ -133,6 +133,7 @@ func (e *ResetError) Error() string {
 	if d, ok := errors.AsType[*Deferral](e.Err); ok {
 		return s + d.Error()
 	}
+
 	s += e.Reason.String()
 	if e.Err != nil && e.Err != error(e.Reason) {
 		s += " (" + e.Err.Error() + ")"
@@ -204,15 +205,18 @@ func dialError(err error, own Fingerprint) error {
 	noALPN := func() error {
 		return unprovenError{fmt.Errorf("%w: %w: it does not speak %q; %s, and otherwise upgrade the older gateway", ErrProtocol, ReasonVersion, identity.ALPN, portalHint)}
 	}
+
 	switch {
 	case errors.Is(err, ErrProtocol) && isUnproven(err):
 		return fmt.Errorf("%w; %s", err, portalHint)
 	case errors.Is(err, ErrWrongKey), errors.Is(err, ErrRefused), errors.Is(err, ErrProtocol):
 		return err
 	}
+
 	if e, ok := errors.AsType[*quic.TransportError](err); ok && e.Remote && e.ErrorCode == quic.ConnectionRefused {
 		return fmt.Errorf("%w there: %w", admission.ErrBusy, err)
 	}
+
 	switch cmp.Or(quicAlert(err), tcpAlert(err)) {
 	case alertBadCertificate:
 		return refused()
@@ -221,6 +225,7 @@ func dialError(err error, own Fingerprint) error {
 	case alertInternalError: // crypto/tls sends this alert when the listener refuses a ClientHello.
 		return fmt.Errorf("%w: %w", errPeerBusy, err)
 	}
+
 	if e, ok := errors.AsType[*quic.ApplicationError](err); ok && e.Remote {
 		if d := parseDeferral(e); d != nil {
 			return d
@@ -286,6 +291,7 @@ func tcpAlert(err error) tls.AlertError {
 	if !ok || e.Op != "remote error" {
 		return 0
 	}
+
 	for _, alert := range []tls.AlertError{alertBadCertificate, alertInternalError, alertNoALPN} {
 		if e.Err.Error() == alert.Error() {
 			return alert

@@ -42,6 +42,7 @@ func (x *exchange) run(ctx context.Context, hostPort string) (EnrolReply, error)
 	if !ok {
 		resolver = net.DefaultResolver
 	}
+
 	endpoint := addrbook.NewEndpoint(hostPort, addrbook.Entry{})
 	if _, err := endpoint.Resolve(ctx, resolver); err != nil {
 		return EnrolReply{}, err
@@ -53,12 +54,16 @@ func (x *exchange) run(ctx context.Context, hostPort string) (EnrolReply, error)
 func (x *exchange) race(ctx context.Context, addresses []netip.AddrPort) (EnrolReply, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	var attempts sync.WaitGroup
 	errs := make([]error, len(addresses)*len(x.cfg.Carriers))
 	replies := make(chan EnrolReply, len(errs))
+
 	for i := 0; i < len(errs) && ctx.Err() == nil; i++ {
-		to, carrier := addresses[i/len(x.cfg.Carriers)], x.cfg.Carriers[i%len(x.cfg.Carriers)]
-		next, ended := time.NewTimer(x.cfg.FallbackDelay), make(chan struct{})
+		to := addresses[i/len(x.cfg.Carriers)]
+		carrier := x.cfg.Carriers[i%len(x.cfg.Carriers)]
+		next := time.NewTimer(x.cfg.FallbackDelay)
+		ended := make(chan struct{})
 		attempts.Go(func() {
 			defer close(ended)
 			// Delay the next attempt while this one progresses, so that they do not
@@ -71,14 +76,17 @@ func (x *exchange) race(ctx context.Context, addresses []netip.AddrPort) (EnrolR
 				}
 				return
 			}
+
 			replies <- EnrolReply{message, carrier, to}
 			cancel()
 		})
+
 		select {
 		case <-next.C:
 		case <-ended:
 		}
 	}
+
 	attempts.Wait()
 	if len(replies) == 0 {
 		return EnrolReply{}, cmp.Or(errors.Join(errs...), ctx.Err())
@@ -93,6 +101,7 @@ func (x *exchange) attempt(ctx context.Context, carrier Carrier, to netip.AddrPo
 	defer cancel()
 	silence := time.AfterFunc(x.cfg.DialTimeout, cancel)
 	defer silence.Stop()
+
 	dial := x.overTLS
 	if carrier == QUIC {
 		dial = x.overQUIC
@@ -103,6 +112,7 @@ func (x *exchange) attempt(ctx context.Context, carrier Carrier, to netip.AddrPo
 		silence.Reset(3 * x.cfg.DialTimeout)
 		progress()
 	})
+
 	switch {
 	case err == nil:
 		return reply, nil
@@ -118,23 +128,28 @@ func (x *exchange) overQUIC(ctx context.Context, to netip.AddrPort, progress fun
 		return nil, err
 	}
 	defer udp.Close()
+
 	transport := &quic.Transport{Conn: udp}
 	defer transport.Close()
+
 	monitor := quicmon.New(udp, to)
 	monitor.Report(func(events quicmon.Events) {
 		if events&quicmon.Advanced != 0 {
 			progress()
 		}
 	})
+
 	conf := quicConfig(monitor)
 	conf.MaxIncomingUniStreams = 1 // It carries the listener's welcome.
 	conn, err := transport.Dial(ctx, net.UDPAddrFromAddrPort(to), x.tls, conf)
 	if err != nil {
 		return nil, err
 	}
+
 	disconnect := func() { conn.CloseWithError(quic.ApplicationErrorCode(ReasonClosed), "") }
 	defer disconnect()
 	defer context.AfterFunc(ctx, disconnect)()
+
 	return x.dialogue.overQUIC(ctx, conn)
 }
 
@@ -145,6 +160,7 @@ func (x *exchange) overTLS(ctx context.Context, to netip.AddrPort, progress func
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, conn.Reset)()
+
 	progress()
 	return x.dialogue.overTLS(tls.Client(&progressConn{conn, progress}, x.tls))
 }

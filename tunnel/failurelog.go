@@ -33,15 +33,21 @@ type failureLog struct {
 // up records that the peer answers.
 func (j *failureLog) up(c Carrier) {
 	if !j.connected {
-		j.connected, j.since = true, time.Now()
+		j.connected = true
+		j.since = time.Now()
 	}
-	j.attempts, j.logged, j.causes[c], j.deferred = 0, nil, nil, ReasonUnknown
+
+	j.attempts = 0
+	j.logged = nil
+	j.causes[c] = nil
+	j.deferred = ReasonUnknown
 }
 
 // down records that the peer has stopped answering or that its connection has ended.
 func (j *failureLog) down(err error) {
 	if j.connected {
-		j.connected, j.since = false, time.Now()
+		j.connected = false
+		j.since = time.Now()
 		clear(j.causes[:])
 	}
 	j.lastErr = &PeerError{j.peer, "disconnected", err}
@@ -59,13 +65,16 @@ func (j *failureLog) failed(endpoint string, via Carrier, err error, counts bool
 	}
 	err = fmt.Errorf("%s: %w", label, err)
 	j.causes[via] = err
-	if j.connected {
+
+	if j.connected { // The peer is reachable, so this is no outage. notPreferred may still report the cause.
 		return
 	}
+
 	if counts {
 		j.attempts++
 	}
 	j.lastErr = &PeerError{j.peer, "dial " + endpoint, errors.Join(j.causes[:]...)}
+
 	cause := localAddress.ReplaceAllString(err.Error(), "")
 	if len(j.logged) < maxLoggedCauses && !slices.Contains(j.logged, cause) {
 		j.logged = append(j.logged, cause)

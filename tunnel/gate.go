@@ -24,7 +24,8 @@ type gate struct {
 }
 
 func (g *gate) init(p *Peer) {
-	g.peer, g.inbound = p, rate.NewLimiter(rate.Every(inboundEvery), inboundBurst)
+	g.peer = p
+	g.inbound = rate.NewLimiter(rate.Every(inboundEvery), inboundBurst)
 }
 
 // expect registers a connection that the peer dialed, until it gets a lane or ends.
@@ -32,16 +33,19 @@ func (g *gate) expect(c connection) error {
 	p := g.peer
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	if err := g.checkKeys(c); err != nil {
 		return err
 	}
 	if !g.inbound.Allow() {
 		return ReasonLimit
 	}
+
 	same := slices.DeleteFunc(slices.Clone(g.waiting), func(o connection) bool { return o.info().carrier != c.info().carrier })
 	if len(same) == maxWaiting {
 		p.conns.disconnect(same[0], &ResetError{Reason: ReasonSuperseded})
 	}
+
 	g.waiting = append(g.waiting, c)
 	return nil
 }
@@ -58,10 +62,12 @@ func (g *gate) admit() error {
 	if p.t.cfg.Admit == nil {
 		return nil
 	}
+
 	d := p.t.cfg.Admit(p)
 	if d == nil {
 		return nil
 	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.failureLog.lastErr = &PeerError{p.name, "connection not accepted", d}
@@ -78,7 +84,10 @@ func (g *gate) checkKeys(c connection) error {
 	if p.mode == ModeStandby {
 		return ReasonStandby
 	}
-	if k := c.info().keys; !p.t.identity.Load().Has(k.own) || !slices.Contains(p.cfg.Load().Fingerprints, k.peer) {
+
+	k := c.info().keys
+	areKeysValid := p.t.identity.Load().Has(k.own) && slices.Contains(p.cfg.Load().Fingerprints, k.peer)
+	if !areKeysValid {
 		return ReasonKey
 	}
 	return nil
@@ -93,9 +102,12 @@ func (g *gate) check(c connection, h header) error {
 	if why := c.info().dropped; why != nil {
 		return why
 	}
+
+	// A connection that the peer dialed is either waiting or in use, unless this end has already given it up.
 	if !c.info().dialed && !p.conns.has(c) && !slices.Contains(g.waiting, c) {
 		return ReasonSuperseded
 	}
+
 	return p.conns.check(c, h)
 }
 
@@ -130,8 +142,10 @@ func (g *gate) verifyHolder(h header) {
 	if !inDoubt() {
 		return
 	}
+
 	p.machine.Recheck(time.Now())
 	p.activity.wake()
+
 	ctx, cancel := context.WithTimeout(p.ctx, admission.HandshakeTimeout)
 	defer cancel()
 	for inDoubt() && ctx.Err() == nil {

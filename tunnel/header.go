@@ -33,10 +33,12 @@ func readHeader(r io.Reader) (h header, err error) {
 	if err := checkVersion(b[0]); err != nil {
 		return header{}, err
 	}
+
 	h.class = Class(b[1])
 	if h.class >= NumClasses {
 		return header{}, fmt.Errorf("%w: lane of class %d: %w", ErrProtocol, b[1], ReasonProtocol)
 	}
+
 	copy(h.instance[:], b[2:])
 	h.epoch = binary.BigEndian.Uint64(b[10:])
 	return h, nil
@@ -48,6 +50,7 @@ func checkVersion(there byte) error {
 	if there == laneVersion {
 		return nil
 	}
+
 	older := "this one"
 	if there < laneVersion {
 		older = "the other one"

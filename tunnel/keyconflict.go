@@ -42,14 +42,18 @@ func (c *keyConflict) enter(now time.Time, h header, from net.Addr, held bool) e
 	if c.isOver(now) {
 		*c = keyConflict{holder: c.holder}
 	}
+
 	if held && c.challenges(h) {
 		if c.defers(now, h) {
 			c.pause = min(max(conflictFactor*c.pause, minConflictPause), maxConflictPause)
-			c.waiting, c.due = from, now.Add(c.pause*5/4+admission.HandshakeTimeout) // The peer adds up to 25 % of jitter.
+			c.waiting = from
+			c.due = now.Add(c.pause*5/4 + admission.HandshakeTimeout) // The peer adds up to 25 % of jitter.
 			return &Deferral{Reason: ReasonSuperseded, RetryAfter: c.pause}
 		}
-		c.takeovers, c.due = c.takeovers+1, now
+		c.takeovers++
+		c.due = now
 	}
+
 	if h.instance != c.holder {
 		c.holder, c.waiting = h.instance, nil
 	}

@@ -57,6 +57,7 @@ func (l *Lane) Read(p []byte) (int, error) {
 	if end := l.ended.Load(); end != nil {
 		return 0, l.peerError("read", end.err)
 	}
+
 	n, err := l.stream.Read(p)
 	if n > 0 {
 		l.peer.activity.dataArrived()
@@ -75,6 +76,7 @@ func (l *Lane) Write(p []byte) (int, error) {
 	if end := l.ended.Load(); end != nil {
 		return 0, l.peerError("write", end.err)
 	}
+
 	n, err := l.stream.Write(p)
 	if err != nil {
 		err = l.failed("write", err)
@@ -123,6 +125,7 @@ func (l *Lane) Decline(reason error) error {
 	l.peer.mu.Lock()
 	l.peer.lanes.classes[l.class].pace.decline()
 	l.peer.mu.Unlock()
+
 	why := reasonOf(reason)
 	if why == ReasonUnknown {
 		why = ReasonClosed
@@ -222,6 +225,7 @@ func (l *Lane) failed(op string, err error) error {
 	if errors.Is(err, os.ErrDeadlineExceeded) && l.ended.Load() == nil {
 		return os.ErrDeadlineExceeded
 	}
+
 	if err == io.EOF && l.ended.Load() == nil {
 		why := l.stream.stopped()
 		if why == ReasonClosed {
@@ -229,12 +233,16 @@ func (l *Lane) failed(op string, err error) error {
 		}
 		err = &ResetError{Reason: why, Remote: true}
 	}
+
 	reset := resetOf(err)
 	// The other end has stopped reading. Its last bytes may still be unread here,
 	// so only writing ends. If it has reset the lane, Read will report that.
-	if _, stopped := errors.AsType[*quic.StreamError](err); stopped && reset.Remote && op == "write" && l.ended.Load() == nil {
+	_, isStreamError := errors.AsType[*quic.StreamError](err)
+	stopped := isStreamError && reset.Remote && op == "write"
+	if stopped && l.ended.Load() == nil {
 		return l.peerError(op, reset)
 	}
+
 	l.end(ReasonUnknown, reset)
 	return l.peerError(op, l.ended.Load().err)
 }

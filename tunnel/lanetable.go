@@ -27,7 +27,8 @@ type classState struct {
 }
 
 func (lt *laneTable) init(p *Peer) {
-	lt.peer, lt.changed = p, make(chan struct{})
+	lt.peer = p
+	lt.changed = make(chan struct{})
 	for class := range lt.pathChanged {
 		lt.pathChanged[class] = make(chan struct{}, 1)
 	}
@@ -40,8 +41,10 @@ func (lt *laneTable) next(ctx context.Context, class Class) (*Lane, error) {
 	if s.active != nil {
 		lt.end(s.active, ReasonSuperseded, &ResetError{Reason: ReasonSuperseded})
 	}
+
 	s.waiters++
 	defer func() { s.waiters-- }()
+
 	for !p.closed {
 		if err := ctx.Err(); err != nil {
 			if last := p.failureLog.lastErr; last != nil {
@@ -53,13 +56,17 @@ func (lt *laneTable) next(ctx context.Context, class Class) (*Lane, error) {
 			s.retired = false
 			return nil, ErrStandby
 		}
+
+		// The pause after a declined lane delays the opening of the next one, but not a lane that is already open.
 		wait := time.Until(s.pace.ready())
 		if s.offered != nil {
 			wait = time.Until(s.pace.allowed())
 		}
+
 		switch c := p.conns.byClass[class]; {
 		case wait <= 0 && s.offered != nil:
-			s.active, s.offered = s.offered, nil
+			s.active = s.offered
+			s.offered = nil
 			s.pace.started(time.Now())
 			return s.active, nil
 		case wait <= 0 && c != nil && c.info().dialed && c.info().multiplexed():
@@ -69,6 +76,7 @@ func (lt *laneTable) next(ctx context.Context, class Class) (*Lane, error) {
 			lt.await(ctx, wait)
 		}
 	}
+
 	return nil, ErrClosed
 }
 
@@ -79,9 +87,11 @@ func (lt *laneTable) await(ctx context.Context, wait time.Duration) {
 	if wait > 0 {
 		expired = time.After(wait)
 	}
+
 	changed := lt.changed
 	p.mu.Unlock()
 	defer p.mu.Lock()
+
 	select {
 	case <-changed:
 	case <-expired:
@@ -106,13 +116,15 @@ func (lt *laneTable) nextHeader(class Class) header {
 func (lt *laneTable) openOn(ctx context.Context, c connection, class Class) {
 	p := lt.peer
 	h := lt.nextHeader(class)
+
 	p.mu.Unlock()
 	l, err := c.open(ctx, h)
 	p.mu.Lock()
+
 	switch {
 	case err == nil && p.conns.has(c):
 		lt.classes[class].offered = l
-	case err == nil:
+	case err == nil: // The connection was replaced or ended while mu was released.
 		l.stream.abort(ReasonSuperseded)
 	case ctx.Err() == nil:
 		p.conns.disconnect(c, resetOf(err))
@@ -127,6 +139,7 @@ func (lt *laneTable) offer(class Class, l *Lane) {
 			lt.end(old, ReasonSuperseded, &ResetError{Reason: ReasonSuperseded})
 		}
 	}
+
 	s.offered = l
 	lt.broadcast()
 }
@@ -136,6 +149,7 @@ func (lt *laneTable) end(l *Lane, code Reason, err error) {
 	if l.ended.CompareAndSwap(nil, &laneEnd{err}) {
 		l.stream.abort(code)
 	}
+
 	s := &lt.classes[l.class]
 	if s.active == l {
 		s.active = nil
@@ -143,6 +157,8 @@ func (lt *laneTable) end(l *Lane, code Reason, err error) {
 	if s.offered == l {
 		s.offered = nil
 	}
+
+	// A TCP connection ends with its only lane.
 	if !l.conn.info().multiplexed() {
 		lt.peer.conns.forget(l.conn, l.ended.Load().err)
 	}
@@ -193,6 +209,7 @@ func (lt *laneTable) wanted() (Class, bool) {
 	if p.mode != ModeActive && p.conns.first() == nil {
 		return ClassMessages, false
 	}
+
 	for class, s := range lt.classes {
 		// Over TCP each lane is a connection, so the pacing of lanes applies to dialing.
 		paced := p.dialer.lastTransport != QUIC && time.Now().Before(s.pace.ready())
@@ -209,6 +226,7 @@ func (lt *laneTable) toDial() Class {
 	if class, ok := lt.wanted(); ok {
 		return class
 	}
+
 	for class, c := range lt.peer.conns.byClass {
 		if c != nil && c.info().silent.Load() {
 			return Class(class)

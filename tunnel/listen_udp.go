@@ -70,6 +70,7 @@ func newUDPListener(t *Tunnel, conn UDPConn) *udpListener {
 // start accepts QUIC connections under a key, in place of the previous key.
 func (l *udpListener) start(id *identity.Identity) error {
 	l.stop()
+
 	// Both secrets survive a restart. Peers thus learn of it from the answer to their next
 	// packet (RFC 9000 section 10.3), and are spared a Retry (section 8.1.3).
 	l.transport = &quic.Transport{
@@ -80,12 +81,14 @@ func (l *udpListener) start(id *identity.Identity) error {
 		VerifySourceAddress: func(net.Addr) bool { return l.t.handshakes[QUIC].Retry() },
 		ConnContext:         l.admit,
 	}
+
 	// ListenEarly is used only so that an unfinished handshake can be evicted.
 	// There is no 0-RTT.
 	ln, err := l.transport.ListenEarly(listenerTLS(), &quic.Config{Versions: quicVersions, HandshakeIdleTimeout: admission.HandshakeTimeout, GetConfigForClient: l.configFor})
 	if err != nil {
 		return fmt.Errorf("%w %s: %w", ErrListen, l.t.cfg.Listen, err)
 	}
+
 	l.t.spawn(func() {
 		for {
 			conn, err := ln.Accept(l.t.ctx)
@@ -109,6 +112,7 @@ func (l *udpListener) configFor(client *quic.ClientInfo) (*quic.Config, error) {
 	in := l.t.newIncoming(QUIC, client.RemoteAddr, client.AddrVerified)
 	monitor := quicmon.New(l.socket, socket.AddrPort(in.from))
 	monitor.Roamer = l.socket.NewRoamer()
+
 	conf := quicConfig(monitor)
 	conf.MaxIncomingStreams = maxStreams
 	conf.HandshakeIdleTimeout = in.table.Timeout(in.entry)
@@ -121,6 +125,7 @@ func (l *udpListener) admit(ctx context.Context, client *quic.ClientInfo) (conte
 		l.t.refusals.Add(in.from, err)
 		return nil, err
 	}
+
 	context.AfterFunc(ctx, func() { in.table.Leave(in.entry, ctx.Err()) })
 	return context.WithValue(ctx, incomingKey{}, in), nil
 }
@@ -130,6 +135,7 @@ func (l *udpListener) serve(conn *quic.Conn) {
 	in := conn.Context().Value(incomingKey{}).(*incoming)
 	ctx, cancel := context.WithCancel(conn.Context())
 	defer cancel()
+
 	in.table.OnEvict(in.entry, cancel)
 	select {
 	case <-conn.HandshakeComplete():
@@ -139,16 +145,19 @@ func (l *udpListener) serve(conn *quic.Conn) {
 		conn.CloseWithError(quic.ApplicationErrorCode(ReasonLost), "") // The peer does not treat this as a refusal.
 		return
 	}
+
 	if key, ok := enrollingKey(conn.ConnectionState().TLS); ok {
 		in.serveEnrolmentQUIC(conn, key)
 		return
 	}
+
 	key, _ := identity.PeerFingerprint(conn.ConnectionState().TLS) // The handshake has checked it.
 	p, err := l.t.peerByKey(key)
 	if err != nil {
 		conn.CloseWithError(quic.ApplicationErrorCode(ReasonKey), "")
 		return
 	}
+
 	c := newQUICConn(p, keys{in.identity.Fingerprint, key}, conn, l.socket)
 	if err := p.gate.expect(c); err != nil {
 		c.close(reasonOf(err))
@@ -160,9 +169,11 @@ func (l *udpListener) serve(conn *quic.Conn) {
 		c.ended()
 		return
 	}
+
 	record := &inboundConn{conn: c}
 	c.monitor.Report(func(events quicmon.Events) {
 		c.report(events)
+		// A connection whose address was taken gets it back when its own packets arrive from there again.
 		isBack := events&quicmon.Received != 0 && record.displaced.Load() && c.monitor.Roamer.FromCurrent()
 		if events&quicmon.Moved != 0 || isBack {
 			l.index(record)
@@ -170,8 +181,10 @@ func (l *udpListener) serve(conn *quic.Conn) {
 			c.signal(socket.Notify) // Behind a NAT the peer cannot see that its binding is new.
 		}
 	})
+
 	l.index(record)
 	c.acceptLanes()
+
 	<-conn.Context().Done()
 	l.unindex(record)
 	c.ended()
@@ -182,27 +195,33 @@ func (l *udpListener) serve(conn *quic.Conn) {
 func (l *udpListener) index(r *inboundConn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if l.byAddr[r.addr] == r {
 		delete(l.byAddr, r.addr)
 	}
+
 	r.addr = socket.AddrPort(r.conn.RemoteAddr())
 	if previous := l.byAddr[r.addr]; previous != nil {
 		previous.displaced.Store(true)
 	}
+
 	r.displaced.Store(false)
-	l.byAddr[r.addr], l.byToken[r.conn.echoToken] = r, r
+	l.byAddr[r.addr] = r
+	l.byToken[r.conn.echoToken] = r
 	r.conn.monitor.Counter.Follow(r.addr)
 }
 
 func (l *udpListener) unindex(r *inboundConn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if l.byAddr[r.addr] == r {
 		delete(l.byAddr, r.addr)
 	}
 	if l.byToken[r.conn.echoToken] == r {
 		delete(l.byToken, r.conn.echoToken)
 	}
+
 	if r.echo != nil {
 		r.echo.Stop()
 	}
@@ -211,9 +230,10 @@ func (l *udpListener) unindex(r *inboundConn) {
 // receive handles a packet that is not QUIC. It runs on the socket's reader and never blocks.
 func (l *udpListener) receive(b, oob []byte, from netip.AddrPort) {
 	sealed := isLaneDatagram(b)
+	isKeepalive := len(b) == 1 && b[0] == socket.Keepalive
 	_, echo := socket.ParseEchoRequest(b)
 	switch {
-	case sealed || len(b) == 1 && b[0] == socket.Keepalive:
+	case sealed || isKeepalive:
 		l.mu.Lock()
 		r := l.byAddr[from]
 		l.mu.Unlock()
@@ -223,12 +243,13 @@ func (l *udpListener) receive(b, oob []byte, from netip.AddrPort) {
 			}
 			return
 		}
-		b = nil
+		b = nil // No connection has this address, so the sender gets a notification, as for a probe.
 	case echo:
 	case b[0] == socket.KeyQuery && len(b) == 1+len(admission.Token{}) && l.keyQueries.Allow():
 	default:
 		return
 	}
+
 	select {
 	case l.signals <- signal{from, socket.Destination(oob), bytes.Clone(b)}:
 	default:
@@ -260,13 +281,16 @@ func (l *udpListener) wouldAdmit(token admission.Token) bool {
 func (l *udpListener) scheduleEcho(s signal, e socket.Echo) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	r := l.byToken[e.Token]
 	if r == nil {
 		return
 	}
+
 	if r.echo != nil {
 		r.echo.Stop()
 	}
+
 	account := &r.conn.peer.account
 	l.t.meter.Claim(account, s.from)
 	r.echo = time.AfterFunc(e.Delay, func() {

@@ -43,23 +43,28 @@ func newPeer(t *Tunnel, cfg PeerConfig) *Peer {
 	}
 	p.ctx, p.cancel = context.WithCancel(t.ctx)
 	p.machine.SetMetered(t.metered)
+
 	p.supervisor.peer, p.conns.peer = p, p
 	p.activity.init()
 	p.gate.init(p)
 	p.lanes.init(p)
 	p.cfg.Store(cfg.clone())
 	p.dialer.init(p)
+
 	t.keyring.Replace(nil, cfg.Fingerprints)
 	last := t.book.Get(p.name).Remote
 	if last.IsValid() {
 		t.networks.Add(p.name, last.Addr())
 		p.machine.DelayNotify(notifyDelay(t.book.Len()))
 	}
+
+	// A peer that can be neither dialed nor notified needs no supervisor until it connects.
 	if cfg.Endpoint != "" || last.IsValid() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.supervisor.activate()
 	}
+
 	return p
 }
 
@@ -77,8 +82,10 @@ func (p *Peer) Lane(ctx context.Context, class Class) (*Lane, error) {
 	if class >= NumClasses {
 		return nil, &PeerError{p.name, op, ErrConfig}
 	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	l, err := p.lanes.next(ctx, class)
 	if err != nil {
 		return nil, &PeerError{p.name, op, err}
@@ -92,6 +99,7 @@ func (p *Peer) Lane(ctx context.Context, class Class) (*Lane, error) {
 func (p *Peer) AfterActive(f func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	p.supervisor.onActive = append(p.supervisor.onActive, f)
 	if p.supervisor.active {
 		p.supervisor.activate()
@@ -125,21 +133,27 @@ func (p *Peer) reconfigure(cfg PeerConfig, rekeyed bool) {
 	p.mu.Lock()
 	old := p.cfg.Swap(cfg.clone())
 	p.t.keyring.Replace(old.Fingerprints, cfg.Fingerprints)
+
 	revoked := slices.DeleteFunc(p.conns.withWaiting(), func(c connection) bool {
 		return p.gate.checkKeys(c) == nil && (!rekeyed || c.info().keys.own == p.t.Fingerprint())
 	})
 	for _, c := range revoked {
 		p.conns.disconnect(c, &ResetError{Reason: ReasonKey})
 	}
+
 	if old.Endpoint != cfg.Endpoint {
 		p.dialer.setEndpoint(cfg.Endpoint)
 		p.supervisor.activate()
 	}
+
 	p.dialer.stop()
-	p.failureLog.attempts, p.failureLog.logged, p.failureLog.causes = 0, nil, [Plain + 1]error{}
+	p.failureLog.attempts = 0
+	p.failureLog.logged = nil
+	p.failureLog.causes = [Plain + 1]error{}
 	p.machine.Reconfigured(time.Now())
 	p.lanes.broadcast()
 	p.mu.Unlock()
+
 	for _, c := range revoked {
 		c.close(ReasonKey) // The reason must be sent before the listener changes its key.
 	}
@@ -148,6 +162,7 @@ func (p *Peer) reconfigure(cfg PeerConfig, rekeyed bool) {
 // close ends all connections and lets no new one begin.
 func (p *Peer) close(why Reason) {
 	p.cancel()
+
 	p.mu.Lock()
 	p.closed = true
 	conns := p.conns.withWaiting()
@@ -157,6 +172,7 @@ func (p *Peer) close(why Reason) {
 	}
 	p.lanes.broadcast()
 	p.mu.Unlock()
+
 	for _, c := range conns {
 		c.close(why)
 	}

@@ -57,17 +57,21 @@ func (t *Tunnel) Reload(key Key, peers []PeerConfig) error {
 	if err := (Config{Key: key, Peers: peers, Listen: t.cfg.Listen}).checkPeers(); err != nil {
 		return err
 	}
+
 	id, err := identity.New(key)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrConfig, err)
 	}
+
 	t.reloading.Lock()
 	defer t.reloading.Unlock()
 	if t.ctx.Err() != nil {
 		return ErrClosed
 	}
+
 	old := t.identity.Swap(id)
 	rekeyed := old == nil || old.Fingerprint != id.Fingerprint
+
 	listed := namesOf(peers)
 	var remove []string
 	for _, p := range t.peers.All() {
@@ -76,11 +80,16 @@ func (t *Tunnel) Reload(key Key, peers []PeerConfig) error {
 		}
 	}
 	err = t.update(peers, remove, rekeyed)
-	if !rekeyed && slices.ContainsFunc(old.Previous, func(p *identity.Identity) bool { return !id.Has(p.Fingerprint) }) {
+
+	// If a previous key of this gateway was withdrawn, the connections that used it must end.
+	isWithdrawn := func(p *identity.Identity) bool { return !id.Has(p.Fingerprint) }
+	if !rekeyed && slices.ContainsFunc(old.Previous, isWithdrawn) {
 		for _, p := range t.peers.All() {
 			p.reconfigure(*p.cfg.Load(), false)
 		}
 	}
+
+	// The listener's secrets derive from the key, so a new key needs a new QUIC listener.
 	if rekeyed && t.udp != nil && t.isStarted() {
 		err = errors.Join(err, t.udp.start(id))
 	}
@@ -93,12 +102,15 @@ func (t *Tunnel) Reload(key Key, peers []PeerConfig) error {
 func (t *Tunnel) Update(put []PeerConfig, remove []string) error {
 	t.reloading.Lock()
 	defer t.reloading.Unlock()
+
 	if t.ctx.Err() != nil {
 		return ErrClosed
 	}
 	if err := (Config{Peers: put, Listen: t.cfg.Listen}).checkPeersOf(t.Fingerprint()); err != nil {
 		return err
 	}
+
+	// A key may move to another peer only if this call also replaces or removes its present owner.
 	changing := namesOf(put)
 	for _, name := range remove {
 		changing[name] = true
@@ -110,6 +122,7 @@ func (t *Tunnel) Update(put []PeerConfig, remove []string) error {
 			}
 		}
 	}
+
 	return t.update(put, remove, false)
 }
 
@@ -128,6 +141,7 @@ func (t *Tunnel) update(put []PeerConfig, remove []string, rekeyed bool) (err er
 			t.removePeer(p)
 		}
 	}
+
 	// Keys are withdrawn first, because one may move to another peer.
 	for _, cfg := range put {
 		if p := t.peers.ByName(cfg.Name); p != nil {
@@ -135,6 +149,7 @@ func (t *Tunnel) update(put []PeerConfig, remove []string, rekeyed bool) (err er
 			err = errors.Join(err, t.peers.Put(p.name, kept, p))
 		}
 	}
+
 	for _, cfg := range put {
 		err = errors.Join(err, t.putPeer(cfg, rekeyed))
 	}

@@ -79,6 +79,7 @@ func newQUICConn(p *Peer, k keys, conn *quic.Conn, s *socket.UDP) *quicConn {
 	if r := c.monitor.Roamer; r != nil {
 		r.Start(conn.RemoteAddr)
 	}
+
 	state := conn.ConnectionState().TLS
 	token, _ := state.ExportKeyingMaterial("EXPORTER-sheaf-probe", nil, len(c.echoToken)) // This cannot fail in TLS 1.3.
 	copy(c.echoToken[:], token)
@@ -96,11 +97,13 @@ func (c *quicConn) RemoteAddr() net.Addr {
 // report passes the monitor's events on to the supervisor and the lanes.
 func (c *quicConn) report(events quicmon.Events) {
 	p := c.peer
+	// Any event may show that a silence has ended, so the supervisor must not wait for its next poll.
 	if p.supervisor.silent.Load() {
 		p.activity.wake()
 	} else {
 		p.activity.traffic()
 	}
+
 	if events&quicmon.Acked != 0 {
 		p.lanes.notifyPath()
 	}
@@ -172,6 +175,7 @@ func (c *quicConn) openBinding() {
 	if b.close != nil {
 		b.close()
 	}
+
 	b.ctx, b.close = context.WithCancel(c.Context())
 	udp, err := c.peer.dialer.openUDP(socket.AddrPort(c.RemoteAddr()), nil)
 	b.udp = udp
@@ -181,11 +185,15 @@ func (c *quicConn) openBinding() {
 }
 
 func (c *quicConn) testBinding(a liveness.Action) {
-	p, b, echo := c.peer, c.binding, socket.Echo{Token: c.echoToken, Delay: a.Delay}
+	p := c.peer
+	b := c.binding
+	echo := socket.Echo{Token: c.echoToken, Delay: a.Delay}
 	p.t.spawn(func() {
 		ctx, cancel := context.WithTimeout(b.ctx, a.Timeout)
 		defer cancel()
-		request, reply := socket.AppendEcho(nil, socket.EchoRequest, echo), socket.AppendEcho(nil, socket.EchoReply, echo)
+
+		request := socket.AppendEcho(nil, socket.EchoRequest, echo)
+		reply := socket.AppendEcho(nil, socket.EchoReply, echo)
 		ok := b.udp != nil && b.udp.Exchange(ctx, socket.AddrPort(c.RemoteAddr()), request, reply) == nil
 		p.event(b.ctx, func(now time.Time) { p.machine.BindingTested(now, ok) })
 	})
@@ -202,6 +210,7 @@ func (c *quicConn) acceptLanes() {
 			t.wg.Go(func() { c.acceptLane(&quicStream{Stream: s}) })
 		}
 	}
+
 	if reset := resetOf(err); reset.Remote && reset.Reason == ReasonVersion {
 		t.refusals.Add(c.RemoteAddr(), fmt.Errorf("%w: peer %q, which does not open lanes of version %d; upgrade the older of the two", reset, c.peer.name, laneVersion))
 	}
@@ -216,16 +225,19 @@ func (c *quicConn) acceptLane(s *quicStream) {
 	if errors.Is(err, ErrProtocol) {
 		p.t.refusals.Add(c.RemoteAddr(), err)
 	}
+
 	if err == nil {
 		p.mu.Lock()
 		if err = p.gate.checkInbound(c, h); err == nil {
 			err = p.conns.install(c, h, c.newLane(s, h))
 		}
+		// A connection that is already in use survives the refusal of one lane.
 		if err != nil && !p.conns.has(c) {
 			p.conns.disconnect(c, &ResetError{Reason: reasonOf(err), Err: err})
 		}
 		p.mu.Unlock()
 	}
+
 	if err != nil {
 		s.abort(reasonOf(err))
 	}
@@ -236,6 +248,7 @@ func (c *quicConn) open(ctx context.Context, h header) (*Lane, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	l := c.newLane(&quicStream{Stream: s}, h)
 	if _, err := s.Write(appendHeader(nil, h)); err != nil {
 		l.stream.abort(ReasonUnknown)
@@ -249,6 +262,7 @@ func (c *quicConn) open(ctx context.Context, h header) (*Lane, error) {
 func (c *quicConn) newLane(s *quicStream, h header) *Lane {
 	l := &Lane{peer: c.peer, conn: c, stream: s, class: h.class, epoch: h.epoch}
 	l.datagrams = c.newDatagrams(h.class, s.StreamID())
+
 	if h.class == ClassMessages {
 		s.SetPriority(1, false)
 	} else {
@@ -268,6 +282,7 @@ func (s *quicStream) Write(p []byte) (int, error) {
 	if t := s.transfer.Load(); t != nil {
 		return t.Write(p)
 	}
+
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	return s.Stream.Write(p)
@@ -280,6 +295,7 @@ func (s *quicStream) close(why Reason) error {
 		t.Close(func() { s.Stream.Close() })
 		return nil
 	}
+
 	s.SetWriteDeadline(time.Now()) // This unblocks Write.
 	s.writing.Lock()
 	defer s.writing.Unlock()

@@ -35,7 +35,8 @@ func (s *quicSocket) keepalive() { s.Signal(netip.Addr{}, s.to, socket.Keepalive
 
 // receive handles a packet that is not QUIC.
 func (s *quicSocket) receive(b, _ []byte, from netip.AddrPort) {
-	p, c := s.peer, s.conn.Load()
+	p := s.peer
+	c := s.conn.Load()
 	switch {
 	case c == nil || from != s.to:
 	case isLaneDatagram(b):
@@ -54,11 +55,13 @@ func dialQUIC(ctx context.Context, p *Peer, to netip.AddrPort, progress func()) 
 	if s.UDP, err = p.dialer.openUDP(to, s.receive); err != nil {
 		return nil, err
 	}
+
 	transport := &quic.Transport{Conn: s.UDP, ConnectionIDGenerator: new(connectionIDs)}
 	closeSocket := func() {
 		transport.Close()
 		s.Close()
 	}
+
 	monitor := quicmon.New(s.UDP, to)
 	monitor.Report(func(events quicmon.Events) {
 		if events&quicmon.Advanced != 0 {
@@ -66,16 +69,19 @@ func dialQUIC(ctx context.Context, p *Peer, to netip.AddrPort, progress func()) 
 			progress()
 		}
 	})
+
 	conf := quicConfig(monitor)
-	conf.MaxIncomingUniStreams = 1
+	conf.MaxIncomingUniStreams = 1 // It carries the listener's welcome.
 	conf.TokenStore = p.dialer.tokens
 	conf.KeepAlivePeriod = idleTimeout
+
 	var k keys
 	conn, err := transport.Dial(ctx, net.UDPAddrFromAddrPort(to), p.dialer.tlsConfig(&k), conf)
 	if err != nil {
 		closeSocket()
 		return nil, unprovenError{err}
 	}
+
 	c := newQUICConn(p, k, conn, s.UDP)
 	c.dialed = true
 	if c.window, err = c.readWelcome(ctx); err != nil {
@@ -83,15 +89,20 @@ func dialQUIC(ctx context.Context, p *Peer, to netip.AddrPort, progress func()) 
 		closeSocket()
 		return nil, err
 	}
+
 	held, release := context.WithCancel(p.ctx)
 	c.own, s.release = s, release
 	s.conn.Store(c)
 	monitor.Report(c.report)
+
 	p.t.wg.Go(func() {
 		defer closeSocket()
 		defer release()
+
 		c.followWindow()
 		c.ended()
+
+		// The socket outlives its connection only for as long as it is the dialer's lastSocket.
 		p.event(held, func(time.Time) {
 			if p.dialer.lastSocket != s {
 				release()
@@ -99,5 +110,6 @@ func dialQUIC(ctx context.Context, p *Peer, to netip.AddrPort, progress func()) 
 		})
 		<-held.Done()
 	})
+
 	return c, nil
 }

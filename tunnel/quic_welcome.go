@@ -20,6 +20,7 @@ func (c *quicConn) sendWelcome(window byte) error {
 		return err
 	}
 	defer s.Close()
+
 	c.sentWindow.Store(int64(decodeWindow(window)))
 	b := []byte{laneVersion}
 	if window != 0 {
@@ -35,6 +36,7 @@ func (c *quicConn) renewWindow() {
 	if c.dialed || c.silent.Load() {
 		return
 	}
+
 	window := c.peer.t.reconnectWindow()
 	if hasOutgrown(decodeWindow(window), time.Duration(c.sentWindow.Load())) {
 		_ = c.sendWelcome(window) // If the site allows no further stream yet, the next call tries again.
@@ -48,11 +50,13 @@ func (c *quicConn) readWelcome(ctx context.Context) (window time.Duration, err e
 		return 0, err
 	}
 	defer context.AfterFunc(ctx, func() { s.SetReadDeadline(time.Now()) })()
+
 	// A welcome has at most two bytes. Reading on to its end lets the listener open the next stream.
 	b, err := io.ReadAll(io.LimitReader(s, 3))
 	if err != nil {
 		return 0, err
 	}
+
 	if len(b) == 0 {
 		return 0, fmt.Errorf("%w: it sent no version", ErrProtocol)
 	}
@@ -64,12 +68,14 @@ func (c *quicConn) readWelcome(ctx context.Context) (window time.Duration, err e
 
 // followWindow applies the listener's further welcomes, and returns when the connection has ended.
 func (c *quicConn) followWindow() {
-	p, ctx := c.peer, c.Context()
+	p := c.peer
+	ctx := c.Context()
 	for pace := rate.NewLimiter(rate.Every(inboundEvery), inboundBurst); pace.Wait(ctx) == nil; {
 		window, err := c.readWelcome(ctx)
 		if err != nil {
 			break
 		}
+
 		p.event(ctx, func(time.Time) {
 			c.window = window
 			if p.conns.first() == c {
@@ -77,5 +83,6 @@ func (c *quicConn) followWindow() {
 			}
 		})
 	}
+
 	<-ctx.Done()
 }

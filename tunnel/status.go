@@ -65,18 +65,26 @@ type PeerStatus struct {
 func (p *Peer) Status() PeerStatus {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	cfg, j := p.cfg.Load(), &p.failureLog
+
+	cfg := p.cfg.Load()
+	j := &p.failureLog
 	s := PeerStatus{
 		Fingerprint: cfg.Fingerprints[0], Endpoint: cfg.Endpoint,
 		Connected: j.connected, Since: j.since, Attempts: j.attempts, LastError: j.lastErr,
 		State: p.supervisor.phase().state, Answered: p.supervisor.phase().answered, NextAttempt: p.machine.NextAttempt(), Deferred: j.deferred,
 	}
+
 	if c := p.conns.first(); c != nil {
 		i := c.info()
-		s.Fingerprint, s.Carrier, s.Remote, s.Dialed = i.keys.peer, i.carrier, c.RemoteAddr(), i.dialed
+		s.Fingerprint = i.keys.peer
+		s.Carrier = i.carrier
+		s.Remote = c.RemoteAddr()
+		s.Dialed = i.dialed
 		s.PreviousKey = i.keys.own != p.t.Fingerprint()
-		s.Path, s.Rival = pathOf(c), p.gate.keyConflict.rival(time.Now())
-		s.RTT, s.NotPreferred = s.Path.RTT, j.notPreferred(i, p.t.cfg.Carriers[0])
+		s.Path = pathOf(c)
+		s.Rival = p.gate.keyConflict.rival(time.Now())
+		s.RTT = s.Path.RTT
+		s.NotPreferred = j.notPreferred(i, p.t.cfg.Carriers[0])
 	}
 	return s
 }
@@ -112,6 +120,7 @@ func (t *Tunnel) Calls() map[string]CallStats {
 	if t.cfg.Listen == "" {
 		return nil
 	}
+
 	all := map[string]CallStats{}
 	for c, table := range t.handshakes {
 		all[c.String()] = table.Stats()

@@ -47,12 +47,15 @@ type tcpConn struct {
 func dialTCP(ctx context.Context, p *Peer, carrier Carrier, conn *socket.TCP, progress func()) (connection, error) {
 	c := &tcpConn{connInfo: connInfo{peer: p, carrier: carrier, dialed: true}, Conn: conn}
 	c.start(conn, p)
+
 	if carrier == Plain {
 		p.mu.Lock()
 		defer p.mu.Unlock()
+		// No handshake shows which of its keys the peer uses, so ask for the one that it last claimed, or the first.
 		known := p.cfg.Load().Fingerprints
 		c.keys = keys{p.t.Fingerprint(), known[max(slices.Index(known, p.dialer.claimed), 0)]}
 		return c, nil
+
 	}
 	reporting := &progressConn{conn, progress}
 	client := tls.Client(reporting, p.dialer.tlsConfig(&c.keys))
@@ -60,6 +63,7 @@ func dialTCP(ctx context.Context, p *Peer, carrier Carrier, conn *socket.TCP, pr
 		conn.Reset()
 		return nil, unprovenError{err}
 	}
+
 	c.Conn, reporting.progress = client, nil
 	return c, nil
 }
@@ -81,7 +85,7 @@ func (c *progressConn) Read(b []byte) (int, error) {
 func (c *tcpConn) open(ctx context.Context, h header) (*Lane, error) {
 	stop := context.AfterFunc(ctx, c.tcp.Reset)
 	err := c.request(h)
-	if !stop() {
+	if !stop() { // ctx has ended, which resets the connection.
 		return nil, ctx.Err()
 	}
 	if err != nil {
@@ -99,6 +103,7 @@ func (c *tcpConn) request(h header) error {
 	if _, err := c.Write(appendHeader(b, h)); err != nil {
 		return err
 	}
+
 	if p := c.peer; c.carrier == Plain {
 		var claimed Fingerprint
 		if _, err := io.ReadFull(c, claimed[:]); err != nil {
@@ -112,10 +117,12 @@ func (c *tcpConn) request(h header) error {
 			return ReasonKey
 		}
 	}
+
 	var answer [answerLen]byte
 	if _, err := io.ReadFull(c, answer[:]); err != nil {
 		return fmt.Errorf("read the answer: %w", err)
 	}
+
 	if answer[1]&windowFlag != 0 {
 		c.window = decodeWindow(answer[1])
 	} else if answer[0] == laneVersion && answer[1] != 0 {
@@ -128,27 +135,34 @@ func (c *tcpConn) request(h header) error {
 // resets the connection.
 func serveTCP(in *incoming, carrier Carrier, conn *socket.TCP) error {
 	defer context.AfterFunc(in.t.ctx, conn.Reset)()
+
 	c := &tcpConn{connInfo: connInfo{carrier: carrier, keys: keys{own: in.identity.Fingerprint}}, Conn: conn}
 	if err := c.authenticate(in); err != nil {
+		// An enrolment completes its handshake, but fails to authenticate as a peer.
 		if server, ok := c.Conn.(*tls.Conn); ok {
 			if key, ok := enrollingKey(server.ConnectionState()); ok {
 				return in.serveEnrolmentTLS(server, key)
 			}
 		}
+
 		if conn.BytesRead() == 0 { // It was a probe, which is not worth a log line.
 			in.table.Leave(in.entry, err)
 			return err
 		}
 		return c.reject(in.refuse(err))
 	}
+
 	conn.ChargeTo(&c.peer.account)
 	if !in.table.Leave(in.entry, nil) {
 		return admission.ErrBusy
 	}
+
 	c.start(conn, c.peer)
 	if err := c.peer.gate.expect(c); err != nil {
 		return err
 	}
+
+	// A client without a hint may be of an earlier release, which would take a window for a refusal.
 	var window byte
 	if in.hinted {
 		window = in.t.reconnectWindow()
@@ -170,12 +184,14 @@ func (c *tcpConn) authenticate(in *incoming) (err error) {
 	} else {
 		server := tls.Server(c.Conn, listenerTLS())
 		if err = server.HandshakeContext(context.WithValue(context.Background(), incomingKey{}, in)); err == nil {
-			c.Conn, c.keys.own = server, in.identity.Fingerprint // The ClientHello has chosen the key.
+			c.Conn = server
+			c.keys.own = in.identity.Fingerprint // The ClientHello has chosen the key.
 			c.keys.peer, err = identity.PeerFingerprint(server.ConnectionState())
 		} else if _, notTLS := errors.AsType[tls.RecordHeaderError](err); notTLS {
 			err = fmt.Errorf("%w: %w", ErrProtocol, err)
 		}
 	}
+
 	if err == nil {
 		c.peer, err = in.t.peerByKey(c.keys.peer)
 	}
@@ -188,6 +204,7 @@ func readPlain(r io.Reader, own Fingerprint) (claimed Fingerprint, err error) {
 	if _, err := io.ReadFull(r, b[:]); err != nil {
 		return claimed, err
 	}
+
 	n := copy(claimed[:], b[len(plainMagic):]) + len(plainMagic)
 	switch {
 	case string(b[:len(plainMagic)]) != plainMagic:
@@ -222,15 +239,18 @@ func (c *tcpConn) acceptLane(window byte) error {
 	if err != nil {
 		return err
 	}
+
 	if err := p.gate.admit(); err != nil {
 		return err
 	}
 	c.SetDeadline(time.Time{})
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err := p.gate.checkInbound(c, h); err != nil {
 		return err
 	}
+
 	l := c.newLane(h)
 	_, _ = l.stream.Write(c.answer(window)) // It fits the empty buffer, so it neither blocks nor fails.
 	if err := p.conns.install(c, h, l); err != nil {

@@ -59,6 +59,7 @@ func (m *tcpMonitor) postponeKeepalive() { m.setKeepalive(maxKeepalive, maxKeepa
 
 func (m *tcpMonitor) path() Path {
 	m.mu.Lock()
+
 	defer m.mu.Unlock()
 	path := m.last.Path
 	path.Receiving = time.Since(m.tcp.LastLargeRead()) < receivingTime
@@ -70,6 +71,7 @@ func (m *tcpMonitor) path() Path {
 func (m *tcpMonitor) writing() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	if !m.written {
 		m.written = true
 		if m.poll() {
@@ -81,6 +83,7 @@ func (m *tcpMonitor) writing() {
 func (m *tcpMonitor) observe() liveness.Conn {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	m.written = false
 	m.poll()
 	return m.last
@@ -89,6 +92,7 @@ func (m *tcpMonitor) observe() liveness.Conn {
 func (m *tcpMonitor) act(a liveness.Action) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	switch {
 	case a.Op == liveness.Suspend:
 		m.suspended = true
@@ -108,29 +112,35 @@ func (m *tcpMonitor) ping() {
 		repeat = maxKeepalive
 	}
 	m.setKeepalive(minKeepalive, repeat)
+
 	// The kernel holds the segment back until the connection has been idle for long enough.
 	m.await(m.pinged.Add(max(minKeepalive-m.pinged.Sub(m.last.Heard), 0)))
 }
 
 // poll updates the observation and reports whether the kernel has counters. The caller holds mu.
 func (m *tcpMonitor) poll() bool {
-	o, now := &m.last, time.Now()
+	o := &m.last
+	now := time.Now()
 	o.Sampled = now
 	info, ok := m.tcp.Info()
 	if !ok || info.Closed { // The kernel counts a reset like any answer.
 		return ok
 	}
+
 	if info.Received != m.received {
 		m.received = info.Received
 		m.heard(now)
 	}
+	// followFlight compares with the previous round trip, so it must run before Path is replaced.
 	m.followFlight(now, info.Unacked, info.RTT)
+
 	o.Path = Path{RTT: info.RTT, MinRTT: min(cmp.Or(o.Path.MinRTT, info.RTT), info.RTT), LatestRTT: info.RTT, RTTVar: info.RTT / 2}
 	o.Path.Loss = min(float64(info.Resent)/float64(max(info.DataSent, 1)), 1)
 	o.Path.InFlight = int(info.Unacked) * socket.MaxSegment
 	if info.RTT > 0 {
 		o.Path.Pace = int(min(float64(info.Cwnd)*socket.MaxSegment/info.RTT.Seconds(), math.MaxInt32))
 	}
+
 	m.blocked = info.ZeroWindow
 	if m.blocked {
 		o.Awaiting = time.Time{}
@@ -159,7 +169,10 @@ func (m *tcpMonitor) heard(now time.Time) {
 	if !o.Awaiting.IsZero() {
 		o.Survived = max(o.Survived, o.Awaiting.Sub(o.Heard))
 	}
-	o.Heard, o.Awaiting, m.suspended = now, time.Time{}, false
+
+	o.Heard = now
+	o.Awaiting = time.Time{}
+	m.suspended = false
 	if !m.pinged.IsZero() {
 		m.pinged = time.Time{}
 		m.postponeKeepalive()
@@ -172,6 +185,7 @@ func (m *tcpMonitor) await(from time.Time) {
 	if m.blocked {
 		return
 	}
+
 	if o.Awaiting.IsZero() {
 		o.Awaiting = from
 	}

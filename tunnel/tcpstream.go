@@ -63,9 +63,11 @@ func newTCPStream(ctx context.Context, m *tcpMonitor, rw net.Conn) *tcpStream {
 func (s *tcpStream) Read(p []byte) (int, error) {
 	s.reading.Lock()
 	defer s.reading.Unlock()
+
 	if s.isClosing() {
 		return 0, ErrClosed
 	}
+
 	n, err := s.rw.Read(p)
 	if err == io.EOF && s.wasReset() {
 		err = system.ECONNRESET
@@ -89,11 +91,13 @@ func (s *tcpStream) Write(p []byte) (n int, err error) {
 	limit := s.backlogLimit()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	var timer *time.Timer
 	for {
 		expired := !s.deadline.IsZero() && !time.Now().Before(s.deadline)
+		isHandedOver := n > 0 && n == len(p)
 		switch {
-		case n > 0 && n == len(p) && (s.err != nil || s.closing || expired):
+		case isHandedOver && (s.err != nil || s.closing || expired): // Only the wait for the backlog is cut short.
 			return n, nil
 		case s.err != nil:
 			return n, s.err
@@ -102,6 +106,7 @@ func (s *tcpStream) Write(p []byte) (n int, err error) {
 		case expired:
 			return n, os.ErrDeadlineExceeded
 		}
+
 		begun := n > 0 || len(s.buf)+s.sending <= limit
 		if k := min(len(p)-n, socket.MaxUnsent-len(s.buf)); k > 0 && begun {
 			s.buf = append(s.buf, p[n:n+k]...)
@@ -111,6 +116,7 @@ func (s *tcpStream) Write(p []byte) (n int, err error) {
 		if n == len(p) && len(s.buf)+s.sending <= limit {
 			return n, nil
 		}
+
 		s.waiting = true
 		var expiry <-chan time.Time
 		if !s.deadline.IsZero() {
@@ -122,6 +128,7 @@ func (s *tcpStream) Write(p []byte) (n int, err error) {
 			}
 			expiry = timer.C
 		}
+
 		changed := s.changed
 		s.mu.Unlock()
 		select {
@@ -134,7 +141,8 @@ func (s *tcpStream) Write(p []byte) (n int, err error) {
 
 func (s *tcpStream) wakeWriters() {
 	close(s.changed)
-	s.changed, s.waiting = make(chan struct{}), false
+	s.changed = make(chan struct{})
+	s.waiting = false
 }
 
 // pump sends the buffered data until the stream is closed or fails.
@@ -147,6 +155,7 @@ func (s *tcpStream) pump() {
 		closing, err := s.closing, s.err
 		s.wakeWriters()
 		s.mu.Unlock()
+
 		if err != nil {
 			return
 		}
@@ -154,6 +163,7 @@ func (s *tcpStream) pump() {
 			stop := context.AfterFunc(s.ctx, func() { s.tcp.SetDeadline(time.Now().Add(shutdownLinger)) })
 			defer stop()
 		}
+
 		if len(out) > 0 {
 			s.monitor.writing()
 			if err := s.send(out, closing); err != nil {
@@ -164,6 +174,7 @@ func (s *tcpStream) pump() {
 				return
 			}
 		}
+
 		if closing {
 			s.finish()
 			return
@@ -177,6 +188,7 @@ func (s *tcpStream) send(b []byte, closing bool) error {
 	if err == nil && !closing {
 		err = s.tcp.AwaitSent(max(s.backlogLimit(), socket.MaxSegment))
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.sending = 0
@@ -203,6 +215,7 @@ func (s *tcpStream) finish() {
 		tc.CloseWrite()
 	}
 	s.tcp.CloseWrite()
+
 	io.Copy(io.Discard, s.tcp)
 	s.stop(ErrClosed)
 	s.tcp.Close()
@@ -213,6 +226,7 @@ func (s *tcpStream) finish() {
 func (s *tcpStream) setDrainDeadline() {
 	s.reading.Lock()
 	defer s.reading.Unlock()
+
 	wait := s.lingerTime()
 	if s.ctx.Err() != nil {
 		wait = shutdownLinger
@@ -230,6 +244,7 @@ func (s *tcpStream) isClosing() bool {
 func (s *tcpStream) stop(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.err == nil {
 		s.err = err
 	}
@@ -242,6 +257,7 @@ func (s *tcpStream) stop(err error) {
 func (s *tcpStream) close(Reason) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.closing = true
 	s.tcp.SetReadDeadline(time.Now()) // This unblocks Read.
 	s.tcp.SetWriteDeadline(time.Now().Add(s.lingerTime()))
@@ -274,6 +290,7 @@ func (s *tcpStream) wasReset() bool {
 	if info, ok := s.tcp.Info(); ok {
 		return info.Closed
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.err != nil

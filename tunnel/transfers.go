@@ -19,6 +19,7 @@ func (l *Lane) EnableTransfers(streamOnly bool) {
 	if !ok {
 		return
 	}
+
 	c := l.conn.(*quicConn)
 	source := socket.FromSource(c.source())
 	t := transfer.New(transfer.Config{
@@ -32,6 +33,7 @@ func (l *Lane) EnableTransfers(streamOnly bool) {
 			}
 		},
 	})
+
 	l.peer.mu.Lock()
 	defer l.peer.mu.Unlock()
 	// A second stream would start at offset 0 with the same keys, and so repeat nonces.
@@ -45,7 +47,9 @@ func (l *Lane) EnableTransfers(streamOnly bool) {
 // when they congest the return path. Receipts themselves give the receiver no
 // RTT samples.
 func (c *quicConn) resample() {
-	if s := c.monitor.Snapshot(); s.Awaiting.IsZero() && time.Since(s.Sampled) > max(4*s.Path.MinRTT, resampleInterval) {
+	s := c.monitor.Snapshot()
+	needsSample := s.Awaiting.IsZero() && time.Since(s.Sampled) > max(4*s.Path.MinRTT, resampleInterval)
+	if needsSample {
 		c.ping()
 	}
 }
@@ -78,6 +82,7 @@ func (s *quicStream) Read(p []byte) (int, error) {
 	if t == nil {
 		return s.Stream.Read(p)
 	}
+
 	n, err := t.Read(p)
 	if errors.Is(err, transfer.ErrProtocol) {
 		s.abort(ReasonProtocol)

@@ -54,20 +54,25 @@ func New(cfg Config) (*Tunnel, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	t := &Tunnel{cfg: cfg, metered: cfg.Metered, meter: socket.NewMeter(), book: addrbook.Open(cfg.StateFile, cfg.Logger), handshakes: map[Carrier]*admission.Table{}}
 	t.peers = cfg.Registry
 	if t.peers == nil {
 		t.peers = new(registry.Registry[Fingerprint, *Peer])
 	}
-	t.keyring, t.started = admission.NewKeyring(), make(chan struct{})
+
+	t.keyring = admission.NewKeyring()
+	t.started = make(chan struct{})
 	t.refusals.Log = cfg.Logger
 	for _, c := range cfg.Carriers {
 		t.handshakes[c] = admission.NewTable(admission.DefaultLimits, t.peers.Len)
 	}
 	t.shedder = admission.NewShedder()
 	t.enrolments = admission.NewTable(enrolLimits, t.peers.Len)
+
 	rand.Read(t.instance[:])
 	t.ctx, t.cancel = context.WithCancel(context.Background())
+
 	if cfg.Listen != "" {
 		err = t.listen()
 	}
@@ -81,6 +86,7 @@ func New(cfg Config) (*Tunnel, error) {
 		t.Close()
 		return nil, err
 	}
+
 	t.spawn(func() { t.book.Run(t.ctx, func(name string) bool { return t.Peer(name) != nil }) })
 	if cfg.allows(Plain) {
 		cfg.Logger.Warn("the plain transport is in use: nothing is encrypted and peers are not authenticated; use it only inside another VPN")
@@ -92,9 +98,11 @@ func New(cfg Config) (*Tunnel, error) {
 func (t *Tunnel) Start() error {
 	t.reloading.Lock()
 	defer t.reloading.Unlock()
+
 	if t.isStarted() || t.ctx.Err() != nil {
 		return nil
 	}
+
 	if t.udp != nil {
 		if err := t.udp.start(t.identity.Load()); err != nil {
 			return err
@@ -104,6 +112,7 @@ func (t *Tunnel) Start() error {
 	if t.tcp != nil {
 		t.spawn(t.acceptTCP)
 	}
+
 	close(t.started)
 	return nil
 }
@@ -137,20 +146,26 @@ func (t *Tunnel) Close() error {
 	defer t.wg.Wait()
 	t.reloading.Lock()
 	defer t.reloading.Unlock()
+
 	if t.ctx.Err() != nil {
 		return nil
 	}
+
 	if t.tcp != nil {
 		t.tcp.Close()
 	}
+
+	// The peers close before the UDP socket does, because their QUIC connections send the reason through it.
 	var peers sync.WaitGroup
 	for _, p := range t.peers.All() {
 		peers.Go(func() { p.close(ReasonShutdown) })
 	}
 	peers.Wait()
+
 	t.spawning.Lock()
 	t.cancel()
 	t.spawning.Unlock()
+
 	if t.udp != nil {
 		t.udp.stop()
 		t.udp.socket.Close()

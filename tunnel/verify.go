@@ -23,12 +23,14 @@ func (t *Tunnel) Verify(ctx context.Context, peer PeerConfig) error {
 	if peer.Endpoint == "" || t.cfg.allows(Plain) {
 		return fmt.Errorf("%w: verifying peer %q needs an endpoint and an encrypted transport", ErrConfig, peer.Name)
 	}
+
 	id := t.identity.Load()
 	x := exchange{cfg: t.cfg, meter: t.meter, account: new(socket.Account), dialogue: verification{}}
 	x.cfg.Key = id.Key
 	if p := t.Peer(peer.Name); p != nil {
 		x.account = &p.account
 	}
+
 	x.tls = id.TLSConfig(func(cs tls.ConnectionState) error {
 		key, err := identity.PeerFingerprint(cs)
 		if err != nil {
@@ -37,6 +39,7 @@ func (t *Tunnel) Verify(ctx context.Context, peer PeerConfig) error {
 		return peer.checkKey(key)
 	})
 	x.tls.NextProtos = append(x.tls.NextProtos, admission.NewToken(id.Fingerprint, peer.Fingerprints[0]).String())
+
 	_, err := x.run(ctx, peer.Endpoint)
 	return err
 }
@@ -58,6 +61,7 @@ func (verification) overTLS(conn *tls.Conn) ([]byte, error) {
 	if err := conn.Handshake(); err != nil {
 		return nil, unprovenError{err}
 	}
+
 	_ = conn.CloseWrite() // The read reports a failure too, and prefers an alert.
 	_, err := conn.Read(make([]byte, 1))
 	if tcpAlert(err) != 0 {
