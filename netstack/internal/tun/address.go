@@ -25,19 +25,23 @@ func (t *Interface) checkAddresses() error {
 	if _, err := t.host.reload(); err != nil {
 		return fmt.Errorf("TUN interface: %w", err)
 	}
+
 	for _, a := range t.addresses {
 		if a.Addr().Is6() && isIPv6Disabled() {
 			return fmt.Errorf("TUN interface: address %s: %w on this host: %s", a, ErrNoIPv6, enableIPv6)
 		}
+
 		for i := range have {
 			if ip, ok := netip.AddrFromSlice(have[i].IP); ok && ip.Unmap() == a.Addr() && have[i].LinkIndex != t.index {
 				return fmt.Errorf("TUN interface: address %s: %w by interface %s: choose an unused address", a, ErrInUse, t.deviceName(have[i].LinkIndex))
 			}
 		}
+
 		for r := range t.host.within(a.Masked()) {
 			// Other routes inside the subnet are no conflict. A routing daemon may have learnt the tunnel
 			// addresses of sites from another hub.
-			if r.prefix == a.Masked() && !r.isSpare() || r.isConnected() {
+			takesSubnet := r.prefix == a.Masked() && !r.isSpare()
+			if takesSubnet || r.isConnected() {
 				return fmt.Errorf("TUN interface: address %s: %w", a, &OverlapError{Prefix: a.Masked(), Other: r.prefix, Device: t.deviceName(r.link)})
 			}
 		}
@@ -58,7 +62,8 @@ func (t *Interface) subnet(a netip.Prefix) route {
 	r := t.route(a.Masked())
 	r.protocol = unix.RTPROT_KERNEL
 	if a.Addr().Is4() {
-		r.metric, r.extra = 0, string(appendAttribute(nil, unix.RTA_PREFSRC, a.Addr().AsSlice()))
+		r.metric = 0
+		r.extra = string(appendAttribute(nil, unix.RTA_PREFSRC, a.Addr().AsSlice()))
 	} else {
 		r.metric = 256 // IP6_RT_PRIO_ADDRCONF
 	}
@@ -73,6 +78,7 @@ func (t *Interface) AddLocalAddress(a netip.Addr) error {
 	if t.closed {
 		return fmt.Errorf("TUN interface %s: %w", t.name, os.ErrClosed)
 	}
+
 	if err := t.addLocalAddress(a); err != nil {
 		return err
 	}

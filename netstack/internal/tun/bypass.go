@@ -46,6 +46,7 @@ func (b bypass) apply(exemptions []Exemption, isHostRoute func(route) bool) erro
 	if len(exemptions) == 0 {
 		return errors.Join(b.setRules(nil), b.setRoutes(listed, nil))
 	}
+
 	// If the host has no route, an unreachable default route stops the look-up from continuing in the main table.
 	wanted := []route{fallbackRoute(netip.PrefixFrom(netip.IPv4Unspecified(), 0), math.MaxInt32)}
 	if slices.ContainsFunc(listed, func(r route) bool { return r.prefix.Addr().Is6() }) {
@@ -56,6 +57,7 @@ func (b bypass) apply(exemptions []Exemption, isHostRoute func(route) bool) erro
 			wanted = append(wanted, r)
 		}
 	}
+
 	// A next hop must be reachable before a route can use it.
 	slices.SortStableFunc(wanted, func(x, y route) int { return cmp.Or(cmp.Compare(y.scope, x.scope), y.prefix.Bits()-x.prefix.Bits()) })
 	return errors.Join(b.setRoutes(listed, wanted), b.setRules(exemptions))
@@ -68,12 +70,14 @@ func (b bypass) setRoutes(listed, wanted []route) (first error) {
 		wanted[i].table, wanted[i].protocol = b.table, fallbackProtocol
 		missing[wanted[i]] = true
 	}
+
 	for _, r := range listed {
 		if r.table == b.table && !missing[r] {
 			first = cmp.Or(first, b.kernel.remove(r))
 		}
 		delete(missing, r)
 	}
+
 	for _, r := range wanted {
 		if !missing[r] {
 			continue
@@ -97,6 +101,7 @@ func (b bypass) setRules(exemptions []Exemption) (first error) {
 	if len(rules) > 0 {
 		rules = append(rules, b.inertRule())
 	}
+
 	wanted := make(map[string]bool)
 	for _, r := range rules {
 		switch err := b.handle.RuleAdd(r); {
@@ -106,13 +111,14 @@ func (b bypass) setRules(exemptions []Exemption) (first error) {
 			first = cmp.Or(first, fmt.Errorf("adding a policy rule: %w: %w", err, errNoPortRules))
 		}
 	}
+
 	listed, err := b.handle.RuleList(netlink.FAMILY_ALL)
 	for _, r := range listed {
 		if r.Table != int(b.table) || wanted[selectorOf(&r)] {
 			continue
 		}
 		first = cmp.Or(first, b.handle.RuleDel(&r))
-		if r.IPProto == 0 {
+		if r.IPProto == 0 { // Every rule was added with a protocol, so the kernel has ignored that selector.
 			first = errNoPortRules
 		}
 	}
@@ -125,8 +131,12 @@ func (b bypass) rules(e Exemption) (rules []*netlink.Rule) {
 		if a := cmp.Or(e.Remote.Addr(), e.Local.Addr()); a.IsValid() && family(a) != f {
 			continue
 		}
+
 		r := netlink.NewRule()
-		r.Family, r.Table, r.Priority, r.IPProto = f, int(b.table), bypassPriority, ruleProtocol(e.Proto)
+		r.Family = f
+		r.Table = int(b.table)
+		r.Priority = bypassPriority
+		r.IPProto = ruleProtocol(e.Proto)
 		r.IifName = "lo" // This excludes forwarded packets.
 		r.Src, r.Sport = selectEnd(e.Local)
 		r.Dst, r.Dport = selectEnd(e.Remote)
@@ -164,11 +174,14 @@ func selectorOf(r *netlink.Rule) string {
 // dropStaleBypasses removes the rules and tables that crashed gateways have left in the calling
 // thread's network namespace.
 func dropStaleBypasses(kernel *routeSocket, listed []route) (all error) {
-	handle, seen := new(netlink.Handle), make(map[uint32]bool)
+	handle := new(netlink.Handle)
+	seen := make(map[uint32]bool)
 	for _, r := range listed {
-		if r.table <= bypassTables || r.protocol != fallbackProtocol || seen[r.table] {
+		isBypassRoute := r.table > bypassTables && r.protocol == fallbackProtocol
+		if !isBypassRoute || seen[r.table] {
 			continue
 		}
+
 		seen[r.table] = true
 		if _, err := handle.LinkByIndex(int(r.table - bypassTables)); errors.As(err, &netlink.LinkNotFoundError{}) {
 			all = errors.Join(all, bypass{handle, kernel, r.table}.apply(nil, nil))

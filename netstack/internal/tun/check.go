@@ -18,6 +18,8 @@ func Check(cfg Config, plan Plan) (warnings []error, err error) {
 		return nil, err
 	}
 	defer t.Close()
+
+	// With the old interface's index, its name, addresses and routes do not count as conflicts.
 	if plan.Replaces != "" {
 		if old, err := t.handle.LinkByName(plan.Replaces); err == nil {
 			t.index = old.Attrs().Index
@@ -26,6 +28,7 @@ func Check(cfg Config, plan Plan) (warnings []error, err error) {
 	if err := t.checkHost(cfg.Name); err != nil {
 		return nil, err
 	}
+
 	for i, p := range slices.Concat(plan.Routes, plan.Optional) {
 		if err := t.checkRoute(p); err != nil && i < len(plan.Routes) {
 			return nil, err
@@ -35,11 +38,13 @@ func Check(cfg Config, plan Plan) (warnings []error, err error) {
 			warnings = append(warnings, t.overlapError(p, other))
 		}
 	}
+
 	fd, err := openClone()
 	if err != nil {
 		return warnings, err
 	}
 	unix.Close(fd)
+
 	// The kernel checks the capability before it looks for the route, which cannot exist.
 	if t.kernel.remove(route{prefix: netip.PrefixFrom(netip.IPv4Unspecified(), 32), table: bypassTables, protocol: fallbackProtocol}) == unix.EPERM {
 		return warnings, errNotPermitted("TUN interface", unix.EPERM)

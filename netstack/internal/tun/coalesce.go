@@ -36,6 +36,7 @@ func splittable(packets [][]byte) int {
 	if !ok || first[at+13] != flagACK {
 		return 1
 	}
+
 	options := at + int(first[at+12]>>4)*4
 	size := len(first) - options
 	total := len(first)
@@ -45,12 +46,15 @@ func splittable(packets [][]byte) int {
 		if !ok || pAt != at || !sameHeaders(first, p, at, options, n+1) {
 			return n + 1
 		}
+
 		payload := len(p) - options
 		total += payload
 		seq += uint32(size)
 		if payload > size || total > packet.MaxSize || binary.BigEndian.Uint32(p[at+4:]) != seq {
 			return n + 1
 		}
+
+		// A short segment or one with PSH can be joined, but only as the last.
 		if payload < size || p[at+13] != flagACK {
 			return n + 2
 		}
@@ -65,6 +69,8 @@ func sameHeaders(first, p []byte, at, options, number int) bool {
 	if len(p) <= options {
 		return false
 	}
+
+	// The comparisons skip the IP length and checksum, which the kernel recomputes.
 	if first[0]>>4 == 4 {
 		id := binary.BigEndian.Uint16(first[4:]) + uint16(number)
 		if !bytes.Equal(first[0:2], p[0:2]) || binary.BigEndian.Uint16(p[4:]) != id ||
@@ -74,6 +80,7 @@ func sameHeaders(first, p []byte, at, options, number int) bool {
 	} else if !bytes.Equal(first[0:4], p[0:4]) || !bytes.Equal(first[6:40], p[6:40]) {
 		return false
 	}
+
 	a, b := first[at:options], p[at:options]
 	return bytes.Equal(a[0:4], b[0:4]) && // ports
 		bytes.Equal(a[8:13], b[8:13]) && // acknowledgement, data offset, reserved bits
@@ -104,6 +111,7 @@ func segmentStart(p []byte) (at int, ok bool) {
 	default:
 		return 0, false
 	}
+
 	header := int(p[at+12]>>4) * 4
 	sum := binary.BigEndian.Uint16(p[at+16:])
 	return at, header >= minTCP && at+header < len(p) && sum != 0 && sum != 0xFFFF

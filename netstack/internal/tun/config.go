@@ -75,6 +75,7 @@ func KernelPrefixes(prefixes ...netip.Prefix) (parts []netip.Prefix) {
 			parts = append(parts, p)
 			continue
 		}
+
 		b := p.Addr().AsSlice()
 		b[0] = 0x80
 		upper, _ := netip.AddrFromSlice(b)

@@ -26,6 +26,7 @@ func (d Detour) String() string {
 	if d.In != "" {
 		packets = fmt.Sprintf("packets from %v on %s to %v", d.From, d.In, d.To)
 	}
+
 	if d.Out == "" {
 		return fmt.Sprintf("an ip rule overrides the route for %v: %s are discarded", d.Prefix, packets)
 	}

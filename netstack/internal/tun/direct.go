@@ -45,6 +45,7 @@ func (t *Interface) DialDirect(ctx context.Context, server netip.AddrPort) (net.
 	if err != nil {
 		return nil, err
 	}
+
 	if !isSteered {
 		return dialFrom(ctx, netip.AddrPortFrom(source, 0), server)
 	}
@@ -85,6 +86,7 @@ func (t *Interface) spareSource(server netip.AddrPort, source netip.Addr) (isSte
 	if t.closed {
 		return false, fmt.Errorf("TUN interface %s: %w", t.name, os.ErrClosed)
 	}
+
 	s := t.steered[server]
 	if !slices.ContainsFunc(s.sources, func(from netip.Prefix) bool { return from.Contains(source) }) {
 		return false, nil
@@ -92,6 +94,7 @@ func (t *Interface) spareSource(server netip.AddrPort, source netip.Addr) (isSte
 	if s.direct.spared == source {
 		return true, nil
 	}
+
 	s.direct.spared = source
 	return true, t.setDirectRules(server, s.direct)
 }
@@ -110,11 +113,13 @@ func (t *Interface) setDirectRules(server netip.AddrPort, direct directRules) er
 func (s steered) with(direct directRules, server netip.AddrPort) steered {
 	s.direct = direct
 	s.rules = slices.DeleteFunc(slices.Clone(s.rules), func(r steeringRule) bool { return r.action != actionSteer })
+
 	add := func(r steeringRule) {
 		r.table, r.to = s.route.table, server.Addr()
 		s.rules = append(s.rules, r)
 	}
 	only := func(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, a.BitLen()) }
+
 	if direct != (directRules{}) {
 		add(steeringRule{action: actionLand})
 	}

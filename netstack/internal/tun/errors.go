@@ -34,6 +34,7 @@ func (e *OverlapError) Error() string {
 	if e.Device != "" {
 		by = "interface " + e.Device
 	}
+
 	if e.Prefix == e.Other && e.Onward {
 		return fmt.Sprintf(`route %s: %s already has this prefix; remove one of the two routes, or use the existing one unencrypted while the peer is down: set fallback = "plain" in [tun], with no metric or one below %d`, e.Prefix, by, e.Metric)
 	}

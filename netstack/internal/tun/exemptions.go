@@ -69,7 +69,7 @@ func (t *Interface) Covers(a netip.Addr) bool {
 func (t *Interface) covers(a netip.Addr) bool {
 	for bits := range a.BitLen() + 1 {
 		if p, _ := a.Prefix(bits); t.routes[p].added || t.held[p] {
-			return !a.IsLoopback()
+			return !a.IsLoopback() // The local table takes loopback addresses before any route of the interface.
 		}
 	}
 	return false
@@ -83,6 +83,7 @@ func (t *Interface) Looped(h *ip.Header, isOwn func(netip.Addr) bool) bool {
 	if guarded == nil {
 		return false
 	}
+
 	matches := func(end netip.AddrPort, a netip.Addr, port uint16) bool {
 		return (end.Port() == 0 || end.Port() == port) && (!end.Addr().IsValid() || end.Addr() == a)
 	}
@@ -112,9 +113,12 @@ func (x *exemptions) add(e Exemption, covered bool) (changed bool) {
 		if slices.Contains(same, e) {
 			break
 		}
+
 		x.dormantCount++
 		if x.dormantCount > maxDormant {
-			x.dormant, x.dormantCount, same = new(prefixtable.Table[[]Exemption]), 1, nil
+			x.dormant = new(prefixtable.Table[[]Exemption])
+			x.dormantCount = 1
+			same = nil
 		}
 		x.dormant.Insert(host, append(same, e))
 	}
@@ -149,15 +153,18 @@ func (t *Interface) updateBypass() {
 	if !x.roaming.Load() {
 		needed = x.covered
 	}
-	if t.closed || len(needed) == 0 && !x.inUse.Load() {
+
+	staysUnused := len(needed) == 0 && !x.inUse.Load()
+	if t.closed || staysUnused {
 		return
 	}
+
 	x.inUse.Store(true)
 	x.err = t.bypass.apply(needed, t.isHostRoute)
 	if x.err != nil {
 		x.err = fmt.Errorf("cannot route the tunnel's own packets around %s: %w", t.name, x.err)
 	}
-	x.inUse.Store(len(needed) > 0 || x.err != nil)
+	x.inUse.Store(len(needed) > 0 || x.err != nil) // A failed update may have left rules behind.
 }
 
 // keepBypass updates the bypass whenever the host's routes change, until done is closed. It uses at most a tenth
@@ -174,6 +181,7 @@ func (t *Interface) keepBypass(done <-chan struct{}) {
 		case <-done:
 			return
 		}
+
 		t.routing.Lock()
 		began := time.Now()
 		t.updateBypass()

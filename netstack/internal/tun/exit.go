@@ -60,6 +60,7 @@ func (t *Interface) DialDirectFor(ctx context.Context, client, server netip.Addr
 func (t *Interface) prepareExit(client, server netip.AddrPort) (source netip.Addr, ports portRange, err error) {
 	t.routing.Lock()
 	defer t.routing.Unlock()
+
 	s, isSteered := t.steered[server]
 	switch {
 	case t.closed:
@@ -69,10 +70,12 @@ func (t *Interface) prepareExit(client, server netip.AddrPort) (source netip.Add
 	case s.direct.isExit(client): // The exit's table has lost its route, so the gateway's own SYN has been steered.
 		return source, ports, unix.ENETUNREACH
 	}
+
 	e, err := t.findExit(client.Addr(), server)
 	if err != nil || e == (exit{}) {
 		return source, ports, err
 	}
+
 	index, err := t.addExit(server, e)
 	if err != nil {
 		return source, ports, err
@@ -83,20 +86,24 @@ func (t *Interface) prepareExit(client, server netip.AddrPort) (source netip.Add
 
 // findExit compares a client's route to a server with that of the host.
 func (t *Interface) findExit(client netip.Addr, server netip.AddrPort) (exit, error) {
+	// The route back to the client gives the interface on which its packets arrive, and the host's address there.
 	back, err := t.kernel.lookUp(client, flow{proto: unix.IPPROTO_TCP})
 	if err != nil || back.kind == unix.RTN_LOCAL {
 		return exit{}, err
 	}
+
 	if direct := t.steered[server].direct; !direct.sparesLookUps {
 		direct.sparesLookUps = true
 		if err := t.setDirectRules(server, direct); err != nil {
 			return exit{}, err
 		}
 	}
+
 	wanted, err := t.unsteeredRoute(client, back.link, server)
 	if err != nil || t.isOwnRoute(wanted, server) {
 		return exit{}, err
 	}
+
 	if !back.source().IsValid() {
 		return exit{}, unix.EADDRNOTAVAIL
 	}
@@ -115,6 +122,7 @@ func (t *Interface) isOwnRoute(r route, server netip.AddrPort) bool {
 	if err != nil {
 		return false
 	}
+
 	own, err := t.unsteeredRoute(source, 0, server)
 	return err == nil && own.link == r.link && (own.table == r.table || own.nextHop() == r.nextHop())
 }
@@ -125,10 +133,12 @@ func (t *Interface) addExit(server netip.AddrPort, e exit) (index int, err error
 	if index := slices.Index(direct.exits[:], e); index >= 0 {
 		return index, nil
 	}
+
 	index = slices.IndexFunc(direct.exits[:], func(old exit) bool { return old == exit{} || !t.isLocal(old.source) })
 	if index < 0 {
 		return 0, errTooManyExits
 	}
+
 	direct.exits[index] = e
 	return index, t.setDirectRules(server, direct)
 }

@@ -30,6 +30,7 @@ func PutFallbacks(metric uint32, prefixes []netip.Prefix) error {
 		return err
 	}
 	defer kernel.close()
+
 	for _, p := range KernelPrefixes(prefixes...) {
 		err := kernel.add(fallbackRoute(p, metric), unix.NLM_F_EXCL)
 		switch {
@@ -52,16 +53,19 @@ func DropFallbacks(metric uint32, keep []netip.Prefix) (dropped []netip.Prefix, 
 		return nil, err
 	}
 	defer kernel.close()
+
 	kept := make(map[netip.Prefix]bool)
 	for _, p := range KernelPrefixes(keep...) {
 		kept[p] = true
 	}
+
 	routes, err := kernel.list()
 	if err != nil {
 		return nil, err
 	}
 	for _, r := range routes {
-		if r.table != unix.RT_TABLE_MAIN || !r.isFallback() || (r.metric == metric) == kept[r.prefix] {
+		isStale := (r.metric == metric) != kept[r.prefix]
+		if r.table != unix.RT_TABLE_MAIN || !r.isFallback() || !isStale {
 			continue
 		}
 		if err := kernel.remove(r); err != nil {
@@ -69,6 +73,7 @@ func DropFallbacks(metric uint32, keep []netip.Prefix) (dropped []netip.Prefix, 
 		}
 		dropped = append(dropped, r.prefix)
 	}
+
 	return dropped, errors.Join(dropStaleBypasses(kernel, routes), dropStaleSteering(kernel))
 }
 
@@ -80,6 +85,7 @@ func (t *Interface) Fallbacks() (all []netip.Prefix, err error) {
 	if t.closed {
 		return nil, fmt.Errorf("TUN interface %s: %w", t.name, os.ErrClosed)
 	}
+
 	routes, err := t.kernel.list()
 	for _, r := range routes {
 		if r.table == unix.RT_TABLE_MAIN && r.isFallback() && r.metric == t.fallback {
@@ -100,12 +106,14 @@ func (t *Interface) Refuse(p netip.Prefix) error {
 	case t.closed:
 		return fmt.Errorf("fallback route %s: TUN interface %s: %w", p, t.name, os.ErrClosed)
 	}
+
 	if err := t.host.update(); err != nil {
 		return fmt.Errorf("fallback route %s: %w", p, err)
 	}
 	if t.exempt.cover(p, t.host.isSupernet(p)) {
 		t.updateBypass()
 	}
+
 	if _, err := t.putFallback(p); err != nil {
 		return err
 	}
@@ -120,6 +128,7 @@ func (t *Interface) Release(p netip.Prefix) error {
 	if t.closed {
 		return fmt.Errorf("fallback route %s: TUN interface %s: %w", p, t.name, os.ErrClosed)
 	}
+
 	if !t.stateOf(p).added {
 		if err := t.dropFallback(p); err != nil {
 			return err
@@ -141,6 +150,7 @@ func (t *Interface) SetFallback(metric uint32) (all error) {
 	if t.closed {
 		return fmt.Errorf("TUN interface %s: %w", t.name, os.ErrClosed)
 	}
+
 	old := t.fallback
 	t.fallback = metric
 	for _, p := range slices.AppendSeq(KernelPrefixes(t.sortedRoutes()...), maps.Keys(t.held)) {
@@ -158,6 +168,7 @@ func (t *Interface) putFallback(p netip.Prefix) (added bool, err error) {
 	if t.fallback == 0 {
 		return false, nil
 	}
+
 	err = t.putRoute(fallbackRoute(p, t.fallback))
 	if errors.Is(err, unix.EEXIST) {
 		return false, nil

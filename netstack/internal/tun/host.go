@@ -39,6 +39,7 @@ func OpenHost(except *Interface) (*Host, error) {
 		kernel.close()
 		return nil, fmt.Errorf("reading the host's routes: netlink: %w", err)
 	}
+
 	h := &Host{kernel: kernel, events: events, closed: make(chan struct{})}
 	if except != nil {
 		h.except = except.index
@@ -54,13 +55,15 @@ func (h *Host) Networks() (n HostNetworks, err error) {
 	if h.kernel == nil {
 		return n, errors.New("reading the host's routes: the netlink socket is closed")
 	}
+
 	routes, err := h.kernel.list()
 	for _, r := range routes {
+		isIgnored := h.except != 0 && r.link == h.except
 		switch {
 		case r.prefix.Bits() < defaultBits:
 		case r.kind == unix.RTN_LOCAL, r.kind == unix.RTN_BROADCAST, r.kind == unix.RTN_ANYCAST:
 			n.Own = append(n.Own, r.prefix)
-		case r.kind == unix.RTN_UNICAST && r.table == unix.RT_TABLE_MAIN && (h.except == 0 || r.link != h.except):
+		case r.kind == unix.RTN_UNICAST && r.table == unix.RT_TABLE_MAIN && !isIgnored:
 			n.Routed = append(n.Routed, r.prefix)
 		}
 	}
@@ -72,7 +75,9 @@ func (h *Host) Networks() (n HostNetworks, err error) {
 func (h *Host) Watch(changed func(HostNetworks)) {
 	events := make(chan struct{}, 1)
 	go watchNetlink(h.events, events, nil)
+
 	for range events {
+		// A failed listing is repeated, because no further event may come.
 		for again := true; again; {
 			began := time.Now()
 			n, err := h.Networks()
@@ -82,6 +87,7 @@ func (h *Host) Watch(changed func(HostNetworks)) {
 				changed(n)
 				rest = 9 * time.Since(began)
 			}
+
 			select {
 			case <-time.After(rest):
 			case <-h.closed:

@@ -36,6 +36,7 @@ func (*Host) Networks() (n HostNetworks, err error) {
 	if err != nil {
 		return n, fmt.Errorf("listing the host's addresses: %w", err)
 	}
+
 	for _, a := range addresses {
 		switch p, err := netip.ParsePrefix(a.String()); {
 		case err != nil:
@@ -58,7 +59,10 @@ func (h *Host) Watch(changed func(HostNetworks)) {
 		case <-h.closed:
 			return
 		}
-		if n, err := h.Networks(); err == nil && !(slices.Equal(n.Own, last.Own) && slices.Equal(n.Routed, last.Routed)) {
+
+		n, err := h.Networks()
+		isSame := slices.Equal(n.Own, last.Own) && slices.Equal(n.Routed, last.Routed)
+		if err == nil && !isSame {
 			last = HostNetworks{Own: slices.Clone(n.Own), Routed: slices.Clone(n.Routed)}
 			changed(n)
 		}

@@ -31,13 +31,15 @@ const maxChanges = 1 << 14
 
 // reload rebuilds the index and returns all of the kernel's routes.
 func (h *hostRoutes) reload() ([]route, error) {
-	h.events.pending(func(syscall.NetlinkMessage) {})
+	h.events.pending(func(syscall.NetlinkMessage) {}) // The listing supersedes the queued announcements.
 	routes, err := h.kernel.list()
 	if err != nil {
 		h.index = nil
 		return nil, err
 	}
-	h.index, h.changes = new(prefixtable.Table[[]route]), 0
+
+	h.index = new(prefixtable.Table[[]route])
+	h.changes = 0
 	for _, r := range routes {
 		h.insert(r)
 	}
@@ -55,6 +57,7 @@ func (h *hostRoutes) update() (err error) {
 			h.insert(r)
 		}
 	})
+
 	if !complete || h.changes > maxChanges {
 		_, err = h.reload()
 	}
@@ -85,8 +88,9 @@ func (h *hostRoutes) findCurrent(p netip.Prefix, matches func(route) bool) (r ro
 	if err := h.update(); err != nil {
 		return r, false, err
 	}
+
 	r, found = h.find(p, matches)
-	if found && h.changes > 0 {
+	if found && h.changes > 0 { // The route may have been deleted since the last listing.
 		if _, err := h.reload(); err != nil {
 			return r, false, err
 		}

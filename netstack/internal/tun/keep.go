@@ -32,9 +32,11 @@ func (t *Interface) Keep(report func(Repair)) {
 		}
 		return t.concerns(m)
 	})
+
 	done := make(chan struct{})
 	defer close(done)
 	go t.keepBypass(done)
+
 	var backoff backoff
 	var last error
 	timer := time.NewTimer(0) // Something may have changed already.
@@ -46,6 +48,7 @@ func (t *Interface) Keep(report func(Repair)) {
 			timer.Reset(backoff.delay(time.Now()))
 		}
 	}
+
 	for {
 		select {
 		case _, ok := <-changed:
@@ -64,8 +67,10 @@ func (t *Interface) Keep(report func(Repair)) {
 				last = nil
 				continue
 			}
+
 			backoff.repaired(now)
-			if len(repaired) > 0 || last == nil || err.Error() != last.Error() { // A repeated error is not reported.
+			isRepeatedError := len(repaired) == 0 && last != nil && err.Error() == last.Error()
+			if !isRepeatedError {
 				report(Repair{repaired, err, backoff.pause})
 			}
 			last = err
@@ -156,9 +161,10 @@ func (t *Interface) concernsBypass(m syscall.NetlinkMessage) bool {
 	if !t.exempt.inUse.Load() {
 		return false
 	}
+
 	switch m.Header.Type {
 	case unix.RTM_NEWROUTE, unix.RTM_DELROUTE:
-		return m.Header.Pid != t.bypass.kernel.port
+		return m.Header.Pid != t.bypass.kernel.port // The bypass's own changes need no update.
 	case unix.RTM_NEWRULE:
 		return false
 	case unix.RTM_DELRULE: // setRules itself deletes rules that the kernel does not support, and reacting to that would loop.
@@ -209,9 +215,11 @@ func (t *Interface) repair(faults []Fault, err error) (repaired []Fault, _ error
 		}
 		repaired = append(repaired, f)
 	}
+
 	if err == nil {
 		return repaired, nil
 	}
+
 	// The kernel takes an interface down before it removes it, so an inspection can mistake the removal for a fault.
 	if _, missing := t.currentLink(); errors.Is(missing, ErrGone) {
 		_ = t.device.Close() // This unblocks Read even if the interface moved to another namespace.
@@ -239,10 +247,12 @@ func (t *Interface) inspect() (faults []Fault, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	up := link.Attrs().Flags&net.FlagUp != 0
 	if !up {
 		faults = append(faults, Fault{What: "the interface is down", repair: func() error { return t.handle.LinkSetUp(t.link) }})
 	}
+
 	have, err := t.handle.AddrList(t.link, netlink.FAMILY_ALL)
 	if err != nil {
 		return faults, fmt.Errorf("TUN interface %s: listing its addresses: %w", t.name, err)
@@ -255,17 +265,20 @@ func (t *Interface) inspect() (faults []Fault, err error) {
 			subnets = append(subnets, t.subnet(a))
 		}
 	}
+
 	for _, a := range t.locals {
 		if !slices.ContainsFunc(have, func(h netlink.Addr) bool { return h.IP.Equal(a.AsSlice()) }) {
 			faults = append(faults, Fault{What: fmt.Sprintf("address %s is missing", a), repair: func() error { return t.addLocalAddress(a) }})
 		}
 	}
+
 	if t.exempt.err != nil {
 		faults = append(faults, Fault{What: t.exempt.err.Error()})
 	}
 	if detours := t.policy.current(); detours != "" {
 		faults = append(faults, Fault{What: detours})
 	}
+
 	more, err := t.inspectRoutes(append(subnets, t.neighbours...))
 	steering, steeringErr := t.inspectSteering()
 	return slices.Concat(faults, more, steering), errors.Join(err, steeringErr)
@@ -277,6 +290,7 @@ func (t *Interface) inspectRoutes(subnets []route) (faults []Fault, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("TUN interface %s: %w", t.name, err)
 	}
+
 	// The position of a route decides between equal metrics.
 	position := make(map[routeKey]int, len(listed))
 	for i, r := range listed {
@@ -287,14 +301,16 @@ func (t *Interface) inspectRoutes(subnets []route) (faults []Fault, err error) {
 			faults = append(faults, Fault{Route: p, What: fmt.Sprintf("%s %s is missing", what, r.prefix), repair: func() error { return t.putRoute(r) }})
 		}
 	}
+
 	for _, r := range subnets {
 		require(netip.Prefix{}, "route", r)
 	}
 	for p := range t.held {
-		if t.fallback != 0 && !t.stateOf(p).added {
+		if t.fallback != 0 && !t.stateOf(p).added { // The next loop checks the added routes.
 			require(p, "fallback route", fallbackRoute(p, t.fallback))
 		}
 	}
+
 	for _, p := range t.sortedRoutes() {
 		state := t.routes[p]
 		for _, part := range KernelPrefixes(p) {
@@ -307,9 +323,11 @@ func (t *Interface) inspectRoutes(subnets []route) (faults []Fault, err error) {
 			if t.fallback != 0 {
 				require(p, "fallback route", fallbackRoute(part, t.fallback))
 			}
+
 			other, found := t.host.find(part, func(r route) bool {
 				if at := position[own.key()]; at != 0 {
-					return position[r.key()] < at || r.metric == own.metric && !t.standby
+					isTied := r.metric == own.metric && !t.standby
+					return position[r.key()] < at || isTied
 				}
 				return t.conflicts(r)
 			})

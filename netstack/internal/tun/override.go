@@ -23,6 +23,7 @@ func (t *Interface) Overridden(server netip.AddrPort) (clients []netip.Prefix, e
 	if t.closed {
 		return nil, fmt.Errorf("TUN interface %s: %w", t.name, os.ErrClosed)
 	}
+
 	rules, err := t.handle.RuleList(family(server.Addr()))
 	if err != nil {
 		return nil, fmt.Errorf("listing the host's rules: %w", err)
@@ -33,6 +34,7 @@ func (t *Interface) Overridden(server netip.AddrPort) (clients []netip.Prefix, e
 	if len(rules) == 0 {
 		return nil, nil
 	}
+
 	if err := t.host.update(); err != nil {
 		return nil, err
 	}
@@ -46,6 +48,7 @@ func (t *Interface) Overridden(server netip.AddrPort) (clients []netip.Prefix, e
 	if len(clients) == 0 {
 		return nil, nil
 	}
+
 	// The packets also miss the interface while its own rules wait for their repair.
 	if faults, err := t.inspectSteering(); err != nil || len(faults) > 0 {
 		return nil, err
@@ -64,6 +67,7 @@ func (t *Interface) partsOf(source netip.Prefix, rules []netlink.Rule) []netip.P
 			parts = append(parts, from)
 		}
 	}
+
 	slices.SortFunc(parts, netip.Prefix.Compare)
 	return slices.Compact(parts)
 }
@@ -73,7 +77,8 @@ func (t *Interface) missesInterface(clients netip.Prefix, server netip.AddrPort)
 	for _, f := range t.sampleFlows(clients, server.Port()) {
 		r, err := t.kernel.lookUp(server.Addr(), f)
 		isRejected := err == unix.EACCES || err == unix.ENETUNREACH // The other errors need not come from a rule.
-		misses = isRejected || err == nil && r.link != t.index
+		isDiverted := err == nil && r.link != t.index
+		misses = isRejected || isDiverted
 		if !misses {
 			break
 		}
@@ -83,11 +88,13 @@ func (t *Interface) missesInterface(clients netip.Prefix, server netip.AddrPort)
 
 // sampleFlows returns some flows from the clients to a port. An address of the interface stands for the host's programs.
 func (t *Interface) sampleFlows(clients netip.Prefix, port uint16) (flows []flow) {
-	if clients.IsSingleIP() && slices.ContainsFunc(t.addresses, func(own netip.Prefix) bool { return own.Addr() == clients.Addr() }) {
+	isClient := func(own netip.Prefix) bool { return own.Addr() == clients.Addr() }
+	if clients.IsSingleIP() && slices.ContainsFunc(t.addresses, isClient) {
 		return []flow{{proto: unix.IPPROTO_TCP, port: port}}
 	}
+
 	for _, from := range samples(clients) {
-		if t.isLocal(from) {
+		if t.isLocal(from) { // A forwarded packet cannot come from the host's own address.
 			from = from.Next()
 		}
 		back, err := t.kernel.lookUp(from, flow{proto: unix.IPPROTO_TCP})

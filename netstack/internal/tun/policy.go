@@ -29,10 +29,13 @@ func FindDetours(name string, prefixes []netip.Prefix) (found []Detour, untested
 		return nil, false, err
 	}
 	defer kernel.close()
-	handle, index := new(netlink.Handle), noLink
+
+	handle := new(netlink.Handle)
+	index := noLink
 	if link, err := handle.LinkByName(name); err == nil {
 		index = link.Attrs().Index
 	}
+
 	p, err := readPolicy(kernel, handle, index)
 	if err != nil {
 		return nil, false, err
@@ -73,9 +76,11 @@ type flow struct {
 func readPolicy(kernel *routeSocket, handle *netlink.Handle, index int) (*policy, error) {
 	p := &policy{kernel: kernel, index: index, names: make(map[int]string)}
 	rules, err := handle.RuleList(netlink.FAMILY_ALL)
-	if err != nil && !errors.Is(err, unix.EOPNOTSUPP) && !errors.Is(err, unix.EAFNOSUPPORT) { // A kernel may lack policy routing.
+	lacksPolicyRouting := errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EAFNOSUPPORT)
+	if err != nil && !lacksPolicyRouting {
 		return nil, fmt.Errorf("listing the host's rules: %w", err)
 	}
+
 	for _, r := range rules {
 		switch table := uint32(r.Table); {
 		case r.Family != netlink.FAMILY_V4 && r.Family != netlink.FAMILY_V6, isSteeringRule(r):
@@ -91,6 +96,7 @@ func readPolicy(kernel *routeSocket, handle *netlink.Handle, index int) (*policy
 	if len(p.foreign) == 0 {
 		return p, nil
 	}
+
 	links, err := handle.LinkList()
 	if err != nil {
 		return nil, fmt.Errorf("listing the host's interfaces: %w", err)
@@ -98,6 +104,7 @@ func readPolicy(kernel *routeSocket, handle *netlink.Handle, index int) (*policy
 	for _, l := range links {
 		p.names[l.Attrs().Index] = l.Attrs().Name
 	}
+
 	routes, err := kernel.list()
 	for _, r := range routes {
 		p.insert(r)
@@ -116,7 +123,8 @@ func (p *policy) insert(r route) {
 		if best, ok := p.main.Get(r.prefix); !ok || r.metric < best.metric {
 			p.main.Insert(r.prefix, r)
 		}
-		if r.kind == unix.RTN_UNICAST && r.link != 0 && r.link != p.index && r.prefix.Bits() >= defaultBits && r.prefix.Addr().IsGlobalUnicast() {
+		usesOtherLink := r.kind == unix.RTN_UNICAST && r.link != 0 && r.link != p.index
+		if usesOtherLink && r.prefix.Bits() >= defaultBits && r.prefix.Addr().IsGlobalUnicast() {
 			p.clientRoutes = append(p.clientRoutes, r)
 		}
 	default:
@@ -130,13 +138,16 @@ func (p *policy) flows(af int) (flows []flow) {
 	seen := make(map[flow]bool)
 	add := func(f flow) {
 		if !seen[f] {
-			seen[f], flows = true, append(flows, f)
+			seen[f] = true
+			flows = append(flows, f)
 		}
 	}
+
 	for _, rule := range p.foreign {
 		if rule.Family != af {
 			continue
 		}
+
 		f := flow{proto: unix.IPPROTO_TCP}
 		if rule.IPProto == ruleProtocol(unix.IPPROTO_UDP) {
 			f.proto = unix.IPPROTO_UDP
@@ -145,11 +156,13 @@ func (p *policy) flows(af int) (flows []flow) {
 			f.port = rule.Dport.Start
 		}
 		add(f)
+
 		for _, f.from = range p.ownAddresses {
 			if family(f.from) == af {
 				add(f)
 			}
 		}
+
 		source := prefixOfNet(rule.Src)
 		for _, r := range p.clientRoutes {
 			clients := r.prefix
@@ -157,7 +170,8 @@ func (p *policy) flows(af int) (flows []flow) {
 				clients = source
 			}
 			hosts := samples(clients)
-			if i := slices.IndexFunc(hosts, func(a netip.Addr) bool { return !p.local.Contains(a) }); i >= 0 && family(hosts[i]) == af {
+			i := slices.IndexFunc(hosts, func(a netip.Addr) bool { return !p.local.Contains(a) })
+			if i >= 0 && family(hosts[i]) == af {
 				f.from, f.in = hosts[i], r.link
 				add(f)
 			}
@@ -174,10 +188,12 @@ func (p *policy) detours(prefixes []netip.Prefix) (found []Detour, untested bool
 		if len(flows) == 0 {
 			continue
 		}
+
 		targets := p.targets(prefix)
 		untested = untested || len(targets) == 0
 		if d, ok := p.firstDetour(targets, flows); ok {
-			d.Prefix, d.Fix = prefix, p.fix(prefix)
+			d.Prefix = prefix
+			d.Fix = p.fix(prefix)
 			found = append(found, d)
 		}
 	}
@@ -194,9 +210,11 @@ func (p *policy) targets(prefix netip.Prefix) (targets []netip.Addr) {
 			targets = append(targets, samples(inner)[0])
 		}
 	}
+
 	return slices.DeleteFunc(targets, func(a netip.Addr) bool {
 		best, _ := p.main.Lookup(a)
-		return p.local.Contains(a) || !a.IsGlobalUnicast() || best.link != p.index && !best.isFallback()
+		isForTunnel := best.link == p.index || best.isFallback()
+		return p.local.Contains(a) || !a.IsGlobalUnicast() || !isForTunnel
 	})
 }
 
@@ -236,6 +254,7 @@ func (p *policy) fix(prefix netip.Prefix) string {
 			first = min(first, r.Priority)
 		}
 	}
+
 	add := fmt.Sprintf("%s rule add pref %d to %v", ip, max(first-1, 0), prefix)
 	if p.hasBypass || IsCatchAll(prefix) {
 		// The tunnel's own packets must still meet the bypass rules. The kernel skips a goto
@@ -251,10 +270,11 @@ func samples(p netip.Prefix) []netip.Addr {
 	if p.IsSingleIP() {
 		return []netip.Addr{low}
 	}
+
 	b := low.AsSlice()
 	b[p.Bits()/8] |= 0x80 >> (p.Bits() % 8)
 	high, _ := netip.AddrFromSlice(b)
-	if p.Bits() < low.BitLen()-1 {
+	if p.Bits() < low.BitLen()-1 { // The lowest address names the network, unless there are only two (RFC 3021).
 		low = low.Next()
 	}
 	return []netip.Addr{low, high}
@@ -275,6 +295,7 @@ func (s *routeSocket) lookUp(to netip.Addr, f flow) (r route, err error) {
 	if to.Is4() { // For IPv4, the kernel names the routing table of its answer only on request.
 		flags = unix.RTM_F_LOOKUP_TABLE
 	}
+
 	m := []byte{byte(family(to)), byte(to.BitLen()), byte(f.from.BitLen()), 0, 0, 0, 0, 0}
 	m = binary.NativeEndian.AppendUint32(m, flags)
 	m = appendAttribute(m, unix.RTA_DST, to.AsSlice())
@@ -287,6 +308,7 @@ func (s *routeSocket) lookUp(to netip.Addr, f flow) (r route, err error) {
 	if f.in != 0 {
 		m = appendUint32Attribute(m, unix.RTA_IIF, uint32(f.in))
 	}
+
 	err = s.request(unix.RTM_GETROUTE, unix.NLM_F_ACK, m, func(m []byte) { r, _ = parseRoute(m) })
 	if err == nil && r.discards() {
 		err = unix.EHOSTUNREACH

@@ -39,6 +39,7 @@ func (w *policyWatch) open() (err error) {
 func (w *policyWatch) close() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	w.kernel.close()
 	if w.handle != nil {
 		w.handle.Close()
@@ -68,6 +69,7 @@ func (t *Interface) WatchPolicy(ctx context.Context, report func(fault string)) 
 			w.fault.Store(&fault)
 			report(fault)
 		}
+
 		select {
 		case <-time.After(max(policyRest, 9*time.Since(began))):
 		case <-ctx.Done():
@@ -83,16 +85,19 @@ func (t *Interface) WatchPolicy(ctx context.Context, report func(fault string)) 
 
 // describeDetours describes the first detour and counts the others.
 func (t *Interface) describeDetours() (string, error) {
-	prefixes, w := t.Routes(), &t.policy
+	prefixes := t.Routes()
+	w := &t.policy
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.kernel == nil {
+	if w.kernel == nil { // The interface has been closed.
 		return w.current(), nil
 	}
+
 	p, err := readPolicy(w.kernel, w.handle, t.index)
 	if err != nil {
 		return "", err
 	}
+
 	switch found, _ := p.detours(prefixes); len(found) {
 	case 0:
 		return "", nil

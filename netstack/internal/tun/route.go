@@ -31,12 +31,15 @@ func parseRoute(m []byte) (r route, ok bool) {
 	if len(m) < unix.SizeofRtMsg || m[0] != unix.AF_INET && m[0] != unix.AF_INET6 {
 		return r, false
 	}
+
 	flags := uint32Of(m[8:])
 	r = route{sourceBits: m[2], tos: m[3], table: uint32(m[4]), protocol: m[5], scope: m[6], kind: m[7], onLink: flags&unix.RTNH_F_ONLINK != 0}
+	// A default route has no RTA_DST.
 	dst := netip.IPv4Unspecified()
 	if m[0] == unix.AF_INET6 {
 		dst = netip.IPv6Unspecified()
 	}
+
 	var extra []byte
 	for kind, value := range attributes(m[unix.SizeofRtMsg:]) {
 		switch kind {
@@ -62,7 +65,9 @@ func parseRoute(m []byte) (r route, ok bool) {
 			extra = appendAttribute(extra, kind, value)
 		}
 	}
-	r.prefix, r.extra = netip.PrefixFrom(dst, int(m[1])), string(extra)
+
+	r.prefix = netip.PrefixFrom(dst, int(m[1]))
+	r.extra = string(extra)
 	return r, r.prefix.IsValid() && flags&unix.RTM_F_CLONED == 0
 }
 
@@ -80,6 +85,7 @@ func (r route) message() []byte {
 	if r.onLink {
 		flags = unix.RTNH_F_ONLINK
 	}
+
 	m := []byte{byte(family(r.prefix.Addr())), byte(r.prefix.Bits()), r.sourceBits, r.tos, unix.RT_TABLE_UNSPEC, r.protocol, r.scope, r.kind}
 	m = binary.NativeEndian.AppendUint32(m, flags)
 	m = appendAttribute(m, unix.RTA_DST, r.prefix.Addr().AsSlice())

@@ -28,13 +28,17 @@ type routeState struct {
 func (t *Interface) AddRoute(p netip.Prefix) (err error) {
 	t.routing.Lock()
 	defer t.routing.Unlock()
+
 	state := routeState{added: true, installed: !t.standby}
 	if err := t.checkRoute(p); err != nil {
 		return err
 	}
+
+	// The bypass comes before the route, which would otherwise take the tunnel's own packets.
 	if t.exempt.cover(p, t.host.isSupernet(p)) {
 		t.updateBypass()
 	}
+
 	var created []route
 	defer func() {
 		if err != nil {
@@ -43,6 +47,7 @@ func (t *Interface) AddRoute(p netip.Prefix) (err error) {
 			}
 		}
 	}()
+
 	for _, part := range KernelPrefixes(p) {
 		// The fallback comes first, so that there is never a gap.
 		if isNew, err := t.putFallback(part); err != nil {
@@ -57,6 +62,7 @@ func (t *Interface) AddRoute(p netip.Prefix) (err error) {
 			created = append(created, t.route(part))
 		}
 	}
+
 	t.routes[p] = state
 	return nil
 }
@@ -69,6 +75,7 @@ func (t *Interface) AddNeighbour(a netip.Addr) error {
 	if t.closed {
 		return fmt.Errorf("TUN interface %s: %w", t.name, os.ErrClosed)
 	}
+
 	r := t.route(netip.PrefixFrom(a, a.BitLen()))
 	if err := t.putRoute(r); err != nil {
 		return err
@@ -88,6 +95,7 @@ func (t *Interface) checkRoute(p netip.Prefix) error {
 	case t.routes[p].added || slices.ContainsFunc(t.addresses, isSubnet):
 		return &OverlapError{Prefix: p, Other: p, Device: t.name}
 	}
+
 	for _, part := range KernelPrefixes(p) {
 		other, found, err := t.host.findCurrent(part, t.conflicts)
 		if err != nil {
@@ -117,9 +125,11 @@ func (t *Interface) overlapError(p netip.Prefix, other route) *OverlapError {
 func (t *Interface) DelRoute(p netip.Prefix) (all error) {
 	t.routing.Lock()
 	defer t.routing.Unlock()
+
 	if err := t.setInstalled(p, false); err != nil {
 		return err
 	}
+
 	delete(t.routes, p)
 	for _, part := range KernelPrefixes(p) {
 		if !t.needsFallback(part) {
@@ -156,16 +166,20 @@ func (t *Interface) setInstalled(p netip.Prefix, installed bool) (all error) {
 	if state.installed == installed {
 		return nil
 	}
+
 	change := t.dropRoute
 	if installed {
 		change = t.putRoute
 	}
+
+	// Without p, stateOf reports only what the other prefixes need.
 	delete(t.routes, p)
 	for _, part := range KernelPrefixes(p) {
 		if !t.stateOf(part).installed { // Otherwise another prefix needs the same kernel route.
 			all = errors.Join(all, change(t.route(part)))
 		}
 	}
+
 	state.installed = installed
 	t.routes[p] = state
 	if all != nil {
@@ -179,7 +193,8 @@ func (t *Interface) stateOf(part netip.Prefix) routeState {
 	state := t.routes[part]
 	if part.Bits() == 1 {
 		whole := t.routes[netip.PrefixFrom(part.Addr(), 0).Masked()]
-		state.added, state.installed = state.added || whole.added, state.installed || whole.installed
+		state.added = state.added || whole.added
+		state.installed = state.installed || whole.installed
 	}
 	return state
 }
@@ -197,10 +212,12 @@ func (t *Interface) sortedRoutes() []netip.Prefix {
 
 func (t *Interface) putRoute(r route) error {
 	defer signal(t.policy.stale) // Keep does not see the interface's own changes.
+
 	flags := uint16(unix.NLM_F_EXCL)
-	if t.standby {
+	if t.standby { // The host may have a route with the same metric, and this one must go before it.
 		flags = 0
 	}
+
 	switch err := t.kernel.add(r, flags); {
 	case errors.Is(err, unix.EPERM):
 		return errNotPermitted(fmt.Sprintf("route %s", r.prefix), err)

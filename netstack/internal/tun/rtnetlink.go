@@ -33,10 +33,12 @@ func openRouteSocket(groups ...uint) (*routeSocket, error) {
 	if err != nil {
 		return nil, fmt.Errorf("netlink: %w", err)
 	}
+
 	local := &unix.SockaddrNetlink{Family: unix.AF_NETLINK}
 	for _, group := range groups {
 		local.Groups |= 1 << (group - 1)
 	}
+
 	var bound unix.Sockaddr
 	if err = unix.Bind(fd, local); err == nil {
 		bound, err = unix.Getsockname(fd)
@@ -45,6 +47,7 @@ func openRouteSocket(groups ...uint) (*routeSocket, error) {
 		unix.Close(fd)
 		return nil, fmt.Errorf("netlink: %w", err)
 	}
+
 	return &routeSocket{fd: fd, port: bound.(*unix.SockaddrNetlink).Pid, buffer: make([]byte, maxDatagram)}, nil
 }
 
@@ -66,6 +69,7 @@ func (s *routeSocket) hideFrom(subscriber int) {
 		{Code: unix.BPF_RET | unix.BPF_K, K: 0},
 		{Code: unix.BPF_RET | unix.BPF_K, K: maxDatagram},
 	}
+
 	// Without the filter, the subscriber only does unnecessary work.
 	_ = unix.SetsockoptSockFprog(subscriber, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(program)), Filter: &program[0]})
 }
@@ -118,22 +122,24 @@ func (s *routeSocket) request(kind, flags uint16, body []byte, each func([]byte)
 	if err := s.send(append(b, body...)); err != nil {
 		return err
 	}
+
 	for {
 		messages, err := s.receive(0)
 		if err != nil {
 			return err
 		}
 		for _, m := range messages {
-			if m.Header.Seq != s.seq {
+			if m.Header.Seq != s.seq { // The message is left over from an earlier request.
 				continue
 			}
 			if m.Header.Flags&unix.NLM_F_DUMP_INTR != 0 {
 				result = netlink.ErrDumpInterrupted
 			}
+
 			switch {
 			case m.Header.Type != unix.NLMSG_DONE && m.Header.Type != unix.NLMSG_ERROR:
 				each(m.Data)
-			case uint32Of(m.Data) != 0:
+			case uint32Of(m.Data) != 0: // Both final messages start with a negated errno, or zero for success.
 				return unix.Errno(-int32(uint32Of(m.Data)))
 			default:
 				return result

@@ -79,6 +79,7 @@ func (r steeringRule) message() []byte {
 	if r.findsSource {
 		flags = unix.FIB_RULE_FIND_SADDR
 	}
+
 	kernel := kernelActions[r.action]
 	m := []byte{byte(family(r.to)), byte(r.to.BitLen()), byte(max(r.from.Bits(), 0)), 0, unix.RT_TABLE_UNSPEC, 0, 0, kernel.action}
 	m = binary.NativeEndian.AppendUint32(m, flags)
@@ -89,6 +90,7 @@ func (r steeringRule) message() []byte {
 	} else {
 		m = appendUint32Attribute(m, unix.FRA_TABLE, r.table)
 	}
+
 	m = appendAttribute(m, unix.FRA_DST, r.to.AsSlice())
 	if r.from.IsValid() {
 		m = appendAttribute(m, unix.FRA_SRC, r.from.Addr().AsSlice())
@@ -120,6 +122,7 @@ func parseSteeringRule(m []byte) (r steeringRule, ok bool) {
 	if len(m) < sizeofRuleHeader {
 		return r, false
 	}
+
 	for action, kernel := range kernelActions {
 		if kernel.action == m[7] {
 			r.action = ruleAction(action)
@@ -127,6 +130,7 @@ func parseSteeringRule(m []byte) (r steeringRule, ok bool) {
 		}
 	}
 	r.findsSource = uint32Of(m[8:])&unix.FIB_RULE_FIND_SADDR != 0
+
 	var group uint32
 	for kind, value := range attributes(m[sizeofRuleHeader:]) {
 		switch kind {
@@ -153,8 +157,12 @@ func parseSteeringRule(m []byte) (r steeringRule, ok bool) {
 			r.own = true
 		}
 	}
+
+	// The kernel has one action for actionSteer and actionExit, so the group tells them apart.
 	if iprule.IsSteeringTable(group) {
-		r.action, r.table, r.exitTable = actionExit, group, r.table
+		r.action = actionExit
+		r.exitTable = r.table
+		r.table = group
 	}
 	return r, iprule.IsSteeringTable(r.table) && r.to.IsValid()
 }

@@ -35,8 +35,12 @@ func (s *splitter) load(read []byte) bool {
 	if len(read) <= vnetHeader {
 		return false
 	}
+
 	field := func(at int) int { return int(binary.NativeEndian.Uint16(read[at:])) }
-	flags, kind, p := read[0], read[1], read[vnetHeader:]
+	flags := read[0]
+	kind := read[1]
+	p := read[vnetHeader:]
+
 	if kind == unix.VIRTIO_NET_HDR_GSO_NONE {
 		if flags&unix.VIRTIO_NET_HDR_F_NEEDS_CSUM != 0 {
 			start, at := field(6), field(8)
@@ -48,6 +52,7 @@ func (s *splitter) load(read []byte) bool {
 		s.rest = p
 		return true
 	}
+
 	s.size = field(4)
 	if s.size == 0 || s.ip.Parse(p) != nil {
 		return false
@@ -56,7 +61,9 @@ func (s *splitter) load(read []byte) bool {
 	if n == 0 || s.ip.Len+n >= len(p) {
 		return false
 	}
-	s.headers, s.rest = p[:s.ip.Len+n], p[s.ip.Len+n:]
+
+	s.headers = p[:s.ip.Len+n]
+	s.rest = p[s.ip.Len+n:]
 	return true
 }
 
@@ -86,6 +93,7 @@ func (s *splitter) next(dst []byte) int {
 		s.rest = nil
 		return n
 	}
+
 	n := min(s.size, len(s.rest))
 	p := append(append(dst[:0], s.headers...), s.rest[:n]...)
 	s.rest = s.rest[n:]
@@ -102,19 +110,22 @@ func (s *splitter) next(dst []byte) int {
 		header.IPv6(p).SetPayloadLength(uint16(len(p) - ip.MinIPv6))
 		addresses = p[8:ip.MinIPv6]
 	}
+
 	segment, at := p[s.ip.Len:], udpChecksumAt
 	if s.ip.Proto == ip.UDP {
 		header.UDP(segment).SetLength(uint16(len(segment)))
 	} else {
 		h := header.TCP(segment)
 		h.SetSequenceNumber(h.SequenceNumber() + uint32(s.pieces*s.size))
-		if s.more() {
+		if s.more() { // FIN and PSH belong only to the last piece.
 			h.SetFlags(uint8(h.Flags() &^ (header.TCPFlagFin | header.TCPFlagPsh)))
 		}
 		at = header.TCPChecksumOffset
 	}
+
 	checksum.Put(segment[at:], checksum.Checksum(addresses, checksum.Combine(uint16(s.ip.Proto), uint16(len(segment)))))
 	finishChecksum(segment, at)
+
 	s.pieces++
 	return len(p)
 }

@@ -44,6 +44,7 @@ func (t *Interface) CanSteer(server netip.Addr) error {
 	if t.steers[family(server)] {
 		return nil
 	}
+
 	inert := steeringRule{table: t.steeringTable(), to: netip.IPv6Loopback(), port: 1}
 	if server.Is4() {
 		inert.to = netip.AddrFrom4([4]byte{127, 0, 0, 1})
@@ -51,6 +52,7 @@ func (t *Interface) CanSteer(server netip.Addr) error {
 	if err := t.kernel.addRule(inert); err != nil {
 		return fmt.Errorf("%w: %w", errors.Unwrap(err), errNoSteering)
 	}
+
 	listed, err := t.kernel.steeringRules()
 	if err == nil && !slices.Contains(listed, inert) {
 		err = errNoSteering
@@ -68,11 +70,13 @@ func (t *Interface) Steer(server netip.AddrPort, sources []netip.Prefix, allOwn 
 	if t.closed {
 		return fmt.Errorf("TUN interface %s: %w", t.name, os.ErrClosed)
 	}
+
 	direct := t.steered[server].direct
 	delete(t.steered, server)
 	if len(sources) > 0 {
 		t.steered[server] = t.planSteering(server, sources, allOwn).with(direct, server)
 	}
+
 	err := t.applySteering()
 	if err != nil {
 		signal(t.failed)
@@ -90,6 +94,7 @@ func (t *Interface) planSteering(server netip.AddrPort, sources []netip.Prefix, 
 		prefix: netip.PrefixFrom(to, to.BitLen()), table: t.steeringTable(), link: t.index,
 		kind: unix.RTN_UNICAST, protocol: unix.RTPROT_STATIC, scope: unix.RT_SCOPE_LINK,
 	}
+
 	toServer := steeringRule{table: t.steeringTable(), to: to, port: server.Port()}
 	for _, from := range sources {
 		r := toServer
@@ -108,6 +113,7 @@ func (t *Interface) planSteering(server netip.AddrPort, sources []netip.Prefix, 
 			s.rules = append(s.rules, steeringRule{table: r.table, to: to, from: r.from, mark: uint32(r.port) << 16})
 		}
 	}
+
 	if s.route.extra != "" && to.Is4() { // A socket that has no address yet looks up its route with 0.0.0.0.
 		r := toServer
 		r.from = netip.PrefixFrom(netip.IPv4Unspecified(), 32)
@@ -130,11 +136,13 @@ func (t *Interface) applySteering() (first error) {
 			wanted[r] = true
 		}
 	}
+
 	for _, r := range routes {
 		if err := t.kernel.add(r, unix.NLM_F_REPLACE); err != nil {
 			first = cmp.Or(first, fmt.Errorf("route %s: interface %s: %w", r.prefix, t.name, err))
 		}
 	}
+
 	listed, err := t.removeSteeringRules(wanted)
 	if err != nil {
 		return err
@@ -144,6 +152,7 @@ func (t *Interface) applySteering() (first error) {
 			first = cmp.Or(first, t.kernel.addRule(r))
 		}
 	}
+
 	for p, r := range t.steeringRoutes {
 		if _, needed := routes[p]; !needed {
 			first = cmp.Or(first, t.kernel.remove(r))
@@ -163,7 +172,7 @@ func (t *Interface) removeSteeringRules(wanted map[steeringRule]bool) (listed []
 		for _, r := range listed {
 			if r.table == t.steeringTable() && !wanted[r] {
 				err = cmp.Or(err, t.kernel.removeRule(r))
-				again = len(listed) != before
+				again = len(listed) != before // A round that changed nothing ends the loop.
 			}
 		}
 	}
@@ -172,9 +181,10 @@ func (t *Interface) removeSteeringRules(wanted map[steeringRule]bool) (listed []
 
 // checkSteered asks the kernel whether another program's rule takes the host's own packets for a steered server.
 func (t *Interface) checkSteered(server netip.AddrPort) error {
-	if t.steered[server].route.extra == "" {
+	if t.steered[server].route.extra == "" { // Without a preferred source, no address of the interface is steered.
 		return nil
 	}
+
 	r, err := t.kernel.lookUp(server.Addr(), flow{proto: unix.IPPROTO_TCP, port: server.Port()})
 	if err == nil && r.link != t.index {
 		return fmt.Errorf("%s sends its packets to table %d", iprule.Earlier, r.table)
@@ -187,6 +197,7 @@ func (t *Interface) inspectSteering() (faults []Fault, err error) {
 	if t.steeringRoutes == nil {
 		return nil, nil
 	}
+
 	rules, err := t.kernel.steeringRules()
 	if err != nil {
 		return nil, err
@@ -195,6 +206,7 @@ func (t *Interface) inspectSteering() (faults []Fault, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	rules = slices.DeleteFunc(rules, func(r steeringRule) bool { return r.table != t.steeringTable() })
 	wanted, intact := map[steeringRule]bool{}, true
 	for _, s := range t.steered {
@@ -204,6 +216,7 @@ func (t *Interface) inspectSteering() (faults []Fault, err error) {
 			intact = intact && slices.Contains(rules, r)
 		}
 	}
+
 	if intact && len(rules) == len(wanted) {
 		return nil, nil
 	}
@@ -215,6 +228,7 @@ func (t *Interface) inspectSteering() (faults []Fault, err error) {
 func (t *Interface) Unsteered() (servers []netip.AddrPort, err error) {
 	t.routing.Lock()
 	defer t.routing.Unlock()
+
 	stale, err := staleSteeringRules(t.kernel, t.handle)
 	for _, r := range stale {
 		if server := netip.AddrPortFrom(r.to, r.port); r.port != 0 && !slices.Contains(servers, server) {

@@ -101,6 +101,7 @@ func newInterface(cfg *Config) (*Interface, error) {
 	if err := cfg.check(); err != nil {
 		return nil, err
 	}
+
 	t := &Interface{
 		mtu:       cfg.MTU,
 		offload:   cfg.Offload,
@@ -116,6 +117,7 @@ func newInterface(cfg *Config) (*Interface, error) {
 		steered:   make(map[netip.AddrPort]steered),
 		exempt:    exemptions{dormant: new(prefixtable.Table[[]Exemption]), stale: make(chan struct{}, 1)},
 	}
+
 	var errs [6]error
 	t.handle, errs[0] = netlink.NewHandle(unix.NETLINK_ROUTE)
 	t.events, errs[1] = nl.Subscribe(unix.NETLINK_ROUTE, append(netlinkGroups, unix.RTNLGRP_IPV4_RULE, unix.RTNLGRP_IPV6_RULE)...)
@@ -127,7 +129,9 @@ func newInterface(cfg *Config) (*Interface, error) {
 		t.Close()
 		return nil, fmt.Errorf("TUN interface: %w", err)
 	}
-	t.host.kernel, t.host.includes = t.kernel, t.isHostRoute
+
+	t.host.kernel = t.kernel
+	t.host.includes = t.isHostRoute
 	t.kernel.hideFrom(t.events.GetFd())
 	t.kernel.hideFrom(t.host.events.fd)
 	return t, nil
@@ -140,12 +144,16 @@ func (cfg *Config) check() error {
 	} else if len(cfg.Name) > maxNameLength || cfg.Name == "." || cfg.Name == ".." || strings.ContainsAny(cfg.Name, "/%: \t\n\x00") {
 		return fmt.Errorf("TUN interface %q: %w: use at most %d letters and digits", cfg.Name, ErrName, maxNameLength)
 	}
+
 	if cfg.MTU == 0 {
 		cfg.MTU = packet.DefaultMTU
 	}
+
 	least, why := minMTU, ""
 	for i, a := range cfg.Addresses {
-		if !a.IsValid() || a.Addr().Is4In6() || a.Addr().Zone() != "" || a.Addr().IsUnspecified() || a.Addr().IsMulticast() || a.Addr().IsLoopback() {
+		isUsable := a.IsValid() && !a.Addr().Is4In6() && a.Addr().Zone() == "" &&
+			!a.Addr().IsUnspecified() && !a.Addr().IsMulticast() && !a.Addr().IsLoopback()
+		if !isUsable {
 			return fmt.Errorf("TUN interface: address %s: %w: specify a host address with a prefix length, such as 10.99.0.1/24", a, ErrAddress)
 		}
 		if slices.Contains(cfg.Addresses[:i], a) {
@@ -155,6 +163,7 @@ func (cfg *Config) check() error {
 			least, why = packet.MinMTU6, ", as IPv6 requires"
 		}
 	}
+
 	if cfg.MTU < least || cfg.MTU > packet.MaxSize {
 		return fmt.Errorf("TUN interface: MTU %d: %w: use %d to %d bytes%s", cfg.MTU, ErrMTU, least, packet.MaxSize, why)
 	}
@@ -165,6 +174,7 @@ func (t *Interface) open(cfg *Config) error {
 	if err := t.checkHost(cfg.Name); err != nil {
 		return err
 	}
+
 	fd, err := openDriver(cfg.Name, cfg.Offload)
 	if err != nil {
 		return err
@@ -173,19 +183,24 @@ func (t *Interface) open(cfg *Config) error {
 	if t.device, t.name, err = wgtun.CreateUnmonitoredTUNFromFD(fd); err != nil {
 		return fmt.Errorf("TUN interface %s: %w", cfg.Name, err)
 	}
+
 	conn, err := t.device.File().SyscallConn()
 	if err != nil {
 		return fmt.Errorf("TUN interface %s: %w", t.name, err)
 	}
-	t.reader, t.writers = newTUNReader(conn, t.offload), make(chan *tunWriter, runtime.GOMAXPROCS(0))
+	t.reader = newTUNReader(conn, t.offload)
+	t.writers = make(chan *tunWriter, runtime.GOMAXPROCS(0))
 	for range cap(t.writers) {
 		t.writers <- newTUNWriter(conn, t.offload)
 	}
+
 	if t.link, err = t.handle.LinkByName(t.name); err != nil {
 		return fmt.Errorf("TUN interface %s: %w", t.name, err)
 	}
 	t.index = t.link.Attrs().Index
-	t.bypass.handle, t.bypass.table = t.handle, bypassTables+uint32(t.index)
+	t.bypass.handle = t.handle
+	t.bypass.table = bypassTables + uint32(t.index)
+
 	if err := t.handle.LinkSetMTU(t.link, t.mtu); err != nil {
 		return fmt.Errorf("TUN interface %s: MTU %d: %w", t.name, t.mtu, err)
 	}
@@ -199,6 +214,7 @@ func (t *Interface) open(cfg *Config) error {
 	if err := t.handle.LinkSetMulticastOff(t.link); err != nil {
 		return fmt.Errorf("TUN interface %s: turning multicast off: %w", t.name, err)
 	}
+
 	if err := t.handle.LinkSetUp(t.link); err != nil {
 		return fmt.Errorf("TUN interface %s: setting it up: %w", t.name, err)
 	}
@@ -217,6 +233,7 @@ func openDriver(name string, offload bool) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	ifreq, err := unix.NewIfreq(name)
 	if err == nil {
 		flags := uint16(unix.IFF_TUN | unix.IFF_NO_PI)
@@ -229,6 +246,7 @@ func openDriver(name string, offload bool) (int, error) {
 	if err == nil {
 		return fd, nil
 	}
+
 	unix.Close(fd)
 	switch err {
 	case unix.EPERM, unix.EACCES:
@@ -281,6 +299,7 @@ func (t *Interface) Stats() Stats {
 func (t *Interface) Read(bufs [][]byte, sizes []int) (int, error) {
 	t.reading.Lock()
 	defer t.reading.Unlock()
+
 	n, err := t.reader.read(bufs, sizes)
 	if err != nil {
 		return 0, t.ended(err)
@@ -301,23 +320,26 @@ func (t *Interface) ended(err error) error {
 func (t *Interface) Write(packets [][]byte) error {
 	writer := <-t.writers
 	defer func() { t.writers <- writer }()
+
 	var first error
 	for at := 0; at < len(packets); {
 		n := 1
 		if t.offload {
 			n = splittable(packets[at:min(len(packets), at+tunBatch)])
 		}
+
 		var err error
 		if n > 1 {
 			err = t.writeJoined(packets[at : at+n])
 		} else {
 			err = writer.write(packets[at])
 		}
+
 		switch {
 		case err == nil:
 		case t.closing.Load(), errors.Is(err, os.ErrClosed), errors.Is(err, unix.EBADFD):
 			return t.ended(err)
-		default:
+		default: // The interface still exists, so the rest of the batch is written.
 			t.refused.Add(uint64(n))
 			if first == nil {
 				first = fmt.Errorf("TUN interface %s: packet %d of %d, %d bytes: %w", t.name, at+1, len(packets), len(packets[at]), err)
@@ -333,6 +355,7 @@ func (t *Interface) Write(packets [][]byte) error {
 func (t *Interface) writeJoined(packets [][]byte) error {
 	t.writing.Lock()
 	defer t.writing.Unlock()
+
 	t.run = t.run[:0]
 	for i, p := range packets {
 		if i == len(t.staged) {
@@ -345,9 +368,11 @@ func (t *Interface) writeJoined(packets [][]byte) error {
 		if len(t.staged[i]) < vnetHeader+len(p) {
 			t.staged[i] = make([]byte, vnetHeader+len(p))
 		}
+
 		copy(t.staged[i][vnetHeader:], p)
 		t.run = append(t.run, t.staged[i][:vnetHeader+len(p)])
 	}
+
 	t.joined.Add(uint64(len(packets)))
 	_, err := t.device.Write(t.run, vnetHeader)
 	return err
@@ -361,14 +386,19 @@ func (t *Interface) Close() error {
 	if t.closed {
 		return nil
 	}
+
+	// The kernel does not remove policy rules together with the interface.
 	t.exempt.listeners, t.exempt.covered = nil, nil
 	t.updateBypass()
 	if t.steeringRoutes != nil {
 		_, _ = t.removeSteeringRules(nil) // A rule that stays is harmless, and the next start removes it.
 	}
+
 	t.closed = true
 	t.closing.Store(true)
 	clear(t.routes)
+
+	// Close also cleans up after a failed Open, so any of these may be missing.
 	if t.handle != nil {
 		t.handle.Close()
 	}
@@ -379,6 +409,7 @@ func (t *Interface) Close() error {
 	t.bypass.kernel.close()
 	t.host.events.close()
 	t.policy.close()
+
 	if t.device == nil {
 		return nil
 	}
