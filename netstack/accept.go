@@ -34,6 +34,8 @@ func (s *Stack) Listen(cfg ListenConfig) (io.Closer, error) {
 	if err := checkPrefixes(cfg.Prefixes); err != nil {
 		return nil, err
 	}
+
+	// The result is not returned directly, because a nil *stack.Listener would make a non-nil io.Closer.
 	l, err := s.listen(stack.ListenConfig{Prefixes: slices.Clone(cfg.Prefixes), Owner: cfg.Owner, Serve: func(r *stack.Request) { cfg.Serve(r) }}, cfg.Limits)
 	if err != nil {
 		return nil, err
@@ -58,22 +60,26 @@ func (s *Stack) ServeOrPassTLS(ctx context.Context, r Request, front *TLSFront, 
 		return
 	}
 	defer s.memory.Release(budget.TLSCost)
+
 	ready, ok := reserve(r)
 	if !ok {
 		r.Refuse(system.ECONNREFUSED)
 		return
 	}
+
 	client, err := r.Accept()
 	if err != nil {
 		ready()
 		return
 	}
+
 	from, to := r.Addrs()
 	handshake, cancel := context.WithTimeoutCause(ctx, handshakeTimeout, system.ETIMEDOUT)
 	stream, terminates := client, true
 	if pass != nil {
 		stream, terminates, err = tlsproxy.Select(handshake, front, client)
 	}
+
 	var server relay.End
 	switch {
 	case err != nil:
@@ -90,6 +96,7 @@ func (s *Stack) ServeOrPassTLS(ctx context.Context, r Request, front *TLSFront, 
 		client.Close()
 		return
 	}
+
 	defer context.AfterFunc(ctx, server.Reset)()
 	relay.Splice(relay.StreamEnd{Stream: stream}, server, s.memory)
 }
@@ -111,6 +118,7 @@ func (s *Stack) listen(cfg stack.ListenConfig, limits Limits) (*stack.Listener, 
 		cfg.Owner = noOwner
 	}
 	cfg.ErrorSource = func(server netip.Addr) netip.Addr { return cmp.Or(s.first[familyIndex(server)], server) }
+
 	l, err := s.ip.Listen(cfg)
 	if overlap, ok := errors.AsType[*stack.OverlapError](err); ok {
 		err = fmt.Errorf("terminate %s: %w: %s is terminated already", overlap.Prefix, ErrInUse, overlap.Other)
@@ -124,8 +132,11 @@ func checkPrefixes(prefixes []netip.Prefix) error {
 	if len(prefixes) == 0 {
 		return fmt.Errorf("terminate: %w: specify the servers' prefixes, such as 10.2.0.0/24", ErrAddress)
 	}
+
 	for i, p := range prefixes {
-		if !p.IsValid() || p != p.Masked() || p.Addr().Is4In6() || p.Addr().IsMulticast() || p.Addr().IsLoopback() {
+		isUsable := p.IsValid() && p == p.Masked() &&
+			!p.Addr().Is4In6() && !p.Addr().IsMulticast() && !p.Addr().IsLoopback()
+		if !isUsable {
 			return fmt.Errorf("terminate %s: %w: specify the servers' prefixes without host bits, such as 10.2.0.0/24", p, ErrAddress)
 		}
 		if slices.ContainsFunc(prefixes[:i], p.Overlaps) {

@@ -48,9 +48,10 @@ func (t *Terminator) intercept(r Request, i *Interception) {
 	if i.Ended != nil {
 		defer i.Ended()
 	}
+
 	var tlsCost int64
 	if i.Front != nil {
-		tlsCost = 2 * budget.TLSCost
+		tlsCost = 2 * budget.TLSCost // The client's side and the server's side may each need a session.
 	}
 	ready, share, ok := t.admit(r, tlsCost)
 	if !ok {
@@ -59,14 +60,18 @@ func (t *Terminator) intercept(r Request, i *Interception) {
 		return
 	}
 	defer share.release()
+
 	ctx, cancel := context.WithCancel(i.Context)
 	defer cancel()
 	defer context.AfterFunc(t.ctx, cancel)()
+
 	ends, err := t.setUpInterception(ctx, r, i)
 	ready()
 	if err != nil {
 		return
 	}
+
+	// The memory for TLS sessions that were not needed is returned.
 	share.shrink(max(tlsCost-int64(ends.Sessions)*budget.TLSCost, 0))
 	defer context.AfterFunc(ctx, func() {
 		ends.Client.Reset()
@@ -81,18 +86,21 @@ func (t *Terminator) setUpInterception(ctx context.Context, r Request, i *Interc
 	defer cancel()
 	dialling, cancel := context.WithTimeout(wanted, t.cfg.Limits.DialTimeout)
 	defer cancel()
+
 	conn, err := i.Dial(dialling)
 	i.Report(err)
 	if err != nil {
 		r.Refuse(err)
 		return tlsproxy.Ends{}, err
 	}
+
 	socket := relay.NewSocket(conn)
 	stream, err := r.Accept()
 	if err != nil {
 		socket.Reset()
 		return tlsproxy.Ends{}, err
 	}
+
 	from, to := r.Addrs()
 	return tlsproxy.Intercept(ctx, i, tlsproxy.Accepted{Client: stream, Server: socket, From: from, To: to, Timeout: t.cfg.Limits.Handshake})
 }

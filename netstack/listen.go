@@ -22,6 +22,7 @@ func (c *ForwardConfig) listener(ctx context.Context) (*relay.Listener, error) {
 	if open == nil {
 		open = func(ctx context.Context) (net.Listener, error) { return listen(ctx, from) }
 	}
+
 	l, err := open(ctx)
 	if tcp, ok := l.(*net.TCPListener); ok && c.Listen == nil && strings.HasSuffix(from, ":0") {
 		// A socket that stops listening loses a port that the kernel chose, so bind it explicitly.
@@ -32,6 +33,7 @@ func (c *ForwardConfig) listener(ctx context.Context) (*relay.Listener, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	return relay.NewListener(l, open), nil
 }
 
@@ -68,15 +70,18 @@ func removeStale(path string) error {
 	if info.Mode().Type() != fs.ModeSocket {
 		return fmt.Errorf("%s is a file, not a socket: %w: choose another path", path, ErrInUse)
 	}
+
 	c, err := net.Dial(relay.UnixProbeNetwork, path)
 	if err == nil {
 		c.Close()
 	}
+	// EPROTOTYPE means that a live socket of another type than the probe's is bound to the path.
 	if err == nil || errors.Is(err, syscall.EPROTOTYPE) {
 		return fmt.Errorf("%s: %w: stop the program that listens there, or choose another path", path, ErrInUse)
 	}
 	if !errors.Is(err, system.ECONNREFUSED) {
 		return fmt.Errorf("%s: %w (%w)", path, ErrInUse, err)
 	}
+
 	return os.Remove(path)
 }

@@ -56,14 +56,17 @@ func NewStack(cfg StackConfig) (*Stack, error) {
 	if cfg.MTU < packet.MinMTU6 || cfg.MTU > MaxPacket {
 		return nil, fmt.Errorf("stack: MTU %d: %w: use %d to %d bytes", cfg.MTU, ErrMTU, packet.MinMTU6, MaxPacket)
 	}
+
 	buffer := max(positiveOr(cfg.Buffer, defaultBuffer), stack.MinBuffer)
 	s := &Stack{memory: budget.New(0, 2*int64(buffer)), open: make(map[io.Closer]bool)}
 	s.memory.Pool = cfg.Pool
 	s.SetMemory(cfg.Memory)
+
 	var err error
 	if s.ip, err = stack.New(stack.Config{MTU: cfg.MTU, Queue: positiveOr(cfg.Queue, defaultQueue), Buffer: buffer, Memory: s.memory, TimeWait: positiveOr(cfg.TimeWait, time.Minute)}); err != nil {
 		return nil, err
 	}
+
 	for _, a := range cfg.Addresses {
 		if err := s.AddAddress(a.Addr()); err != nil {
 			s.Close()
@@ -80,7 +83,10 @@ func NewStack(cfg StackConfig) (*Stack, error) {
 func (s *Stack) AddAddress(a netip.Addr) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !a.IsValid() || a.Is4In6() || a.Zone() != "" || a.IsUnspecified() || a.IsMulticast() || a.IsLoopback() || s.ip.Owns(a) {
+
+	isUsable := a.IsValid() && !a.Is4In6() && a.Zone() == "" &&
+		!a.IsUnspecified() && !a.IsMulticast() && !a.IsLoopback()
+	if !isUsable || s.ip.Owns(a) {
 		return fmt.Errorf("stack: address %s: %w: list each gateway address once, such as 10.99.0.1/24", a, ErrAddress)
 	}
 	return s.ip.AddAddress(a)
@@ -135,6 +141,7 @@ func (s *Stack) Try(ctx context.Context, source netip.Addr, to netip.AddrPort) e
 	if source.IsValid() && !s.ip.Owns(source) {
 		return fmt.Errorf("stack: source %s: %w", source, ErrAddress)
 	}
+
 	c, err := s.Dial(ctx, netip.AddrPortFrom(source, 0), to)
 	if err == nil {
 		c.Close()
@@ -195,6 +202,7 @@ func (s *Stack) Drain(deadline time.Time) {
 		}
 	}
 	s.mu.Unlock()
+
 	relay.Drain(groups, deadline)
 }
 
@@ -202,12 +210,14 @@ func (s *Stack) Drain(deadline time.Time) {
 // goroutines. Further calls do nothing.
 func (s *Stack) Close() error {
 	s.mu.Lock()
-	open, wasClosed := s.open, s.closed.Swap(true)
+	open := s.open
+	wasClosed := s.closed.Swap(true)
 	s.open = nil
 	s.mu.Unlock()
 	if wasClosed {
 		return nil
 	}
+
 	var errs []error
 	s.ip.Close(func() {
 		for c := range open {

@@ -52,9 +52,11 @@ func (s *Stack) startTerminator(cfg TerminateConfig, handlers func(*Terminator) 
 	if err := cfg.complete(); err != nil {
 		return nil, err
 	}
+
 	t := &Terminator{cfg: cfg, stack: s, group: relay.Group{Counters: &s.terminals, Memory: s.memory}}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.sessions = t.newSessionTable()
+
 	listener := handlers(t)
 	listener.Prefixes, listener.Owner = cfg.Prefixes, cfg.Owner
 	var err error
@@ -63,6 +65,7 @@ func (s *Stack) startTerminator(cfg TerminateConfig, handlers func(*Terminator) 
 		t.cancel()
 		return nil, err
 	}
+
 	if err := s.register(t); err != nil {
 		t.Close()
 		return nil, fmt.Errorf("terminate: %w", err)
@@ -81,6 +84,7 @@ func (cfg *TerminateConfig) complete() error {
 			return fmt.Errorf("terminate: TLS for %s: %w: it is in none of the prefixes", server, ErrAddress)
 		}
 	}
+
 	if cfg.Dial == nil {
 		dialer := net.Dialer{Control: hostdial.SpareDescriptors}
 		cfg.Dial = func(ctx context.Context, network string, server netip.AddrPort) (net.Conn, error) {
@@ -145,6 +149,7 @@ func (t *Terminator) serve(r Request) {
 		return
 	}
 	defer share.release()
+
 	client, server, err := t.setUp(r)
 	ready()
 	if err == nil {
@@ -172,7 +177,8 @@ func (t *Terminator) reportLimit(r Request) {
 // limitError names the limit that leaves less room for a connection.
 func (t *Terminator) limitError() error {
 	stats := t.stack.Stats()
-	if free := int64(t.cfg.Limits.Connections) - stats.Terminal.Active; free < t.stack.memory.Room(budget.ConnectionCost) {
+	free := int64(t.cfg.Limits.Connections) - stats.Terminal.Active
+	if free < t.stack.memory.Room(budget.ConnectionCost) {
 		return fmt.Errorf("%w: %d of %d connections are in use", ErrUpstreamLimit, stats.Terminal.Active, t.cfg.Limits.Connections)
 	}
 	return fmt.Errorf("%w: %d connections have reserved %d of %d MiB", ErrUpstreamLimit, stats.Terminal.Active, stats.Memory.Held>>20, stats.Memory.Limit>>20)
@@ -219,6 +225,7 @@ func (t *Terminator) admit(r Request, tlsCost int64) (ready func(), _ *reservati
 		share.bytes += budget.RelayCost
 		total = share.bytes
 	}
+
 	t.stack.makeRoom(total)
 	free := min(int64(t.cfg.Limits.Connections)-t.stack.terminals.Active.Load(), memory.Room(total))
 	if !t.connectionShares.Take(share.owner, free) {
@@ -228,6 +235,7 @@ func (t *Terminator) admit(r Request, tlsCost int64) (ready func(), _ *reservati
 		t.connectionShares.Release(share.owner)
 		return nil, nil, false
 	}
+
 	if ready, ok = reserve(r); !ok {
 		share.release()
 	}
@@ -247,12 +255,14 @@ func (t *Terminator) setUp(r Request) (client, server relay.End, err error) {
 		r.Refuse(err)
 		return nil, nil, err
 	}
+
 	stream, err := r.Accept()
 	if err != nil {
 		counters.Failed.Add(1)
 		backend.Reset()
 		return nil, nil, err
 	}
+
 	// The client's handshake comes first, because its identity can select the certificate for the server.
 	session, err := t.acceptTLS(r, stream, backend)
 	if session != nil {
@@ -269,6 +279,7 @@ func (t *Terminator) setUp(r Request) (client, server relay.End, err error) {
 		backend.Close()
 		return nil, nil, err
 	}
+
 	return relay.StreamEnd{Stream: stream}, server, nil
 }
 
@@ -281,8 +292,10 @@ func (t *Terminator) acceptTLS(r Request, stream Stream, b backend) (*tlsproxy.S
 	if server == nil && !isUpstream {
 		return nil, nil
 	}
+
 	ctx, cancel := context.WithTimeoutCause(t.ctx, t.cfg.Limits.Handshake, system.ETIMEDOUT)
 	defer cancel()
+
 	if server == nil {
 		return nil, upstream.AwaitRemoteTLS(ctx, stream)
 	}
@@ -316,12 +329,15 @@ func (b socketBackend) Establish(_ context.Context, session *tlsproxy.Session) (
 func (t *Terminator) dialBackend(r Request) (backend, error) {
 	ctx, stop := whileWanted(t.ctx, r)
 	defer stop()
+
 	client, server := r.Addrs()
 	if upstream := t.cfg.Upstreams[server]; upstream != nil {
 		return tlsproxy.Connect(ctx, upstream, client, server, t.cfg.Limits.DialTimeout)
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, t.cfg.Limits.DialTimeout)
 	defer cancel()
+
 	tlsServer := t.cfg.TLS[server]
 	var at netip.AddrPort
 	if tlsServer != nil {
@@ -333,6 +349,7 @@ func (t *Terminator) dialBackend(r Request) (backend, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if t.cfg.ProxyProtocol && tlsServer == nil { // A new connection always has room for the header.
 		if _, err := relay.TCPProxyHeader(client, server).WriteTo(c); err != nil {
 			c.Close()
@@ -351,7 +368,7 @@ func (t *Terminator) connect(ctx context.Context, network string, at netip.AddrP
 	case network == "tcp":
 		return via(ctx)
 	}
-	return nil, system.ECONNREFUSED
+	return nil, system.ECONNREFUSED // A server in Via gets no UDP.
 }
 
 // Close stops answering for the prefixes, resets the connections and waits for them. The resets

@@ -39,6 +39,7 @@ func (t *Terminator) dialUDP(ctx context.Context, f udprelay.Flow) (_ net.Conn, 
 			return nil, nil, err
 		}
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, t.cfg.Limits.DialTimeout)
 	defer cancel()
 	server, err := t.connect(ctx, "udp", t.cfg.Map(f.Server))
