@@ -26,9 +26,15 @@ const (
 
 // full reports whether another packet could exceed one of the frame's limits.
 func (m *Merger) full() bool {
-	p, l, packets := &m.pending, &m.cfg.Limits, m.scheduler.Packets()
-	return packets >= int(l.Packets) || packets >= int(l.Flows) || p.bytes > int(l.Bytes)-wire.MaxPacket ||
-		len(p.store) >= maxStore || len(p.store)+p.overhead >= maxContent || p.work >= codec.FullWork || p.sliced
+	p := &m.pending
+	l := &m.cfg.Limits
+	packets := m.scheduler.Packets()
+
+	// Each packet may belong to a different flow, so the limit on flows applies to packets too.
+	atLaneLimit := packets >= int(l.Packets) || packets >= int(l.Flows) || p.bytes > int(l.Bytes)-wire.MaxPacket
+	atSizeLimit := len(p.store) >= maxStore || len(p.store)+p.overhead >= maxContent
+	atWorkLimit := p.work >= codec.FullWork || p.sliced
+	return atLaneLimit || atSizeLimit || atWorkLimit
 }
 
 // Content estimates the size of the next frame before compression. Each distinct payload
@@ -40,6 +46,7 @@ func fold(spans []parsers.Span) []parsers.Span {
 	if len(spans) <= codec.MaxSpans {
 		return spans
 	}
+
 	rest := 0
 	for i := codec.MaxSpans - 1; i < len(spans); i++ {
 		rest += spans[i].Len

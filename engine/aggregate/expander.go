@@ -43,6 +43,7 @@ func (x *Expander) Expand(b []byte) (packets [][]byte, n int, err error) {
 	if x.broken != nil {
 		return nil, 0, x.broken
 	}
+
 	f, n, err := wire.ParseFrame(b)
 	if errors.Is(err, wire.ErrShort) {
 		return nil, 0, err
@@ -54,6 +55,7 @@ func (x *Expander) Expand(b []byte) (packets [][]byte, n int, err error) {
 		x.broken = err
 		return nil, 0, err
 	}
+
 	if x.trace != nil {
 		x.traceSizes(b[:n], f)
 	}
@@ -74,6 +76,7 @@ func (x *Expander) rebuild(f wire.Frame) (codec.Rebuilt, error) {
 	if f.Coding == 0 {
 		return x.decoder.Decode(f.Control, f.Literals)
 	}
+
 	pool := x.merger.literals.pool
 	d := pool.decoders.get(pool)
 	if d == nil {
@@ -84,6 +87,7 @@ func (x *Expander) rebuild(f wire.Frame) (codec.Rebuilt, error) {
 		return codec.Rebuilt{}, err
 	}
 	defer pool.decoders.put(pool, d) // A decompressor that has failed is not lent to another lane.
+
 	x.literalCost = float64(len(f.Literals)) / float64(max(len(literals), 1))
 	return x.decoder.Decode(f.Control, literals)
 }
@@ -93,6 +97,7 @@ func (x *Expander) accept(r codec.Rebuilt, digest wire.Digest) error {
 	if r.Digest != digest {
 		return fmt.Errorf("%w: %08x, expected %08x", ErrDigest, r.Digest, digest)
 	}
+
 	clear(x.packets) // Stale entries would keep an outgrown buffer alive.
 	x.packets = x.packets[:0]
 	start := 0
@@ -100,6 +105,7 @@ func (x *Expander) accept(r codec.Rebuilt, digest wire.Digest) error {
 		x.packets = append(x.packets, r.Packets[start:end:end])
 		start = end
 	}
+
 	x.merger.learn(x.decoder)
 	if x.merger.cfg.Interactive {
 		x.merger.hear(x.packets)

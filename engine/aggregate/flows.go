@@ -47,6 +47,7 @@ func (t *flows) get(now time.Duration, key *parsers.FlowKey) *flow {
 		t.byKey[*key] = f
 		t.all = append(t.all, f)
 	}
+
 	f.used = now
 	if f.frame != t.frame {
 		f.frame, f.group = t.frame, 0
@@ -62,9 +63,11 @@ func (t *flows) drop(f *flow) {
 	if f.scanned {
 		t.scanned--
 	}
+
 	delete(t.byKey, f.Key)
 	last := t.all[len(t.all)-1]
-	t.all[f.index], last.index = last, f.index
+	t.all[f.index] = last
+	last.index = f.index
 	t.all[len(t.all)-1] = nil
 	t.all = t.all[:len(t.all)-1]
 }
@@ -85,11 +88,13 @@ func (t *flows) reuse(dst []codec.CID, n, contexts int, now time.Duration) []cod
 		for full && old == nil {
 			old = t.idle() // This ends, because a frame has no more flows than there are contexts.
 		}
-		if old == nil || !full && now-old.used < t.maxIdle {
+		canEvict := old != nil && (full || now-old.used >= t.maxIdle)
+		if !canEvict {
 			dst = append(dst, codec.CID{})
 			contexts++
 			continue
 		}
+
 		cid, _ := old.CID()
 		dst = append(dst, cid)
 		t.drop(old)

@@ -31,6 +31,7 @@ func ParseIsolation(list []string) (Isolation, error) {
 	if slices.Equal(list, []string{"flows"}) {
 		return Isolation{Flows: true}, nil
 	}
+
 	var iso Isolation
 	for _, s := range list {
 		s = strings.TrimSpace(s)
@@ -53,7 +54,8 @@ func (iso *Isolation) longest(a netip.Addr) (n codec.Domain) {
 	bits := -1
 	for i, p := range iso.Prefixes {
 		if p.Bits() > bits && p.Contains(a) {
-			n, bits = codec.Domain(i+1), p.Bits()
+			n = codec.Domain(i + 1)
+			bits = p.Bits()
 		}
 	}
 	return n
@@ -67,6 +69,7 @@ func (m *Merger) domain(f *flow, flags uint8) codec.Domain {
 	case f.Key.SrcPort|f.Key.DstPort == 0, iso.Flows && (f.domain == 0 || flags&parsers.FlagSYN != 0):
 		f.domain = m.newDomain()
 	case f.domain == 0:
+		// The top bit keeps these domains apart from those that newDomain counts.
 		f.domain = 1<<63 | iso.longest(f.Key.SrcAddr())<<32 | iso.longest(f.Key.DstAddr())
 	}
 	return f.domain

@@ -30,6 +30,7 @@ func NewLane(cfg Config) (*Lane, error) {
 	if err := wire.CheckPad(cfg.Pad); err != nil {
 		return nil, errors.Join(ErrConfig, err)
 	}
+
 	l := &Lane{}
 	coding := codec.Config{Similarity: cfg.Similarity, Limits: cfg.Limits, Private: cfg.private(), SendHistory: cfg.SendHistory}
 	if cfg.TLS != nil {
@@ -37,10 +38,12 @@ func NewLane(cfg Config) (*Lane, error) {
 	}
 	enc, dec := codec.New(coding)
 	l.Merger.init(cfg, enc)
+
 	if cfg.TLS != nil {
 		cfg.TLS.Bound(MostSealed(cfg.Limits))
 		cfg.TLS.Begin(&l.Merger.stats.TLS)
 	}
+
 	if o := cfg.Observer; o != nil {
 		dec.OnArrival = func(a *codec.Arrival) { o.Received(a, l.Expander.literalCost) }
 	}

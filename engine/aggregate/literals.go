@@ -30,21 +30,27 @@ func (c *compressor) compress(literals []byte, groups []codec.Group) ([]byte, wi
 	if c.level < 0 || len(literals) < minLiterals || c.residue && incompressible(literals) {
 		return literals, 0
 	}
+
 	encoder, home := c.pool.encoder(c.level, c.residue)
 	c.buf = c.buf[:0]
-	from, to, domain := 0, 0, codec.Domain(0)
+	from := 0
+	to := 0
+	domain := codec.Domain(0)
 	for i := range groups {
 		g := &groups[i]
 		if g.Cost.Literals == 0 {
 			continue
 		}
 		if g.Domain != domain && to > from {
-			c.buf, from = encoder.EncodeAll(literals[from:to], c.buf), to
+			c.buf = encoder.EncodeAll(literals[from:to], c.buf)
+			from = to
 		}
-		to, domain = to+g.Cost.Literals, g.Domain
+		to += g.Cost.Literals
+		domain = g.Domain
 	}
 	c.buf = encoder.EncodeAll(literals[from:], c.buf)
 	home.put(c.pool, encoder)
+
 	if len(c.buf) >= len(literals) {
 		return literals, 0
 	}
@@ -54,9 +60,15 @@ func (c *compressor) compress(literals []byte, groups []codec.Group) ([]byte, wi
 // incompressible reports whether evenly spaced samples of the literals all look random. In one of twelve large
 // random frames a sample fails by chance, so the bytes before one failed sample may take its place.
 func incompressible(literals []byte) bool {
-	const maxSamples, sampleLen, minPart = 8, 128, 1 << 10
+	const (
+		maxSamples = 8
+		sampleLen  = 128
+		minPart    = 1 << 10
+	)
+
 	parts := min(1+len(literals)/minPart, maxSamples)
 	mayRetest := parts == maxSamples
+
 	for part := range slices.Chunk(literals, len(literals)/parts+1) {
 		at := max(len(part)-sampleLen, 0)
 		if model.Noise(part[at:]) {
@@ -86,6 +98,7 @@ func (d *decompressor) decompress(f wire.Frame) ([]byte, error) {
 	if f.Coding == 0 || len(f.Literals) == 0 {
 		return f.Literals, nil
 	}
+
 	var err error
 	if d.zstd == nil {
 		d.buf = make([]byte, 0, literalsRoom)
@@ -95,6 +108,7 @@ func (d *decompressor) decompress(f wire.Frame) ([]byte, error) {
 			panic(err) // The options are constants.
 		}
 	}
+
 	if d.buf, err = d.zstd.DecodeAll(f.Literals, d.buf[:0]); err != nil {
 		return nil, fmt.Errorf("%w: literals: %v", codec.ErrFrame, err)
 	}

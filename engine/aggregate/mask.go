@@ -15,7 +15,9 @@ func (m *Merger) unmask(payload []byte) []byte {
 		m.unmasked = appendUnmasked(m.unmasked[:0], m.spans, payload)
 		plain = m.unmasked
 	}
+
 	m.spans = validate(m.spans, plain)
+	// Validation may have discarded the masks' holes, and the peer could then not apply the masks again.
 	if !masked(m.spans) {
 		return payload
 	}
@@ -43,6 +45,7 @@ func maskOf(s *parsers.Span) *parsers.Hole {
 func appendUnmasked(dst []byte, spans []parsers.Span, payload []byte) []byte {
 	at := len(dst)
 	dst = append(dst, payload...)
+
 	for i := range spans {
 		s := &spans[i]
 		if s.Len < 0 || s.Len > len(dst)-at {

@@ -33,6 +33,7 @@ func (l *Lane) Memory() Memory {
 			codec.Held(p.list) + codec.Held(p.groups) + p.kept + cap(p.store) + cap(p.events) +
 			codec.Held(m.spans) + codec.Held(m.account.shares) + cap(m.control) + cap(m.bodies) + cap(m.literals.buf),
 	}
+
 	if m.cfg.Pool == nil {
 		own := m.literals.pool.held()
 		held.Received += own.Received
@@ -78,6 +79,7 @@ func (p *pending) keep() {
 		p.kept += arrayBytes(g)
 		needed += codec.Held(slices.Clip(g.Members)) + codec.Held(slices.Clip(g.Spans)) + codec.Held(slices.Clip(g.Values))
 	}
+
 	if p.kept > maxKept+2*needed {
 		p.list, p.kept = nil, 0
 	}

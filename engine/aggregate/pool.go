@@ -34,10 +34,12 @@ func (p *Pool) encoder(level int, residue bool) (e *zstd.Encoder, home *freeList
 	if residue {
 		home = &p.residueEncoders[speed]
 	}
+
 	e = home.get(p)
 	if e != nil {
 		return e, home
 	}
+
 	options := []zstd.EOption{
 		zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(speed), zstd.WithWindowSize(maxStore),
 		zstd.WithLowerEncoderMem(true), zstd.WithEncoderCRC(false), zstd.WithSingleSegment(true),

@@ -96,6 +96,7 @@ func (s *Stats) Accumulate(o *Stats) {
 	s.TLS.Add(&o.TLS)
 	s.Waited += o.Waited
 	s.Longest = max(s.Longest, o.Longest)
+
 	for i := range o.In {
 		s.In[i] += o.In[i]
 		s.Out[i] += o.Out[i]
@@ -178,12 +179,15 @@ func (s *Stats) of(key EventKey) *EventStats {
 	if e := s.Messages[key]; e != nil {
 		return e
 	}
+
 	if s.Messages == nil {
 		s.Messages = make(map[EventKey]*EventStats)
 	}
+	// Only a topic causes eviction, because prune itself calls this method to add the Rest entries.
 	if len(s.Messages) >= maxEvents && key.Event != "" {
 		s.prune(keptEvents)
 	}
+
 	e := &EventStats{}
 	s.Messages[key] = e
 	return e
@@ -219,10 +223,12 @@ func (s *Stats) prune(n int) (evicted uint64) {
 			keys = append(keys, k)
 		}
 	}
+
 	slices.SortFunc(keys, func(a, b EventKey) int { // Ties are broken, so that the result is deterministic.
 		return cmp.Or(cmp.Compare(s.Messages[b].credit(), s.Messages[a].credit()),
 			cmp.Compare(a.Protocol, b.Protocol), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Event, b.Event))
 	})
+
 	for _, k := range keys[min(len(keys), n):] {
 		rest := s.of(EventKey{Protocol: k.Protocol, Name: k.Name, Rest: true})
 		e := s.Messages[k]
@@ -231,6 +237,7 @@ func (s *Stats) prune(n int) (evicted uint64) {
 		*e = EventStats{mergedInto: rest}
 		delete(s.Messages, k)
 	}
+
 	clear(s.parts)
 	return evicted
 }

@@ -61,6 +61,7 @@ func (m *Merger) scan(f *flow) (payload []byte, opened bool) {
 		f.scanned = true
 		m.flows.scanned++
 	}
+
 	if r := f.records; r != nil {
 		if seg.Flags&parsers.FlagSYN != 0 {
 			r.conn.Begin(seg.Seq)
@@ -70,6 +71,7 @@ func (m *Merger) scan(f *flow) (payload []byte, opened bool) {
 			return b, opened
 		}
 	}
+
 	m.spans = f.stream.Scan(m.cfg.Registry, seg, m.spans[:0])
 	if f.stream.Protocol() == m.tls {
 		m.countEncrypted(f)
@@ -86,6 +88,7 @@ func (m *Merger) countEncrypted(f *flow) {
 			records++
 		}
 	}
+
 	if f.records != nil {
 		f.records.conn.Passed(records)
 		return
@@ -103,6 +106,7 @@ func (m *Merger) open(r *tlsRecords, payload []byte) (b []byte, ok bool) {
 		out.Missed = false
 	}
 	r.messages.TLS13 = r.conn.TLS13()
+
 	m.spans = m.spans[:0]
 	b = m.opened
 	if !ok {
@@ -111,12 +115,16 @@ func (m *Merger) open(r *tlsRecords, payload []byte) (b []byte, ok bool) {
 	if !ok && r.conn.Out.Lost() { // The record boundaries are lost, so this may be another protocol.
 		return b, false
 	}
+
 	at := 0
 	m.ticket = [2]int{}
 	for i := range m.pieces {
 		p := &m.pieces[i]
 		if !ok { // Nothing was decrypted, so the pieces lie back to back in the payload.
-			p.From, p.At, p.To = at, at, at+p.To-p.At
+			size := p.To - p.At
+			p.From = at
+			p.At = at
+			p.To = at + size
 		}
 		at = p.To
 		m.piece(r, p, b)
@@ -124,6 +132,7 @@ func (m *Merger) open(r *tlsRecords, payload []byte) (b []byte, ok bool) {
 	if rest := len(b) - at; rest > 0 && at > 0 {
 		m.spans = append(m.spans, parsers.OpaqueSpan(rest))
 	}
+
 	// A ClientHello can refer to a session ticket that the lane has already carried. All flows share those
 	// references, so they are not used when flows must be compressed in isolation.
 	if !ok && len(m.spans) > 0 && !r.conn.Out.Again && !m.cfg.Isolation.on() {
@@ -141,11 +150,14 @@ func (m *Merger) hello(r *tlsRecords, payload []byte) (b []byte, ok bool) {
 	if !ok {
 		return payload, false
 	}
+
 	m.spans[0].Len += prefix
 	m.spans[0].Body += prefix
 	if !named {
 		return m.opened, true
 	}
+
+	// The span that held the ticket changes its length. Offsets count from the payload's start, without the prefix.
 	for i, seen := 0, -prefix; i < len(m.spans); i++ {
 		if s := &m.spans[i]; seen+s.Len > at {
 			s.Len += seal.TicketNamed - (end - at)
@@ -159,14 +171,19 @@ func (m *Merger) hello(r *tlsRecords, payload []byte) (b []byte, ok bool) {
 
 // piece appends the spans for one piece of b. The markers that precede the piece become part of its first span.
 func (m *Merger) piece(r *tlsRecords, p *seal.Piece, b []byte) {
-	prefix, at, b := p.At-p.From, p.At, b[p.At:p.To]
+	prefix := p.At - p.From
+	at := p.At
+	b = b[p.At:p.To]
+
 	first := len(m.spans)
 	messages := p.Type == uint8(tls.Handshake) && !p.Protected && !r.conn.Out.Again
 	if head := min(tls.HeadLen, len(b)); messages && p.Plain && p.Start {
+		// An unencrypted record starts with its header, which is not part of the handshake messages.
 		prefix += head
 		at += head
 		b = b[head:]
 	}
+
 	switch {
 	case len(b) == 0 && p.Plain: // The piece consists only of markers.
 	case p.Closing:
@@ -186,6 +203,7 @@ func (m *Merger) piece(r *tlsRecords, p *seal.Piece, b []byte) {
 	if p.Cut { // The message's end was omitted, so parsing restarts with the next record.
 		r.messages = tls.Dissector{TLS13: r.messages.TLS13}
 	}
+
 	if prefix == 0 {
 		return
 	}
@@ -193,6 +211,7 @@ func (m *Merger) piece(r *tlsRecords, p *seal.Piece, b []byte) {
 		m.spans = append(m.spans, parsers.OpaqueSpan(prefix))
 		return
 	}
+
 	s := &m.spans[first]
 	s.Len += prefix
 	s.Body += prefix

@@ -19,10 +19,12 @@ type traceObserver interface {
 
 // trace makes both directions of a new Lane fill in the observer's record. The table may be nil.
 func (l *Lane) trace(o traceObserver, table *seal.Table) {
-	f, x := o.Trace(), &l.Expander
+	f := o.Trace()
+	x := &l.Expander
 	l.Merger.trace = &mergeTrace{frame: f, topics: map[*codec.Span]topicNames{}}
 	x.trace = f
 	x.decoder.Trace(f)
+
 	x.decoder.OnArrival = func(a *codec.Arrival) {
 		if a.Member == 0 && a.Group.Opened {
 			g := &f.Groups[len(f.Groups)-1]
@@ -80,6 +82,8 @@ func (t *mergeTrace) advice(groups []codec.Group) {
 func (x *Expander) traceSizes(b []byte, f wire.Frame) {
 	t := x.trace
 	t.Padding = len(b) - len(bytes.TrimLeft(b, "\x00"))
-	t.Control, t.Literals, t.LiteralCost = len(f.Control), len(f.Literals), x.literalCost
+	t.Control = len(f.Control)
+	t.Literals = len(f.Literals)
+	t.LiteralCost = x.literalCost
 	t.Framing = len(b) - t.Padding - t.Control - t.Literals
 }

@@ -16,6 +16,7 @@ func validate(spans []parsers.Span, payload []byte) []parsers.Span {
 		}
 		rest = rest[s.Len:]
 	}
+
 	if len(rest) == 0 {
 		return spans
 	}
@@ -26,6 +27,7 @@ func validHoles(s *parsers.Span, b []byte) bool {
 	if s.NumHoles > parsers.MaxHoles {
 		return false
 	}
+
 	at := 0
 	for k := range s.NumHoles {
 		h := &s.Holes[k]
@@ -33,9 +35,11 @@ func validHoles(s *parsers.Span, b []byte) bool {
 			return false
 		}
 		at = h.Off + h.Len
+		// Only a mask's hole may be empty, because its key may have come in an earlier span.
 		if h.Len == 0 && h.Kind != parsers.HoleMask {
 			return false
 		}
+
 		switch h.Kind {
 		case parsers.HoleBig:
 			if h.Len > 8 {
