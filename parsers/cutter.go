@@ -103,9 +103,11 @@ func (c *Cutter[F, P]) Scan(dst []Span, payload []byte) []Span {
 func (c *Cutter[F, P]) Rescan(dst []Span, payload []byte) []Span {
 	was := *c
 	c.state, c.rescan = lost, true
+
 	fr := P(&c.Framer)
 	fr.Begin(true)
 	dst = c.scan(fr, dst, payload)
+
 	*c = was
 	return dst
 }
@@ -143,6 +145,7 @@ type cutMessage struct {
 func (c *cutter) scan(fr Framer, dst []Span, p []byte) []Span {
 	budget := int(c.budget)
 	refused := 0 // len(p) at the last position where Front found no message
+
 	for all := len(p); len(p) > 0; {
 		var n int
 		switch c.state {
@@ -179,11 +182,14 @@ func (c *cutter) first(fr Framer, dst []Span, p []byte) ([]Span, int) {
 	dst = append(dst, Span{})
 	sp := &dst[had] // Filled in place, because a Span is expensive to copy.
 	sp.Protocol = c.protocol
-	n, v := len(p), fr.Front(p, sp)
+
+	n := len(p)
+	v := fr.Front(p, sp)
 	switch {
 	case v == Complete && sp.Len > 0 && sp.Len <= len(p): // the common case
 		return dst, sp.Len
 	case v == Complete:
+		// The header is complete, but the message's size is unknown or reaches beyond p.
 		n, v = fr.Rest(p, 0, sp)
 		c.state = stateAfter[v]
 	case v == NeedMore:
@@ -192,6 +198,7 @@ func (c *cutter) first(fr Framer, dst []Span, p []byte) ([]Span, int) {
 	default:
 		n, c.state = 0, lost
 	}
+
 	switch {
 	case n == 0:
 		return dst[:had], 0
@@ -214,6 +221,7 @@ func (c *cutter) keep(whole *Span, p []byte) {
 	if c.cut == nil {
 		c.cut = new(cutMessage)
 	}
+
 	m := c.cut
 	m.whole = *whole
 	m.whole.Event = nil
@@ -228,9 +236,11 @@ func (c *cutter) resume(fr Framer, dst []Span, p []byte) ([]Span, int) {
 	m := c.cut
 	m.carry = append(m.carry, p[:min(len(p), int(c.maxHeader)-len(m.carry))]...)
 	m.whole = Span{Protocol: c.protocol}
+
 	switch fr.Front(m.carry, &m.whole) {
 	case Complete:
-		first, topic := len(dst), m.detachTopic()
+		first := len(dst)
+		topic := m.detachTopic()
 		dst, n := c.rest(fr, dst, p)
 		if n > 0 {
 			dst[first].Front, dst[first].Event = FrontResumed, topic
@@ -241,6 +251,7 @@ func (c *cutter) resume(fr Framer, dst []Span, p []byte) ([]Span, int) {
 		m.whole.markHeaderCut()
 		return m.take(dst, len(p)), len(p)
 	}
+
 	c.state = lost
 	return dst, 0
 }
@@ -251,6 +262,7 @@ func (m *cutMessage) detachTopic() []byte {
 	if len(m.whole.Event) == 0 {
 		return nil
 	}
+
 	if !bytes.Equal(m.topic, m.whole.Event) {
 		m.topic = bytes.Clone(m.whole.Event)
 	}
@@ -300,6 +312,8 @@ func (whole *Span) piece(sp *Span, at, n int) {
 	sp.Front = whole.Front
 	sp.Key = whole.Key
 	sp.Body = min(max(whole.Body-at, 0), n)
+
+	// A hole that is split across segments is left out, so its bytes stay in the body.
 	holes := 0
 	for _, h := range whole.Holes[:whole.NumHoles] {
 		h.Off -= at

@@ -38,15 +38,18 @@ func (d *Decoder) Decode(packet []byte, seg *Segment) error {
 	if d.parser == nil {
 		d.init()
 	}
+
 	err := d.parser.DecodeLayers(packet, &d.decoded)
 	if len(d.decoded) == 0 {
 		return ipError(packet)
 	}
+
 	h := &d.ip.header
 	*seg = Segment{Packet: packet, HeaderLen: h.Len, Fragment: h.Fragment != ip.Whole}
 	seg.Key.setNetwork(h)
+
 	switch transport := d.ip.NextLayerType(); {
-	case transport == gopacket.LayerTypeZero:
+	case transport == gopacket.LayerTypeZero: // Fragments and other protocols have only an IP header and payload.
 	case err != nil || len(d.decoded) == 1: // The parser stops without an error if nothing follows the IP header.
 		return transportError(seg)
 	case transport == layers.LayerTypeTCP:
@@ -96,6 +99,7 @@ func (l *ipLayer) DecodeFromBytes(packet []byte, df gopacket.DecodeFeedback) err
 	default:
 		err = l.header.ParseShallow(packet)
 	}
+
 	if err == nil && l.header.Total() != len(packet) {
 		return errIPLength
 	}
@@ -119,7 +123,8 @@ func isPlainIPv6(packet []byte) bool {
 	if len(packet) < ip.MinIPv6 || packet[0]>>4 != 6 {
 		return false
 	}
-	hasPayload, next := binary.BigEndian.Uint16(packet[4:]) != 0, packet[6]
+	hasPayload := binary.BigEndian.Uint16(packet[4:]) != 0
+	next := packet[6]
 	return hasPayload && (next == ip.TCP || next == ip.UDP)
 }
 

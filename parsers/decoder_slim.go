@@ -27,6 +27,7 @@ func (*Decoder) Decode(packet []byte, seg *Segment) error {
 	case h.Version == 4 && !optionsFit(packet[ip.MinIPv4:h.Len], 3):
 		return errIPv4Options
 	}
+
 	*seg = Segment{Packet: packet, HeaderLen: h.Len, Fragment: h.Fragment != ip.Whole}
 	seg.Key.set(&h)
 	if !seg.Fragment && !parseTransport(h.Payload(), seg) {
@@ -46,8 +47,11 @@ func parseTransport(b []byte, seg *Segment) bool {
 		if header < minTCP || header > len(b) || !optionsFit(b[minTCP:header], 2) {
 			return false
 		}
+
 		seg.TransportLen = header
-		seg.Seq, seg.Ack, seg.Flags = binary.BigEndian.Uint32(b[4:]), binary.BigEndian.Uint32(b[8:]), b[13]
+		seg.Seq = binary.BigEndian.Uint32(b[4:])
+		seg.Ack = binary.BigEndian.Uint32(b[8:])
+		seg.Flags = b[13]
 	case ip.UDP: // RFC 768
 		if len(b) < lenUDP || int(binary.BigEndian.Uint16(b[4:])) != len(b) {
 			return false
@@ -62,9 +66,9 @@ func parseTransport(b []byte, seg *Segment) bool {
 func optionsFit(b []byte, shortest int) bool {
 	for len(b) > 0 {
 		switch b[0] {
-		case 0:
+		case 0: // End of Option List
 			return true
-		case 1:
+		case 1: // No-Operation
 			b = b[1:]
 		default:
 			if len(b) < 2 || int(b[1]) < shortest || int(b[1]) > len(b) {

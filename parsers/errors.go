@@ -32,7 +32,8 @@ const (
 
 // transportError returns the error for the malformed TCP or UDP header of a segment whose IP header is valid.
 func transportError(seg *Segment) error {
-	isTCP, left := seg.Key.Proto == ip.TCP, len(seg.Packet)-seg.HeaderLen
+	isTCP := seg.Key.Proto == ip.TCP
+	left := len(seg.Packet) - seg.HeaderLen
 	switch {
 	case isTCP && left < minTCP:
 		return errTCPShort

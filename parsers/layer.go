@@ -26,6 +26,7 @@ func RegisterLayer[L any, P DecodingLayer[L]](number int, name string) gopacket.
 			if err := l.DecodeFromBytes(data, p); err != nil {
 				return err
 			}
+
 			p.AddLayer(l)
 			if len(l.LayerPayload()) == 0 {
 				return nil
@@ -47,6 +48,7 @@ func DecodeLayer[M any](base *layers.BaseLayer, m *M, data []byte, df gopacket.D
 		*base = layers.BaseLayer{Contents: data}
 		return err
 	}
+
 	*base = layers.BaseLayer{Contents: data[:n], Payload: data[n:]}
 	*m = parsed
 	return nil

@@ -18,6 +18,7 @@ func Mask(dst, b []byte, key uint32, phase uint8) []byte {
 func MaskInPlace(b []byte, key uint32, phase uint8) {
 	key = bits.RotateLeft32(key, 8*int(phase))
 	wide := uint64(key)<<32 | uint64(key)
+
 	for ; len(b) >= 8; b = b[8:] {
 		binary.BigEndian.PutUint64(b, binary.BigEndian.Uint64(b)^wide)
 	}

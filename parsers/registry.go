@@ -92,11 +92,13 @@ func NewRegistry(protocols ...Protocol) *Registry {
 		secure:    make(map[uint16]port),
 	}
 	reg.protocols[Opaque].Name = opaqueName
+
 	for _, p := range protocols {
 		if err := reg.add(p); err != nil {
 			panic(err)
 		}
 	}
+
 	reg.ports.Store(wellKnownPorts(reg.protocols))
 	return reg
 }
@@ -110,6 +112,7 @@ func (reg *Registry) add(p Protocol) error {
 	case p.Probe == nil || p.New == nil:
 		return fmt.Errorf("%w: %q: Probe and New are needed", ErrProtocol, p.Name)
 	}
+
 	id := ProtocolID(len(reg.protocols))
 	p.Ports = slices.Clone(p.Ports)
 	reg.protocols = append(reg.protocols, p)
@@ -190,6 +193,7 @@ func ParseBinding(s string) (Binding, error) {
 	if !found || name == "" {
 		return Binding{}, fmt.Errorf("%w %q: expected NAME@PORT, for example mqtt@1884", ErrBinding, s)
 	}
+
 	n, err := strconv.ParseUint(number, 10, 16)
 	if err != nil || n == 0 {
 		return Binding{}, fmt.Errorf("%w %q: port %q is not a number from 1 to 65535", ErrBinding, s, number)
@@ -213,6 +217,7 @@ func (reg *Registry) Rebind(bindings []Binding) error {
 			return err
 		}
 	}
+
 	reg.ports.Store(table)
 	return nil
 }
@@ -261,6 +266,7 @@ func (reg *Registry) port(key *FlowKey, inner bool) port {
 	if inner {
 		dst, src = reg.insideTLS(dst, key.DstPort), reg.insideTLS(src, key.SrcPort)
 	}
+
 	if dst.origin >= src.origin {
 		return dst
 	}

@@ -25,6 +25,7 @@ func TokenEnd(b []byte, at int, low, stop byte) int {
 			return at + bits.TrailingZeros64(found)/8
 		}
 	}
+
 	for at < len(b) && b[at] >= low && b[at] != stop {
 		at++
 	}
@@ -39,6 +40,7 @@ func LowEnd(b []byte, at int, low byte) int {
 			return at + bits.TrailingZeros64(found)/8
 		}
 	}
+
 	for at < len(b) && b[at] >= low {
 		at++
 	}
@@ -66,6 +68,7 @@ func Decimal(b []byte) (n int, ok bool) {
 	if len(b) == 0 || len(b) > 9 {
 		return 0, false
 	}
+
 	for _, c := range b {
 		if c < '0' || c > '9' {
 			return 0, false
