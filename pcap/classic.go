@@ -31,6 +31,7 @@ func newClassic(src *source) (*classic, error) {
 	if err != nil {
 		return nil, readError(src, 0, 0, "the file header", err)
 	}
+
 	c := &classic{src: src, headerLen: 16, tick: 1000}
 	switch {
 	case c.matches(binary.LittleEndian, magic):
@@ -41,6 +42,7 @@ func newClassic(src *source) (*classic, error) {
 		}
 		return nil, &FileError{What: fmt.Sprintf("the input begins with % x", magic), Err: ErrFormat}
 	}
+
 	h, err := src.take(24)
 	if err != nil {
 		return nil, readError(src, 0, 0, "the file header", err)
@@ -49,9 +51,11 @@ func newClassic(src *source) (*classic, error) {
 	if major != 2 {
 		return nil, &FileError{What: fmt.Sprintf("version %d.%d of the pcap format is unknown", major, minor)}
 	}
+
 	// Up to version 2.3 some programs wrote the two lengths the other way round.
 	c.swapLens = minor <= 3
 	c.bound = recordBound(c.order.Uint32(h[16:]))
+
 	// The link type is the lower half of this field. The upper half holds flags and the length of the frame check
 	// sequence, which is not needed because everything after the IP packet is trimmed.
 	c.link = LinkType(c.order.Uint32(h[20:]))
@@ -86,6 +90,7 @@ func (c *classic) next(number int, rec *record) error {
 		}
 		return c.cut(number, begin, err)
 	}
+
 	sec, frac := c.order.Uint32(h), c.order.Uint32(h[4:])
 	capLen, wireLen := c.order.Uint32(h[8:]), c.order.Uint32(h[12:])
 	if c.swapLens && capLen > wireLen {
@@ -94,6 +99,7 @@ func (c *classic) next(number int, rec *record) error {
 	if capLen > c.bound {
 		return lengthError(number, begin, capLen, c.bound)
 	}
+
 	rec.time = time.Unix(int64(sec), int64(frac)*c.tick).UTC()
 	rec.wireLen = wireLen
 	rec.link = c.link

@@ -15,6 +15,7 @@ func trimIP(b []byte, cut bool) ([]byte, SkipReason) {
 	if len(b) == 0 {
 		return nil, skipShort
 	}
+
 	var length, header, most int
 	switch b[0] >> 4 {
 	case 4:
@@ -39,6 +40,7 @@ func trimIP(b []byte, cut bool) ([]byte, SkipReason) {
 	default:
 		return nil, SkipBadIP
 	}
+
 	switch {
 	case len(b) < header && cut:
 		return nil, SkipTruncated
@@ -48,7 +50,7 @@ func trimIP(b []byte, cut bool) ([]byte, SkipReason) {
 		return nil, SkipTruncated
 	case length != 0:
 		return b[:length:length], SkipNone
-	case cut:
+	case cut: // The length is unknown, so only a complete frame shows where the packet ends.
 		return nil, SkipTruncated
 	case len(b) > most:
 		return nil, SkipTooLong

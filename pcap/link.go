@@ -77,7 +77,8 @@ func stripEtherType(typ uint16, b []byte) ([]byte, SkipReason) {
 			if len(b) < 4 {
 				return nil, skipShort
 			}
-			typ, b = binary.BigEndian.Uint16(b[2:]), b[4:]
+			typ = binary.BigEndian.Uint16(b[2:])
+			b = b[4:]
 		case etherMPLS, etherMPLSUpstream:
 			return stripMPLS(b)
 		case etherPPPoE:
@@ -104,6 +105,7 @@ func stripMPLS(b []byte) ([]byte, SkipReason) {
 			break
 		}
 	}
+
 	if len(b) == 0 {
 		return nil, skipShort
 	}
@@ -122,12 +124,14 @@ func stripLLC(b []byte) ([]byte, SkipReason) {
 	if [3]byte(b) == [3]byte{0x06, 0x06, 0x03} { // 0x06 is the service access point of IP.
 		return b[3:], SkipNone
 	}
+
 	if !isSNAP(b) {
 		return nil, SkipNotIP
 	}
 	if len(b) < 8 {
 		return nil, skipShort
 	}
+
 	// 00-00-f8 is the bridge-tunnel encapsulation of IEEE 802.1H.
 	if oui := [3]byte(b[3:]); oui != [3]byte{} && oui != [3]byte{0, 0, 0xf8} {
 		return nil, SkipNotIP
@@ -148,10 +152,12 @@ func stripLoopback(b []byte) ([]byte, SkipReason) {
 	if len(b) < 4 {
 		return nil, skipShort
 	}
+
 	family := binary.BigEndian.Uint32(b)
 	if family > 0xffff {
 		family = bits.ReverseBytes32(family)
 	}
+
 	switch family {
 	case 2, // AF_INET, the same everywhere
 		10,         // AF_INET6 on Linux
@@ -192,6 +198,7 @@ func stripCooked(arphrd, proto uint16, b []byte) ([]byte, SkipReason) {
 		greEthernet      = 0x6558 // transparent Ethernet bridging (RFC 7637)
 		grePPP           = 0x880b // RFC 2637
 	)
+
 	switch {
 	case arphrd == arphrdFrameRelay:
 		return stripFrameRelay(b)

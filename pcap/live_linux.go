@@ -59,11 +59,13 @@ func Listen(ctx context.Context, name string) (*Live, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	// With protocol 0, the socket receives nothing until it is bound.
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
 		return nil, fmt.Errorf("opening a packet socket: %w", err)
 	}
+
 	l := &Live{from: time.Now().UTC(), socket: socket{
 		fd: fd, mtu: iface.MTU, ended: ctx.Err, frame: make([]byte, recordLimit), control: make([]byte, 64),
 	}}
@@ -80,6 +82,7 @@ func findInterface(name string) (net.Interface, error) {
 	if err != nil || name == "any" {
 		return net.Interface{}, err
 	}
+
 	names := []string{"any"}
 	for _, i := range all {
 		switch up := i.Flags&net.FlagUp != 0; {
@@ -99,9 +102,11 @@ func (s *socket) bind(index int) error {
 	if err != nil { // Without CAP_NET_ADMIN, net.core.rmem_max limits the size.
 		err = unix.SetsockoptInt(s.fd, unix.SOL_SOCKET, unix.SO_RCVBUF, liveBuffer)
 	}
+
 	if err == nil && index != 0 { // A mirror port needs promiscuous mode, which ends when the socket is closed.
 		err = unix.SetsockoptPacketMreq(s.fd, unix.SOL_PACKET, unix.PACKET_ADD_MEMBERSHIP, &unix.PacketMreq{Ifindex: int32(index), Type: unix.PACKET_MR_PROMISC})
 	}
+
 	return errors.Join(err, s.filter(dropLoopbackCopies),
 		unix.SetsockoptInt(s.fd, unix.SOL_SOCKET, unix.SO_TIMESTAMPNS, 1),
 		unix.Bind(s.fd, &unix.SockaddrLinklayer{Ifindex: index, Protocol: binary.NativeEndian.Uint16([]byte{0, unix.ETH_P_ALL})}))
@@ -118,10 +123,13 @@ func (l *Live) Next() (Packet, error) {
 	for {
 		if l.to.IsZero() && l.ended() != nil {
 			l.to = time.Now().UTC()
+			// New packets are dropped from now on, so that the queue empties even on a busy interface.
 			if err := l.filter(dropAll); err != nil {
 				return Packet{}, fmt.Errorf("ending the capture: %w", err)
 			}
 		}
+
+		// With MSG_TRUNC, n is the packet's full length even if the buffer is shorter.
 		n, control, _, from, err := unix.Recvmsg(l.fd, l.frame[cookedHeader:], l.control, unix.MSG_TRUNC)
 		switch link, ok := from.(*unix.SockaddrLinklayer); {
 		case err == nil && ok:
@@ -143,9 +151,12 @@ func (l *Live) wait() error {
 	if l.Idle != nil {
 		l.Idle()
 	}
+
 	if n, err := unix.Poll([]unix.PollFd{{Fd: int32(l.fd), Events: unix.POLLIN}}, idleMillis); n != 0 {
 		return err
 	}
+
+	// The kernel sets the socket's interface index to -1 when it removes the interface.
 	at, err := unix.Getsockname(l.fd)
 	if link, ok := at.(*unix.SockaddrLinklayer); ok && link.Ifindex < 0 {
 		return errors.New("the interface was removed")
@@ -160,6 +171,7 @@ func (l *Live) record(from *unix.SockaddrLinklayer, n int, at time.Time) Packet 
 	binary.BigEndian.PutUint32(frame[4:], uint32(from.Ifindex))
 	binary.BigEndian.PutUint16(frame[8:], from.Hatype)
 	frame[10] = from.Pkttype
+
 	l.records++
 	p := Packet{Number: l.records, Time: at, WireLen: int64(cookedHeader + n)}
 	p.Data, p.Skip = extractIP(LinkSLL2, frame, p.WireLen)

@@ -41,6 +41,7 @@ func (w *NgWriter) KeyLog(lines []byte) error {
 	if err := w.Flush(); err != nil { // pcapgo cannot write this block, so it bypasses pcapgo's buffer.
 		return err
 	}
+
 	padded := (len(lines) + 3) &^ 3
 	total := uint32(padded + 20)
 	b := binary.LittleEndian.AppendUint32(make([]byte, 0, total), blockSecrets)
@@ -50,8 +51,9 @@ func (w *NgWriter) KeyLog(lines []byte) error {
 	b = append(b, lines...)
 	b = append(b, make([]byte, padded-len(lines))...)
 	b = binary.LittleEndian.AppendUint32(b, total)
+
 	_, err := w.out.Write(b)
-	clear(b)
+	clear(b) // The block holds a copy of the secrets.
 	if err != nil {
 		return fmt.Errorf("writing secrets: %w", err)
 	}
@@ -68,6 +70,7 @@ func (w *NgWriter) Write(t time.Time, ipPacket []byte) error {
 	if t.Before(time.Unix(0, 0)) || t.After(time.Unix(0, math.MaxInt64)) {
 		return fmt.Errorf("writing a packet dated %v: outside the years 1970 to 2262", t)
 	}
+
 	ci := gopacket.CaptureInfo{Timestamp: t, CaptureLength: len(ipPacket), Length: len(ipPacket)}
 	if err := w.w.WritePacket(ci, ipPacket); err != nil {
 		return fmt.Errorf("writing a packet: %w", err)

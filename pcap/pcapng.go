@@ -85,6 +85,7 @@ func (p *pcapng) take(b *block, n uint32) ([]byte, error) {
 	if n > b.left {
 		return nil, b.damaged("a block of type %#x and %d bytes is too short", b.kind, b.total)
 	}
+
 	b.left -= n
 	d, err := p.src.take(int(n))
 	if err != nil {
@@ -99,6 +100,7 @@ func (p *pcapng) finish(b *block) error {
 		return p.cut(b, err)
 	}
 	b.left = 0
+
 	// Use peek, because take would overwrite the packet's bytes.
 	end, err := p.src.peek(4)
 	if err != nil {
@@ -120,6 +122,7 @@ func (p *pcapng) next(number int, rec *record) error {
 			}
 			return readError(p.src, number, b.begin, fmt.Sprintf("a block header before packet %d", number), err)
 		}
+
 		b.kind = p.order.Uint32(h)
 		if b.kind == blockSection { // reads the same in both byte orders
 			if err := p.section(b, [4]byte(h[4:8])); err != nil {
@@ -127,9 +130,11 @@ func (p *pcapng) next(number int, rec *record) error {
 			}
 			continue
 		}
+
 		if err := b.setLength(p.order.Uint32(h[4:])); err != nil {
 			return err
 		}
+
 		packet := true
 		switch b.kind {
 		case blockEnhanced, blockOldPacket:
@@ -137,12 +142,15 @@ func (p *pcapng) next(number int, rec *record) error {
 		case blockSimple:
 			err = p.simple(&b, rec)
 		case blockInterface:
-			packet, err = false, p.describe(&b)
+			packet = false
+			err = p.describe(&b)
 		case blockSecrets:
-			packet, err = false, p.secrets(&b)
+			packet = false
+			err = p.secrets(&b)
 		default: // name resolution, statistics, custom blocks, ...
 			packet = false
 		}
+
 		if err == nil {
 			err = p.finish(&b)
 		}
@@ -177,13 +185,15 @@ func (p *pcapng) section(b block, length [4]byte) error {
 	default:
 		return b.damaged("a section header has the byte-order magic % x", magic)
 	}
+
 	if err := b.setLength(p.order.Uint32(length[:])); err != nil {
 		return err
 	}
 	if b.left < 16 {
 		return b.damaged("a section header has %d bytes", b.total)
 	}
-	b.left -= 4
+	b.left -= 4 // The magic was read before the length was known.
+
 	v, err := p.take(&b, 4)
 	if err != nil {
 		return err
@@ -192,6 +202,8 @@ func (p *pcapng) section(b block, length [4]byte) error {
 	if major, minor := p.order.Uint16(v), p.order.Uint16(v[2:]); major != 1 {
 		return b.damaged("version %d.%d of the pcapng format is unknown", major, minor)
 	}
+
+	// Interface IDs start again in each section, but Packet.Interface counts through the whole capture.
 	p.before += len(p.ifaces)
 	p.ifaces = p.ifaces[:0]
 	p.snap = 0
@@ -203,11 +215,13 @@ func (p *pcapng) describe(b *block) error {
 	if len(p.ifaces) == maxInterfaces {
 		return b.damaged("a section describes more than %d interfaces", maxInterfaces)
 	}
+
 	h, err := p.take(b, 8)
 	if err != nil {
 		return err
 	}
 	d := ifaceDesc{link: LinkType(p.order.Uint16(h)), snapLen: p.order.Uint32(h[4:]), units: 1_000_000}
+
 	for b.left >= 4 {
 		h, err := p.take(b, 4)
 		if err != nil {
@@ -217,6 +231,7 @@ func (p *pcapng) describe(b *block) error {
 		if code == 0 { // opt_endofopt
 			break
 		}
+
 		// Option values are padded to four bytes; they are at most 64 KiB.
 		v, err := p.take(b, (length+3)&^3)
 		if err != nil {
@@ -229,6 +244,7 @@ func (p *pcapng) describe(b *block) error {
 			d.offset = int64(p.order.Uint64(v))
 		}
 	}
+
 	if !d.link.Supported() {
 		d.note = "link type " + d.link.String()
 	}
@@ -248,6 +264,7 @@ func tickRate(resol byte) uint64 {
 	if exp > 19 {
 		return 0
 	}
+
 	units := uint64(1)
 	for range exp {
 		units *= 10
@@ -264,6 +281,7 @@ func (p *pcapng) packet(b *block, rec *record) error {
 	if err != nil {
 		return err
 	}
+
 	id := p.order.Uint32(h)
 	if b.kind == blockOldPacket {
 		id = uint32(p.order.Uint16(h))
@@ -271,6 +289,7 @@ func (p *pcapng) packet(b *block, rec *record) error {
 	ticks := uint64(p.order.Uint32(h[4:]))<<32 | uint64(p.order.Uint32(h[8:]))
 	capLen := p.order.Uint32(h[12:])
 	rec.wireLen = p.order.Uint32(h[16:])
+
 	if d := p.iface(id, rec); d != nil {
 		rec.time = d.time(ticks)
 	}
@@ -284,6 +303,7 @@ func (p *pcapng) simple(b *block, rec *record) error {
 	if err != nil {
 		return err
 	}
+
 	rec.wireLen = p.order.Uint32(h)
 	capLen := min(rec.wireLen, b.left)
 	if d := p.iface(0, rec); d != nil && d.snapLen != 0 {
@@ -299,6 +319,7 @@ func (p *pcapng) iface(id uint32, rec *record) *ifaceDesc {
 		rec.iface, rec.skip = -1, SkipNoInterface
 		return nil
 	}
+
 	d := &p.ifaces[id]
 	rec.iface, rec.link = p.before+int(id), d.link
 	if d.note != "" {
@@ -315,6 +336,7 @@ func (p *pcapng) frame(b *block, capLen uint32, rec *record) error {
 	if capLen > b.left {
 		return b.damaged("packet %d claims %d bytes in a block of %d", b.number, capLen, b.total)
 	}
+
 	var err error
 	rec.data, err = p.take(b, capLen)
 	return err
@@ -325,6 +347,7 @@ func (d *ifaceDesc) time(ticks uint64) time.Time {
 	if d.units == 0 {
 		return time.Time{}
 	}
+
 	sec, frac := ticks/d.units, ticks%d.units
 	hi, lo := bits.Mul64(frac, 1_000_000_000)
 	ns, _ := bits.Div64(hi, lo, d.units) // frac < units, so the quotient is below 10^9

@@ -20,6 +20,7 @@ func stripHDLC(b []byte) ([]byte, SkipReason) {
 	if b[0] != hdlcUnicast && b[0] != hdlcBroadcast {
 		return stripPPP(b)
 	}
+
 	typ := binary.BigEndian.Uint16(b[2:])
 	if typ <= 1500 {
 		return nil, SkipNotIP
@@ -54,10 +55,14 @@ func stripPPPProtocol(b []byte) ([]byte, SkipReason) {
 	if len(b) < 2 {
 		return nil, skipShort
 	}
-	proto, b := uint16(b[0]), b[1:]
+
+	proto := uint16(b[0])
+	b = b[1:]
 	if proto&1 == 0 {
-		proto, b = proto<<8|uint16(b[0]), b[1:]
+		proto = proto<<8 | uint16(b[0])
+		b = b[1:]
 	}
+
 	switch proto {
 	case 0x0021, 0x0057: // IPv4, IPv6
 		return b, SkipNone
@@ -90,19 +95,23 @@ func stripFrameRelay(b []byte) ([]byte, SkipReason) {
 	for n < len(b) && b[n]&1 == 0 {
 		n++
 	}
-	if n == 0 && len(b) > 0 || n > 3 {
+	addressTooShort := n == 0 && len(b) > 0
+	addressTooLong := n > 3
+	if addressTooShort || addressTooLong {
 		return nil, SkipBadLinkLayer
 	}
 	if len(b) < n+4 {
 		return nil, skipShort
 	}
+
 	b = b[n+1:]
-	if b[0] != hdlcControl {
+	if b[0] != hdlcControl { // Cisco's variant has no control byte.
 		if typ := binary.BigEndian.Uint16(b); typ > 1500 {
 			return stripEtherType(typ, b[2:])
 		}
 		return nil, SkipNotIP
 	}
+
 	b = b[1:]
 	if b[0] == 0 {
 		b = b[1:]
@@ -122,6 +131,7 @@ func stripFrameRelaySNAP(b []byte) ([]byte, SkipReason) {
 	if len(b) < 5 {
 		return nil, skipShort
 	}
+
 	typ := binary.BigEndian.Uint16(b[3:])
 	switch oui := [3]byte(b); {
 	case oui == [3]byte{} && typ > 1500:

@@ -73,6 +73,7 @@ func NewReader(r io.Reader) (*Reader, error) {
 	if err != nil {
 		return nil, compressionError(err)
 	}
+
 	magic, err := src.peek(4)
 	switch {
 	case err != nil && !errors.Is(err, io.EOF):
@@ -82,7 +83,9 @@ func NewReader(r io.Reader) (*Reader, error) {
 	case len(magic) < 4:
 		return nil, &FileError{What: fmt.Sprintf("the input holds %d bytes only", len(magic)), Err: ErrFormat}
 	}
+
 	var f format
+	// A pcapng file starts with the type of a section header block, which reads the same in both byte orders.
 	if [4]byte(magic) == [4]byte{0x0a, 0x0d, 0x0d, 0x0a} {
 		f, err = newPcapng(src)
 	} else {
@@ -100,12 +103,14 @@ func (r *Reader) Next() (Packet, error) {
 	if r.err != nil {
 		return Packet{}, r.err
 	}
+
 	r.rec = record{}
 	if err := r.format.next(r.records+1, &r.rec); err != nil {
 		r.err = io.EOF
 		return Packet{}, err
 	}
 	r.records++
+
 	p := Packet{
 		Number:    r.records,
 		Time:      r.rec.time,
@@ -139,6 +144,7 @@ func extractIP(link LinkType, frame []byte, wireLen int64) ([]byte, SkipReason) 
 	if skip == SkipNone {
 		b, skip = trimIP(b, cut)
 	}
+
 	switch {
 	case skip == SkipNone:
 		return b, SkipNone

@@ -31,6 +31,7 @@ func (p *pcapng) secrets(b *block) error {
 	if err != nil {
 		return err
 	}
+
 	kind, length := p.order.Uint32(h), p.order.Uint32(h[4:])
 	switch {
 	case length > b.left:
@@ -40,6 +41,7 @@ func (p *pcapng) secrets(b *block) error {
 	case length > secretsLimit:
 		return b.damaged("secrets before packet %d claim %d bytes; the limit is %d", b.number, length, secretsLimit)
 	}
+
 	lines, err := p.takeSecrets(b, int(length))
 	defer clear(lines)
 	if err != nil {
@@ -53,11 +55,13 @@ func (p *pcapng) secrets(b *block) error {
 // only as data arrives, so a false length cannot force a large allocation. Outgrown buffers are zeroed.
 func (p *pcapng) takeSecrets(b *block, n int) (lines []byte, err error) {
 	for len(lines) < n {
-		have, want := len(lines), min(n, max(2*len(lines), bufferSize))
+		have := len(lines)
+		want := min(n, max(2*len(lines), bufferSize))
 		more := make([]byte, want)
 		copy(more, lines)
 		clear(lines)
 		lines = more
+
 		b.left -= uint32(want - have)
 		if err := p.src.fill(lines[have:]); err != nil {
 			return lines, p.cut(b, err)

@@ -56,6 +56,7 @@ func newSource(r io.Reader) (*source, error) {
 	s := &source{in: counter{r: r}}
 	s.raw = bufio.NewReaderSize(&s.in, bufferSize)
 	s.br = s.raw
+
 	magic, _ := s.raw.Peek(4) // If the input is too short, parsing the capture reports that later.
 	switch {
 	case bytes.HasPrefix(magic, []byte{0x1f, 0x8b}): // RFC 1952 section 2.3.1

@@ -31,6 +31,7 @@ func stripPKTAP(b []byte) ([]byte, SkipReason) {
 	if len(b) < 12 {
 		return nil, skipShort
 	}
+
 	length, kind, link := headPKTAP(b)
 	if kind != packet {
 		return nil, SkipNotIP
@@ -39,9 +40,13 @@ func stripPKTAP(b []byte) ([]byte, SkipReason) {
 }
 
 func headPKTAP(b []byte) (length, kind, link uint32) {
-	length, kind, link = binary.LittleEndian.Uint32(b), binary.LittleEndian.Uint32(b[4:]), binary.LittleEndian.Uint32(b[8:])
+	length = binary.LittleEndian.Uint32(b)
+	kind = binary.LittleEndian.Uint32(b[4:])
+	link = binary.LittleEndian.Uint32(b[8:])
 	if length > 0xffff {
-		length, kind, link = bits.ReverseBytes32(length), bits.ReverseBytes32(kind), bits.ReverseBytes32(link)
+		length = bits.ReverseBytes32(length)
+		kind = bits.ReverseBytes32(kind)
+		link = bits.ReverseBytes32(link)
 	}
 	return length, kind, link
 }
@@ -55,6 +60,7 @@ func innerNote(outer LinkType, b []byte) string {
 	default:
 		_, _, link = headPKTAP(b)
 	}
+
 	if link > 0xffff {
 		return fmt.Sprintf("link type %d", link)
 	}
@@ -86,6 +92,7 @@ func stripWrapped(b []byte, least, length, link uint32) ([]byte, SkipReason) {
 	case link > 0xffff || !LinkType(link).Supported():
 		return nil, SkipUnsupportedLink
 	}
+
 	switch LinkType(link) {
 	case LinkPPI, LinkPKTAP, LinkUser2:
 		return nil, SkipBadLinkLayer
@@ -102,22 +109,26 @@ func stripNFLOG(b []byte) ([]byte, SkipReason) {
 		attrHeader  = 1 // EtherType (2), hook (1), padding (1); network byte order
 		attrPayload = 9
 	)
+
 	if len(b) < 8 {
 		return nil, skipShort
 	}
 	if b[1] != 0 {
 		return nil, SkipBadLinkLayer
 	}
+
 	// Attribute headers use the capturing host's byte order. Types are small numbers, so the first attribute
 	// reveals it.
 	order := binary.ByteOrder(binary.LittleEndian)
 	if b[6] == 0 {
 		order = binary.BigEndian
 	}
+
 	typ := uint16(0)
 	if b[0] == inet || b[0] == inet6 {
 		typ = etherIPv4 // This serves for IPv6 too, because the packet gives its own version.
 	}
+
 	for b = b[4:]; len(b) > 0; {
 		if len(b) < 4 {
 			return nil, skipShort
@@ -129,6 +140,7 @@ func stripNFLOG(b []byte) ([]byte, SkipReason) {
 		case length > len(b):
 			return nil, skipShort
 		}
+
 		switch value := b[4:length]; order.Uint16(b[2:]) {
 		case attrHeader:
 			if typ == 0 && len(value) >= 2 { // Other families, such as bridge, can carry any EtherType.

@@ -22,6 +22,7 @@ func stripRadiotap(b []byte) ([]byte, SkipReason) {
 	if len(b) < 8 {
 		return nil, skipShort
 	}
+
 	length := int(binary.LittleEndian.Uint16(b[2:]))
 	switch {
 	case b[0] != 0 || length < 8:
@@ -40,6 +41,7 @@ func stripWiFi(b []byte) ([]byte, SkipReason) {
 	if len(b) < 2 {
 		return nil, skipShort
 	}
+
 	fc := binary.LittleEndian.Uint16(b)
 	switch {
 	case fc&3 != 0: // protocol version
@@ -49,6 +51,7 @@ func stripWiFi(b []byte) ([]byte, SkipReason) {
 	case fc&wifiProtected != 0:
 		return nil, SkipEncrypted
 	}
+
 	header := 24
 	if fc&(wifiToDS|wifiFromDS) == wifiToDS|wifiFromDS {
 		header += 6
@@ -63,10 +66,14 @@ func stripWiFi(b []byte) ([]byte, SkipReason) {
 	if len(b) < header {
 		return nil, skipShort
 	}
+
 	const fragmentMask, aggregate = 0x0f, 0x80
-	if fc&wifiMoreFrags != 0 || b[22]&fragmentMask != 0 || fc&wifiQoS != 0 && b[qos]&aggregate != 0 {
+	isFragment := fc&wifiMoreFrags != 0 || b[22]&fragmentMask != 0
+	isAggregate := fc&wifiQoS != 0 && b[qos]&aggregate != 0
+	if isFragment || isAggregate {
 		return nil, SkipUnassembled
 	}
+
 	llc := b[header:]
 	// Some drivers pad the header to a multiple of four and leave it so. Radiotap
 	// has a flag for it, which not all of them set, and bare 802.11 has none.

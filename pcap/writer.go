@@ -42,6 +42,7 @@ func (w *Writer) Write(t time.Time, ipPacket []byte) error {
 	if sec := t.Unix(); sec < 0 || sec > math.MaxUint32 {
 		return fmt.Errorf("writing a packet dated %v: outside the years 1970 to 2106", t)
 	}
+
 	ci := gopacket.CaptureInfo{Timestamp: t, CaptureLength: len(ipPacket), Length: len(ipPacket)}
 	if err := w.w.WritePacket(ci, ipPacket); err != nil {
 		return fmt.Errorf("writing a packet: %w", err)
