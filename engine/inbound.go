@@ -162,7 +162,8 @@ func (in *inbound) filter(now time.Duration, p *peers.Peer, packets [][]byte) []
 		case !in.sourceAllowed(p, &h, src):
 			p.Refused.Source.Add(1)
 			result = monitor.NotAllowed
-			message, setting = "packet refused: source is outside the peer's allowed subnets", "allowed"
+			message = "packet refused: source is outside the peer's allowed subnets"
+			setting = "allowed"
 		case !in.destinationAllowed(now, p, &h, dst):
 			if p.Adopted.HasGivenBack(&h) { // The client repeats its SYN on the direct path.
 				p.CountRefused(now, b)
@@ -171,7 +172,8 @@ func (in *inbound) filter(now time.Duration, p *peers.Peer, packets [][]byte) []
 			p.Refused.Reach.Add(1)
 			result = monitor.OutOfReach
 			in.rejecter.reject(now, p, &h)
-			message, setting = "packet refused: destination is outside the peer's reach", "reach"
+			message = "packet refused: destination is outside the peer's reach"
+			setting = "reach"
 		default:
 			keep = append(keep, b)
 			in.noteAccepted(now, p, &h)

@@ -75,7 +75,8 @@ func (s *Stack) ServeOrPassTLS(ctx context.Context, r Request, front *TLSFront, 
 
 	from, to := r.Addrs()
 	handshake, cancel := context.WithTimeoutCause(ctx, handshakeTimeout, system.ETIMEDOUT)
-	stream, terminates := client, true
+	stream := client
+	terminates := true
 	if pass != nil {
 		stream, terminates, err = tlsproxy.Select(handshake, front, client)
 	}
@@ -113,7 +114,8 @@ func passThrough(client Stream, open func(client Stream) (Stream, error)) (relay
 // listen completes cfg with the limits and the defaults, and starts a listener.
 func (s *Stack) listen(cfg stack.ListenConfig, limits Limits) (*stack.Listener, error) {
 	limits = limits.withDefaults()
-	cfg.Pending, cfg.Handshake = limits.Pending, limits.Handshake
+	cfg.Pending = limits.Pending
+	cfg.Handshake = limits.Handshake
 	if cfg.Owner == nil {
 		cfg.Owner = noOwner
 	}

@@ -18,7 +18,8 @@ import (
 
 // listener returns the paused listener of a Forwarder. It listens once to find errors early.
 func (c *ForwardConfig) listener(ctx context.Context) (*relay.Listener, error) {
-	from, open := c.From, c.Listen
+	from := c.From
+	open := c.Listen
 	if open == nil {
 		open = func(ctx context.Context) (net.Listener, error) { return listen(ctx, from) }
 	}

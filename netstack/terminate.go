@@ -58,7 +58,8 @@ func (s *Stack) startTerminator(cfg TerminateConfig, handlers func(*Terminator) 
 	t.sessions = t.newSessionTable()
 
 	listener := handlers(t)
-	listener.Prefixes, listener.Owner = cfg.Prefixes, cfg.Owner
+	listener.Prefixes = cfg.Prefixes
+	listener.Owner = cfg.Owner
 	var err error
 	t.listener, err = s.listen(listener, cfg.Limits)
 	if err != nil {

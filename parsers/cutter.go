@@ -102,7 +102,8 @@ func (c *Cutter[F, P]) Scan(dst []Span, payload []byte) []Span {
 // Rescan implements Scanner.
 func (c *Cutter[F, P]) Rescan(dst []Span, payload []byte) []Span {
 	was := *c
-	c.state, c.rescan = lost, true
+	c.state = lost
+	c.rescan = true
 
 	fr := P(&c.Framer)
 	fr.Begin(true)
@@ -196,7 +197,8 @@ func (c *cutter) first(fr Framer, dst []Span, p []byte) ([]Span, int) {
 		sp.markHeaderCut()
 		c.state = inHeader
 	default:
-		n, c.state = 0, lost
+		n = 0
+		c.state = lost
 	}
 
 	switch {
@@ -243,7 +245,8 @@ func (c *cutter) resume(fr Framer, dst []Span, p []byte) ([]Span, int) {
 		topic := m.detachTopic()
 		dst, n := c.rest(fr, dst, p)
 		if n > 0 {
-			dst[first].Front, dst[first].Event = FrontResumed, topic
+			dst[first].Front = FrontResumed
+			dst[first].Event = topic
 			dst[first].OtherEvent = m.whole.OtherEvent
 		}
 		return dst, n
@@ -295,7 +298,8 @@ var cutTopic = []byte("\n")
 // markHeaderCut turns sp into the span of a message whose header is incomplete. Only its name and class are kept.
 func (sp *Span) markHeaderCut() {
 	sp.Key = MessageKey(sp.Protocol, sp.Name, cutTopic, len(cutTopic))
-	sp.Front, sp.Event = FrontCut, nil
+	sp.Front = FrontCut
+	sp.Event = nil
 	sp.Body = math.MaxInt // The body starts in a later span.
 	sp.NumHoles = 0
 }

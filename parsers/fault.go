@@ -22,7 +22,8 @@ type Error struct {
 }
 
 func (e *Error) Error() string {
-	name, clause := e.Name, ""
+	name := e.Name
+	clause := ""
 	if name == "" {
 		name = "message"
 	}

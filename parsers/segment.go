@@ -40,7 +40,8 @@ func (k *FlowKey) setNetwork(h *ip.Header) {
 		copy(k.Src[:], b[8:24])
 		copy(k.Dst[:], b[24:40])
 	}
-	k.Version, k.Proto = h.Version, h.Proto
+	k.Version = h.Version
+	k.Proto = h.Proto
 }
 
 // Reverse returns the key of the other direction.

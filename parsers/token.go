@@ -16,7 +16,8 @@ const (
 // TokenEnd returns the offset of the first byte in b, from at on, that is less than low or equal to stop. It
 // returns len(b) if there is none. low must be at most 0x80.
 func TokenEnd(b []byte, at int, low, stop byte) int {
-	lows, stops := uint64(low)*repeatByte, uint64(stop)*repeatByte
+	lows := uint64(low) * repeatByte
+	stops := uint64(stop) * repeatByte
 	for ; len(b)-at >= 8; at += 8 {
 		w := binary.LittleEndian.Uint64(b[at:])
 		diff := w ^ stops

@@ -92,7 +92,8 @@ func (c *classic) next(number int, rec *record) error {
 	}
 
 	sec, frac := c.order.Uint32(h), c.order.Uint32(h[4:])
-	capLen, wireLen := c.order.Uint32(h[8:]), c.order.Uint32(h[12:])
+	capLen := c.order.Uint32(h[8:])
+	wireLen := c.order.Uint32(h[12:])
 	if c.swapLens && capLen > wireLen {
 		capLen, wireLen = wireLen, capLen
 	}

@@ -19,7 +19,8 @@ func trimIP(b []byte, cut bool) ([]byte, SkipReason) {
 	var length, header, most int
 	switch b[0] >> 4 {
 	case 4:
-		header, most = 20, MaxIPv4
+		header = 20
+		most = MaxIPv4
 		if len(b) >= header {
 			length = int(binary.BigEndian.Uint16(b[2:]))
 			if length < max(header, int(b[0]&15)*4) {
@@ -29,7 +30,8 @@ func trimIP(b []byte, cut bool) ([]byte, SkipReason) {
 			}
 		}
 	case 6:
-		header, most = 40, MaxIPv6
+		header = 40
+		most = MaxIPv6
 		if len(b) >= header {
 			length = int(binary.BigEndian.Uint16(b[4:]))
 			const noNextHeader = 59

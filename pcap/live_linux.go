@@ -26,8 +26,11 @@ const (
 
 // Socket filters, as in the kernel's Documentation/networking/filter.rst.
 const (
-	packetType, hardwareType = 0xfffff000 + 4, 0xfffff000 + 28 // SKF_AD_PKTTYPE, SKF_AD_HATYPE
-	loadWord, jumpEqual      = unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, unix.BPF_JMP | unix.BPF_JEQ
+	// SKF_AD_PKTTYPE, SKF_AD_HATYPE
+	packetType   = 0xfffff000 + 4
+	hardwareType = 0xfffff000 + 28
+	loadWord     = unix.BPF_LD | unix.BPF_W | unix.BPF_ABS
+	jumpEqual    = unix.BPF_JMP | unix.BPF_JEQ
 )
 
 var (

@@ -165,7 +165,8 @@ func (b *block) setLength(total uint32) error {
 	if total < 12 || total%4 != 0 {
 		return b.damaged("a block of type %#x before packet %d claims a length of %d", b.kind, b.number, total)
 	}
-	b.total, b.left = total, total-12
+	b.total = total
+	b.left = total - 12
 	return nil
 }
 
@@ -227,7 +228,8 @@ func (p *pcapng) describe(b *block) error {
 		if err != nil {
 			return err
 		}
-		code, length := p.order.Uint16(h), uint32(p.order.Uint16(h[2:]))
+		code := p.order.Uint16(h)
+		length := uint32(p.order.Uint16(h[2:]))
 		if code == 0 { // opt_endofopt
 			break
 		}
@@ -316,14 +318,17 @@ func (p *pcapng) simple(b *block, rec *record) error {
 // has no such interface, it marks the record as skipped and returns nil.
 func (p *pcapng) iface(id uint32, rec *record) *ifaceDesc {
 	if uint64(id) >= uint64(len(p.ifaces)) {
-		rec.iface, rec.skip = -1, SkipNoInterface
+		rec.iface = -1
+		rec.skip = SkipNoInterface
 		return nil
 	}
 
 	d := &p.ifaces[id]
-	rec.iface, rec.link = p.before+int(id), d.link
+	rec.iface = p.before + int(id)
+	rec.link = d.link
 	if d.note != "" {
-		rec.skip, rec.note = SkipUnsupportedLink, d.note
+		rec.skip = SkipUnsupportedLink
+		rec.note = d.note
 	}
 	return d
 }

@@ -32,7 +32,8 @@ func (p *pcapng) secrets(b *block) error {
 		return err
 	}
 
-	kind, length := p.order.Uint32(h), p.order.Uint32(h[4:])
+	kind := p.order.Uint32(h)
+	length := p.order.Uint32(h[4:])
 	switch {
 	case length > b.left:
 		return b.damaged("secrets before packet %d claim %d bytes in a block of %d", b.number, length, b.total)

@@ -27,7 +27,10 @@ func headPPI(b []byte) (length, link uint32) {
 // type (4), interface name (24) and more. It uses the capturing host's byte order, which is detected from the
 // length being small.
 func stripPKTAP(b []byte) ([]byte, SkipReason) {
-	const least, packet = 36, 1
+	const (
+		least  = 36
+		packet = 1
+	)
 	if len(b) < 12 {
 		return nil, skipShort
 	}
@@ -105,7 +108,8 @@ func stripWrapped(b []byte, least, length, link uint32) ([]byte, SkipReason) {
 // bytes.
 func stripNFLOG(b []byte) ([]byte, SkipReason) {
 	const (
-		inet, inet6 = 2, 10
+		inet        = 2
+		inet6       = 10
 		attrHeader  = 1 // EtherType (2), hook (1), padding (1); network byte order
 		attrPayload = 9
 	)

@@ -67,7 +67,10 @@ func stripWiFi(b []byte) ([]byte, SkipReason) {
 		return nil, skipShort
 	}
 
-	const fragmentMask, aggregate = 0x0f, 0x80
+	const (
+		fragmentMask = 0x0f
+		aggregate    = 0x80
+	)
 	isFragment := fc&wifiMoreFrags != 0 || b[22]&fragmentMask != 0
 	isAggregate := fc&wifiQoS != 0 && b[qos]&aggregate != 0
 	if isFragment || isAggregate {

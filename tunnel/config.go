@@ -208,7 +208,8 @@ func (c Config) checkPeersOf(own Fingerprint) error {
 		return fmt.Errorf("%w: no key", ErrConfig)
 	}
 
-	names, prints := map[string]bool{}, map[Fingerprint]string{}
+	names := map[string]bool{}
+	prints := map[Fingerprint]string{}
 	for _, p := range c.Peers {
 		if err := p.Check(); err != nil {
 			return err

@@ -17,7 +17,8 @@ const (
 	// probes every transport.
 	notifyRate = 500
 	// A reconnect window travels as one byte: windowFlag plus the number of seconds.
-	windowFlag, maxWindow = 0x80, 0x7f
+	windowFlag = 0x80
+	maxWindow  = 0x7f
 )
 
 // reconnectWindow returns the encoded window for the listener's sites. It also counts those in the state

@@ -55,7 +55,8 @@ func (c *keyConflict) enter(now time.Time, h header, from net.Addr, held bool) e
 	}
 
 	if h.instance != c.holder {
-		c.holder, c.waiting = h.instance, nil
+		c.holder = h.instance
+		c.waiting = nil
 	}
 	return nil
 }

@@ -23,7 +23,8 @@ import (
 const (
 	// The listener answers up to signalRate signals per second, and up to maxSignals wait.
 	// Further ones are dropped. The keepalives of connected peers need no answer.
-	signalRate, maxSignals = 1000, 256
+	signalRate = 1000
+	maxSignals = 256
 	// keyQueryRate is the lower limit for key queries, which must leave room for probes.
 	keyQueryRate = 200
 )

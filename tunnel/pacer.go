@@ -38,7 +38,8 @@ func (p *pacer) started(now time.Time) {
 	if !p.declined {
 		p.pause = 0
 	}
-	p.last, p.declined = now, false
+	p.last = now
+	p.declined = false
 }
 
 // decline notes that the last lane was declined.
@@ -49,4 +50,7 @@ func (p *pacer) decline() {
 
 // resetBackoff clears the pause after declined lanes, because the peer may have
 // been upgraded.
-func (p *pacer) resetBackoff() { p.declined, p.pause = false, 0 }
+func (p *pacer) resetBackoff() {
+	p.declined = false
+	p.pause = 0
+}

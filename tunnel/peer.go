@@ -44,7 +44,8 @@ func newPeer(t *Tunnel, cfg PeerConfig) *Peer {
 	p.ctx, p.cancel = context.WithCancel(t.ctx)
 	p.machine.SetMetered(t.metered)
 
-	p.supervisor.peer, p.conns.peer = p, p
+	p.supervisor.peer = p
+	p.conns.peer = p
 	p.activity.init()
 	p.gate.init(p)
 	p.lanes.init(p)

@@ -91,7 +91,8 @@ func dialQUIC(ctx context.Context, p *Peer, to netip.AddrPort, progress func()) 
 	}
 
 	held, release := context.WithCancel(p.ctx)
-	c.own, s.release = s, release
+	c.own = s
+	s.release = release
 	s.conn.Store(c)
 	monitor.Report(c.report)
 

@@ -64,7 +64,8 @@ func dialTCP(ctx context.Context, p *Peer, carrier Carrier, conn *socket.TCP, pr
 		return nil, unprovenError{err}
 	}
 
-	c.Conn, reporting.progress = client, nil
+	c.Conn = client
+	reporting.progress = nil
 	return c, nil
 }
 

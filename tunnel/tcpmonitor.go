@@ -43,7 +43,8 @@ type tcpMonitor struct {
 }
 
 func (m *tcpMonitor) start(conn *socket.TCP, p *Peer) {
-	m.tcp, m.activity = conn, &p.activity
+	m.tcp = conn
+	m.activity = &p.activity
 	if m.poll() {
 		m.postponeKeepalive()
 	} else {

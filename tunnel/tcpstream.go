@@ -152,7 +152,8 @@ func (s *tcpStream) pump() {
 		s.mu.Lock()
 		out, s.buf = s.buf, out[:0]
 		s.sending = len(out)
-		closing, err := s.closing, s.err
+		closing := s.closing
+		err := s.err
 		s.wakeWriters()
 		s.mu.Unlock()
 

@@ -54,8 +54,11 @@ func openConsole() (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	t.Iflag, t.Oflag, t.Lflag = 0, 0, 0
+	t.Iflag = 0
+	t.Oflag = 0
+	t.Lflag = 0
 	t.Cflag = unix.CS8 | unix.CREAD | unix.CLOCAL | unix.B115200
-	t.Cc[unix.VMIN], t.Cc[unix.VTIME] = 1, 0
+	t.Cc[unix.VMIN] = 1
+	t.Cc[unix.VTIME] = 0
 	return f, unix.IoctlSetTermios(int(f.Fd()), unix.TCSETS, t)
 }

@@ -49,7 +49,8 @@ const brokerTimeout = 60 * time.Second
 
 func connect(a order.Client) (any, error) {
 	c := &client{name: a.Name, topics: map[string]order.Sequence{}}
-	broker, dial := a.Broker.String(), new(net.Dialer).DialContext
+	broker := a.Broker.String()
+	dial := new(net.Dialer).DialContext
 	if a.Vsock != 0 {
 		broker = fmt.Sprint("host:", a.Vsock)
 		dial = func(context.Context, string, string) (net.Conn, error) { return dialHost(a.Vsock) }

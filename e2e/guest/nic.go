@@ -162,9 +162,11 @@ func awaitRouter(l netlink.Link, up *order.Up) error {
 		if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
 			return err
 		}
-		router, address := defaultRouter(routes), usable(addresses)
+		router := defaultRouter(routes)
+		address := usable(addresses)
 		if router.IsValid() && address.IsValid() {
-			up.Routers, up.Addresses = append(up.Routers, router), append(up.Addresses, address)
+			up.Routers = append(up.Routers, router)
+			up.Addresses = append(up.Addresses, address)
 			return nil
 		}
 	}

@@ -44,10 +44,14 @@ func newPinger(a order.Ping) (p *pinger, err error) {
 		from = a.From.String()
 	}
 	if a.To.Is4() {
-		p.echo, p.reply, p.number = ipv4.ICMPTypeEcho, ipv4.ICMPTypeEchoReply, 1
+		p.echo = ipv4.ICMPTypeEcho
+		p.reply = ipv4.ICMPTypeEchoReply
+		p.number = 1
 		p.conn, err = icmp.ListenPacket("ip4:icmp", from)
 	} else {
-		p.echo, p.reply, p.number = ipv6.ICMPTypeEchoRequest, ipv6.ICMPTypeEchoReply, 58
+		p.echo = ipv6.ICMPTypeEchoRequest
+		p.reply = ipv6.ICMPTypeEchoReply
+		p.number = 58
 		p.conn, err = icmp.ListenPacket("ip6:ipv6-icmp", from)
 	}
 	return p, err
@@ -152,7 +156,9 @@ func flood(a order.Flood) (*order.Flooded, error) {
 		messages[i].Buffers = [][]byte{make([]byte, max(a.Size, 8))}
 	}
 	p := ipv4.NewPacketConn(c)
-	begin, sent, faults := time.Now(), 0, 0
+	begin := time.Now()
+	sent := 0
+	faults := 0
 	for sent < a.Count && faults < a.Count {
 		batch := messages[:min(floodBatch, a.Count-sent)]
 		for i := range batch {

@@ -50,7 +50,8 @@ func (t *flows) get(now time.Duration, key *parsers.FlowKey) *flow {
 
 	f.used = now
 	if f.frame != t.frame {
-		f.frame, f.group = t.frame, 0
+		f.frame = t.frame
+		f.group = 0
 	}
 	return f
 }

@@ -24,7 +24,8 @@ const (
 
 // Memory returns the lane's current memory use. It takes constant time.
 func (l *Lane) Memory() Memory {
-	m, x := &l.Merger, &l.Expander
+	m := &l.Merger
+	x := &l.Expander
 	p := &m.pending
 	held := Memory{
 		Received: codec.Received(m.encoder, x.decoder) + codec.Held(x.packets),
@@ -81,6 +82,7 @@ func (p *pending) keep() {
 	}
 
 	if p.kept > maxKept+2*needed {
-		p.list, p.kept = nil, 0
+		p.list = nil
+		p.kept = 0
 	}
 }

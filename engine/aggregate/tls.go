@@ -65,7 +65,8 @@ func (m *Merger) scan(f *flow) (payload []byte, opened bool) {
 	if r := f.records; r != nil {
 		if seg.Flags&parsers.FlagSYN != 0 {
 			r.conn.Begin(seg.Seq)
-			r.inner, r.messages = parsers.Stream{}, tls.Dissector{}
+			r.inner = parsers.Stream{}
+			r.messages = tls.Dissector{}
 		}
 		if b, opened := m.open(r, payload); len(m.spans) > 0 {
 			return b, opened
@@ -144,7 +145,8 @@ func (m *Merger) open(r *tlsRecords, payload []byte) (b []byte, ok bool) {
 // hello marks a payload that is a ClientHello. If the peer already knows the session ticket in it, hello replaces
 // the ticket with a reference and adjusts the spans.
 func (m *Merger) hello(r *tlsRecords, payload []byte) (b []byte, ok bool) {
-	at, end := m.ticket[0], m.ticket[1]
+	at := m.ticket[0]
+	end := m.ticket[1]
 	opened, prefix, named, ok := r.conn.AppendHello(m.opened[:0], payload, at, end)
 	m.opened = opened
 	if !ok {

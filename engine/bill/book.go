@@ -78,10 +78,12 @@ func (b *Book) Attach(opened *Book) {
 		if b.read.Current.Name == b.record.Current.Name && opened.read.Serial > 0 {
 			growth -= min(growth, b.read.Current.Bytes)
 		}
-		b.record.Current, b.record.Previous = opened.record.Current, cmp.Or(opened.record.Previous, b.record.Previous)
+		b.record.Current = opened.record.Current
+		b.record.Previous = cmp.Or(opened.record.Previous, b.record.Previous)
 		b.record.Current.Bytes += growth
 	}
-	b.file, b.read = opened.file, opened.read
+	b.file = opened.file
+	b.read = opened.read
 }
 
 // Count takes a running total of bytes, which was 0 when the process began, and returns the
@@ -92,7 +94,8 @@ func (b *Book) Count(now time.Time, total uint64) (current, previous Month) {
 	total = max(total, b.total) // Concurrent callers may arrive out of order.
 	b.record.Advance(b.record.Day, now, max(now.Sub(b.at), 0))
 	b.record.Current.Bytes += total - b.total
-	b.total, b.at = total, now
+	b.total = total
+	b.at = now
 	return Month(b.record.Current), Month(b.record.Previous)
 }
 
@@ -116,7 +119,8 @@ func (b *Book) save(last bool) error {
 		return errors.New("the month file is not open for writing")
 	}
 	b.mu.Lock()
-	totals, now := b.record, b.at
+	totals := b.record
+	now := b.at
 	b.mu.Unlock()
 	switch {
 	case last:

@@ -114,9 +114,11 @@ func (u Budget) MarshalText() ([]byte, error) {
 	if u.Bytes == 0 {
 		return nil, nil
 	}
-	n, units := u.Bytes, []string{"B", "kB", "MB", "GB"}
+	n := u.Bytes
+	units := []string{"B", "kB", "MB", "GB"}
 	for len(units) > 1 && n%1000 == 0 {
-		n, units = n/1000, units[1:]
+		n = n / 1000
+		units = units[1:]
 	}
 	return fmt.Appendf(nil, "%d %s/month", n, units[0]), nil
 }

@@ -112,7 +112,8 @@ func (w *walker) descend(o *outline, n *unstable.Node) (_ *outline, err error) {
 	for parts := n.Key(); parts.Next(); {
 		raw := parts.Node().Raw
 		end := int(raw.Offset + raw.Length)
-		w.line, w.offset = w.line+bytes.Count(w.Data()[w.offset:end], []byte("\n")), end
+		w.line = w.line + bytes.Count(w.Data()[w.offset:end], []byte("\n"))
+		w.offset = end
 		if isTableArray(o.typ) && len(o.items) == 0 {
 			o = w.soleItem(o)
 		} else if len(o.items) > 0 {
@@ -131,7 +132,8 @@ func (w *walker) child(table *outline, spelling string) (*outline, error) {
 		return nil, fmt.Errorf("%s: expected %s", table.name, table.expected())
 	}
 	f := table.lookupKey(spelling)
-	key, typ := f.key, f.typ
+	key := f.key
+	typ := f.typ
 	if o := table.keys[key]; o != nil {
 		switch {
 		case o.spelling == spelling:

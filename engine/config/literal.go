@@ -70,7 +70,8 @@ func standardize(v reflect.Value, f form) (_ reflect.Value, changed bool) {
 	case reflect.Struct:
 		for _, field := range fieldsOf(v.Type()) {
 			if value, differs := standardize(v.FieldByIndex(field.index), field.form); differs {
-				out, changed = copyOf(out), true
+				out = copyOf(out)
+				changed = true
 				out.FieldByIndex(field.index).Set(value)
 			}
 		}
@@ -81,7 +82,8 @@ func standardize(v reflect.Value, f form) (_ reflect.Value, changed bool) {
 				continue
 			}
 			if !changed {
-				out, changed = cloneItems(v), true
+				out = cloneItems(v)
+				changed = true
 			}
 			setItem(out, key, value)
 		}

@@ -43,7 +43,8 @@ func (t *PortSet) Add(p *VMPort) error {
 	if !t.stack && p.Kind() == KindVsock {
 		return fmt.Errorf("at = %q needs [[forward]] from vsock:PORT, which the guest connects to, or [terminate] to vsock:GUEST:PORT; neither works with [tun]", p.At)
 	}
-	path, mac := filepath.Clean(p.Path()), p.HardwareAddr().String()
+	path := filepath.Clean(p.Path())
+	mac := p.HardwareAddr().String()
 	switch {
 	case t.names[p.Name]:
 		return errors.New("duplicate name: give each port its own name")
@@ -59,7 +60,8 @@ func (t *PortSet) Add(p *VMPort) error {
 			return err
 		}
 	}
-	t.names[p.Name], t.paths[path] = true, p.Name
+	t.names[p.Name] = true
+	t.paths[path] = p.Name
 	if mac != "" {
 		t.macs[mac] = p.Name
 	}

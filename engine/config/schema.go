@@ -112,14 +112,17 @@ func (o *outline) expected() string {
 // suggest returns advice about a key that table lacks. The root type is that of the whole file.
 func suggest(root, table reflect.Type, key string) string {
 	var all []string
-	nearest, least := "", min(3, len(key)) // Up to two typing errors are tolerated.
+	// Up to two typing errors are tolerated.
+	nearest := ""
+	least := min(3, len(key))
 	for k := range keysOf(table) {
 		all = append(all, k)
 		if len(key) >= len(k)+least {
 			continue
 		}
 		if d := editDistance(strings.ToLower(key), k); d < least {
-			nearest, least = k, d
+			nearest = k
+			least = d
 		}
 	}
 	if places := validPlaces(root, "", "", key); len(places) > 0 && least > 1 {

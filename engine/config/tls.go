@@ -212,10 +212,12 @@ func InspectTLSServer(t *TLS) (until time.Time, err error) {
 // keyOfFileIn returns the key of the file that an error from [InspectTLSServer] names. The longest
 // match wins, because one path can be a prefix of another.
 func (t *TLS) keyOfFileIn(err error) string {
-	key, longest := "certificate", 0
+	key := "certificate"
+	longest := 0
 	for _, f := range [][2]string{{"certificate", t.Certificate}, {"private_key", t.PrivateKey}, {"client_ca", t.ClientCA}, {"crl", t.CRL}} {
 		if len(f[1]) > longest && strings.Contains(err.Error(), f[1]) {
-			key, longest = f[0], len(f[1])
+			key = f[0]
+			longest = len(f[1])
 		}
 	}
 	return key

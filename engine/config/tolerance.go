@@ -78,7 +78,9 @@ var harmless = []func(*Config){
 	// A gateway with a TUN interface ignores the tables of userspace mode.
 	func(c *Config) {
 		if c.TUN != nil {
-			c.Forward, c.Terminate, c.Address = nil, nil, nil
+			c.Forward = nil
+			c.Terminate = nil
+			c.Address = nil
 		}
 	},
 	// The program can add the interface's address itself, and an unknown word selects the default.
@@ -115,7 +117,8 @@ var harmless = []func(*Config){
 	func(c *Config) {
 		if c.Split != nil {
 			c.Split = new(*c.Split)
-			c.Split.Window, c.Split.ConfirmWindow = Duration{}, Duration{}
+			c.Split.Window = Duration{}
+			c.Split.ConfirmWindow = Duration{}
 		}
 	},
 }

@@ -100,7 +100,8 @@ func (c *Config) checkForward(i int) error {
 //
 // Deprecated: Only sheaf itself needs this.
 func TerminateTargets(t *Terminate) (map[netip.AddrPort]netip.AddrPort, map[netip.AddrPort]vsock.Addr, error) {
-	m, sockets := make(map[netip.AddrPort]netip.AddrPort), make(map[netip.AddrPort]vsock.Addr)
+	m := make(map[netip.AddrPort]netip.AddrPort)
+	sockets := make(map[netip.AddrPort]vsock.Addr)
 	for from, to := range t.Map {
 		f, err := netip.ParseAddrPort(from)
 		if err != nil {

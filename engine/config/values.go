@@ -30,7 +30,8 @@ func (d *Duration) UnmarshalText(b []byte) error {
 	if err := cmp.Or(err, checkDuration(v, maxDuration, string(b))); err != nil {
 		return err
 	}
-	d.Duration, d.Set = v, true
+	d.Duration = v
+	d.Set = true
 	return nil
 }
 

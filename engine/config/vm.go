@@ -22,7 +22,10 @@ type VM struct {
 
 // These are the longest prefixes that leave room for a guest besides the gateway, the IPv4 network
 // and broadcast addresses, and the IPv6 subnet-router anycast address (RFC 4291 section 2.6.1).
-const maxBits4, maxBits6 = 30, 126
+const (
+	maxBits4 = 30
+	maxBits6 = 126
+)
 
 // resolve resolves relative paths against dir.
 func (v *VM) resolve(dir string) {
@@ -96,7 +99,8 @@ func (v *VM) check() error {
 		family := 0
 		bits := maxBits4
 		if a.Addr().Is6() {
-			family, bits = 1, maxBits6
+			family = 1
+			bits = maxBits6
 		}
 		switch {
 		case a.Addr().Is4In6() || !a.Addr().IsGlobalUnicast():

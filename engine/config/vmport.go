@@ -90,7 +90,8 @@ func (p *VMPort) check() error {
 	if err := checkPortName(p.Name); err != nil {
 		return err
 	}
-	kind, path := p.Kind(), p.Path()
+	kind := p.Kind()
+	path := p.Path()
 	switch {
 	case p.At == "":
 		return errors.New(`at is missing: set it to KIND:PATH of the socket, for example "vhost-user:/run/sheaf/meter-1.sock"`)

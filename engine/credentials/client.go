@@ -79,7 +79,8 @@ func (c *Client) load() (err error) {
 			return err
 		}
 	}
-	c.files, c.seen = files, seen
+	c.files = files
+	c.seen = seen
 	return nil
 }
 

@@ -10,7 +10,8 @@ import (
 func versionOf(info fs.FileInfo) fileVersion {
 	id := fileVersion{size: info.Size(), written: info.ModTime()}
 	if s, ok := info.Sys().(*syscall.Stat_t); ok {
-		id.device, id.inode = uint64(s.Dev), s.Ino
+		id.device = uint64(s.Dev)
+		id.inode = s.Ino
 	}
 	return id
 }

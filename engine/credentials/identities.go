@@ -113,7 +113,8 @@ func (d *identityDir) currentIndex() identityIndex {
 	defer d.mu.Unlock()
 	if version := statVersion(d.path); version != d.version || time.Since(d.scanned) >= interval {
 		d.index = scanIdentities(d.path, d.index)
-		d.version, d.scanned = version, time.Now()
+		d.version = version
+		d.scanned = time.Now()
 	}
 	return d.index
 }

@@ -53,7 +53,8 @@ func (c *connection) complete() bool {
 // bind makes flow the owner if there is none, and reports whether it is the owner.
 func (c *connection) bind(flow parsers.FlowKey) bool {
 	if !c.bound {
-		c.flow, c.bound = flow, true
+		c.flow = flow
+		c.bound = true
 	}
 	return c.flow == flow
 }

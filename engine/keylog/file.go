@@ -177,7 +177,8 @@ func (t *file) erase() {
 		t.eraseErr = fmt.Errorf("%s is not emptied: %w; empty = true needs a file system that can punch holes: tmpfs, ext4, XFS or Btrfs", t.f.Name(), err)
 		return
 	}
-	t.punched, t.eraseErr = end, nil
+	t.punched = end
+	t.eraseErr = nil
 	// The erased bytes now read as zeros. Zero them in the mark too, or the next
 	// read would mistake the difference for a truncation.
 	if from := t.offset - int64(len(t.mark)); from < end {

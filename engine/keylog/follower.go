@@ -204,7 +204,8 @@ func (f *Follower) close() {
 	if f.current != nil {
 		f.current.close()
 	}
-	f.rotated, f.current = nil, nil
+	f.rotated = nil
+	f.current = nil
 }
 
 func errorText(err error) string {

@@ -116,7 +116,8 @@ func parseFields(line []byte, e *entry) error {
 	case l == master && n != masterLen, n != sha256Len && n != sha384Len, !decodeHex(e.secret.bytes[:n], value):
 		return errSecret
 	}
-	e.label, e.secret.n = l, uint8(n)
+	e.label = l
+	e.secret.n = uint8(n)
 	return nil
 }
 

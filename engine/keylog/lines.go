@@ -31,7 +31,11 @@ func (l *lines) position() string {
 }
 
 // countFrom restarts the line numbers at an offset.
-func (l *lines) countFrom(offset int64) { l.origin, l.ended, l.afterCR = offset, 0, false }
+func (l *lines) countFrom(offset int64) {
+	l.origin = offset
+	l.ended = 0
+	l.afterCR = false
+}
 
 // add calls line for each line that p completes. If a line is too long, ok is
 // false and b is empty. Both p and b are borrowed for the call.
@@ -84,7 +88,8 @@ func (l *lines) join(p []byte) []byte {
 // reset zeroes and discards the incomplete line.
 func (l *lines) reset() {
 	clear(l.rest)
-	l.rest, l.tooLong = l.rest[:0], false
+	l.rest = l.rest[:0]
+	l.tooLong = false
 }
 
 func isEnd(r rune) bool { return r == '\n' || r == '\r' || r == 0 }

@@ -61,7 +61,8 @@ func Handler(token string, status func(peer string) any) http.Handler {
 // Serve is like [Handler], but passes each authorised request for /status to a handler, which can
 // then also read the parameters of the peer list.
 func Serve(token string, status http.Handler) http.Handler {
-	style, script := uplot.CSS+css, "/* uPlot: "+uplot.License+"*/"+uplot.JS+textJS+peerJS+fleetJS+pageJS
+	style := uplot.CSS + css
+	script := "/* uPlot: " + uplot.License + "*/" + uplot.JS + textJS + peerJS + fleetJS + pageJS
 	document := strings.NewReplacer("/* style */", style, "/* script */", script).Replace(html)
 	policy := "default-src 'none'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; " +
 		"require-trusted-types-for 'script'; style-src " + hash(style) + "; script-src " + hash(script)

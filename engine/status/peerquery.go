@@ -203,7 +203,8 @@ func (q *PeerQuery) Apply(peers []PeerSummary, now time.Time) PeerList {
 	})
 	list.Matched = len(rows)
 	if q.Offset < len(rows) {
-		list.Offset, rows = q.Offset, rows[q.Offset:]
+		list.Offset = q.Offset
+		rows = rows[q.Offset:]
 	}
 	if q.Limit > 0 {
 		rows = rows[:min(q.Limit, len(rows))]
@@ -254,7 +255,8 @@ func (t term) matches(p *PeerSummary) bool {
 // shorter one is less.
 func compareNatural(a, b string) int {
 	for a != "" && b != "" {
-		n, m := max(countDigits(a), 1), max(countDigits(b), 1)
+		n := max(countDigits(a), 1)
+		m := max(countDigits(b), 1)
 		if n != m && isDigit(a[0]) && isDigit(b[0]) {
 			return n - m
 		}

@@ -41,7 +41,8 @@ func (g *gate) admits(now time.Duration, a allowance, size int, fits bool) bool 
 	g.busy = g.busy && level > a.depth/2
 	level += a.perPacket * time.Duration(size) / fullPacket
 	if level > a.depth || !fits {
-		g.busy, level = true, a.depth
+		g.busy = true
+		level = a.depth
 	}
 	g.emptyAt = now + level
 	return !g.busy && now >= g.until
@@ -53,5 +54,6 @@ func (g *gate) lost(now time.Duration) {
 		g.pause = 0
 	}
 	g.pause = min(max(2*g.pause, minPause), maxPause)
-	g.until, g.passed = now+g.pause, 0
+	g.until = now + g.pause
+	g.passed = 0
 }

@@ -36,7 +36,8 @@ type pendingAck struct {
 
 func (d *pendingAck) by(at time.Duration) {
 	if !d.due || at < d.at {
-		d.due, d.at = true, at
+		d.due = true
+		d.at = at
 	}
 }
 
@@ -132,7 +133,8 @@ func (e *End) Next() ([]byte, error) {
 	if !ok {
 		return nil, nil
 	}
-	e.frame, e.thin = appendFrame(e.frame[:0], d), true
+	e.frame = appendFrame(e.frame[:0], d)
+	e.thin = true
 	if _, n, err := wire.ParseFrame(e.frame); err != nil || n != len(e.frame) {
 		return nil, fmt.Errorf("%w: a datagram of %d bytes is not one frame", wire.ErrFrame, len(d.Payload))
 	}
@@ -155,7 +157,8 @@ func (e *End) Rebuilt(now time.Duration, packets bool, acked uint64) (next uint6
 		e.owed.reliable = e.owed.reliable || packets
 	}
 	e.rebuilt++
-	e.early[e.rebuilt%Window], e.gapSince = Datagram{}, now
+	e.early[e.rebuilt%Window] = Datagram{}
+	e.gapSince = now
 	e.acknowledge(acked)
 	return e.rebuilt + 1
 }

@@ -18,7 +18,8 @@ func (e *End) resendLost(out *Output, now time.Duration) (streamed bool) {
 	}
 	e.stats.Losses++
 	e.lossyUntil = now + lossMemory
-	e.lacked, e.missedAnswer = 0, 0
+	e.lacked = 0
+	e.missedAnswer = 0
 
 	// If two answers in a row are late, the round trip may have grown. Only the stream measures it.
 	lateAgain := late && e.wasLate

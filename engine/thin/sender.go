@@ -19,7 +19,8 @@ const (
 	// For lossMemory after a loss in either direction, frames with at least manyPackets packets use the
 	// stream, which repairs a tail loss sooner. That lowers the p99 latency of a fan-out from
 	// 290 ms to 82 ms on a 50 ms path with 1 % loss.
-	lossMemory, manyPackets = time.Minute, 8
+	lossMemory  = time.Minute
+	manyPackets = 8
 )
 
 // A sender is the half of an End that writes.
@@ -75,7 +76,8 @@ func (e *End) Send(out *Output, now time.Duration, frame []byte, packets int, re
 	overdue := request == AskIfOverdue && len(e.flight) > 0 && now-e.flight[0].at > askAfter+rtt
 	// The peer does not retransmit a delivered stream frame, so its answer must be reliable.
 	asks := request == Ask || overdue || e.owed.reliable
-	e.owed, e.reported = pendingAck{}, e.rebuilt
+	e.owed = pendingAck{}
+	e.reported = e.rebuilt
 	e.written++
 	d := Datagram{Number: e.written}
 	d.Payload, d.Flags = strip(frame, e.cfg.Padded)
@@ -100,7 +102,10 @@ func (e *End) Send(out *Output, now time.Duration, frame []byte, packets int, re
 
 // OutageEnded lets datagrams resume. The losses of an outage say nothing about whether
 // the path carries them, and would lengthen the pause with every flap of the link.
-func (e *End) OutageEnded() { e.gate, e.lossyUntil = gate{}, 0 }
+func (e *End) OutageEnded() {
+	e.gate = gate{}
+	e.lossyUntil = 0
+}
 
 // UseStream makes the next frame go on the stream.
 func (e *End) UseStream() { e.useStream = true }

@@ -27,7 +27,8 @@ const (
 	// MaxProgram is the maximum length of an Echo's Program in bytes.
 	MaxProgram = 64
 
-	requestLen, replyLen = 1 + 4, 1 + 4 + 8 + 2 + 1
+	requestLen = 1 + 4
+	replyLen   = 1 + 4 + 8 + 2 + 1
 )
 
 // AppendEcho appends e to dst.

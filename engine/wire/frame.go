@@ -105,7 +105,8 @@ func ParseFrame(b []byte) (f Frame, n int, err error) {
 		return Frame{}, 0, fmt.Errorf("%w: literal coding %d", ErrFrame, f.Coding)
 	}
 	body = body[k+1:]
-	f.Control, f.Literals = body[:size], body[size:]
+	f.Control = body[:size]
+	f.Literals = body[size:]
 	return f, pad + n, nil
 }
 

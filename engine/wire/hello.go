@@ -178,8 +178,10 @@ func Negotiate(here, there Hello) (version uint8, limits Limits, err error) {
 	if err := cmp.Or(there.Limits.Check(), here.Limits.checkSizes()); err != nil {
 		return 0, Limits{}, err
 	}
-	l, other := here.packedLimits().unpack(version), there.packedLimits().unpack(version)
-	l.Model, l.History = min(l.Model, other.Model), min(l.History, other.History)
+	l := here.packedLimits().unpack(version)
+	other := there.packedLimits().unpack(version)
+	l.Model = min(l.Model, other.Model)
+	l.History = min(l.History, other.History)
 	l.Version6 = version == SizesVersion && l.Model != 0
 	theirs := other.fields()
 	for i, v := range l.fields() {

@@ -43,7 +43,8 @@ func (h Hello) packedLimits() Limits {
 	if h.Max >= SizesVersion {
 		l.Bodies = l.Bodies&^0xff | uint32(bits.Len32(l.Model/MinSize)<<4|bits.Len32(l.History/MinSize))
 	}
-	l.Model, l.History = 0, 0
+	l.Model = 0
+	l.History = 0
 	return l
 }
 

@@ -87,7 +87,8 @@ func (framer) Front(b []byte, whole *parsers.Span) parsers.Outcome {
 	if len(b) < 3 {
 		return parsers.NeedMore
 	}
-	kind, size := Kind(b[2]), 2+int(binary.BigEndian.Uint16(b))
+	kind := Kind(b[2])
+	size := 2 + int(binary.BigEndian.Uint16(b))
 	if kind == 0 || kind > Ping {
 		return parsers.Invalid
 	}

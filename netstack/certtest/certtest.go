@@ -124,7 +124,8 @@ func Write(t testing.TB, dir, name string, c tls.Certificate) (certificate, key 
 	if err != nil {
 		t.Fatal(err)
 	}
-	certificate, key = filepath.Join(dir, name+".crt"), filepath.Join(dir, name+".key")
+	certificate = filepath.Join(dir, name+".crt")
+	key = filepath.Join(dir, name+".key")
 	WriteFile(t, certificate, PEM("CERTIFICATE", c.Certificate...))
 	WriteFile(t, key, PEM("PRIVATE KEY", der))
 	return certificate, key

@@ -20,7 +20,8 @@ func (p *port) arp(b []byte) {
 		p.count().malformed.Add(1)
 		return
 	}
-	sender, target := netip.AddrFrom4([4]byte(b[14:])), netip.AddrFrom4([4]byte(b[24:]))
+	sender := netip.AddrFrom4([4]byte(b[14:]))
+	target := netip.AddrFrom4([4]byte(b[24:]))
 	probe := sender.IsUnspecified()
 	switch {
 	case [6]byte(b[8:]) != p.identity.Load().mac:

@@ -128,7 +128,8 @@ func (p *port) reply(m *dhcpv4.DHCPv4, kind dhcpv4.MessageType, a netip.Addr, op
 	if id := m.GetOneOption(dhcpv4.OptionClientIdentifier); id != nil { // RFC 6842 section 3
 		answer.UpdateOption(dhcpv4.OptGeneric(dhcpv4.OptionClientIdentifier, id))
 	}
-	dst, to := a, p.identity.Load().mac
+	dst := a
+	to := p.identity.Load().mac
 	switch client := addr(m.ClientIPAddr); {
 	case kind == dhcpv4.MessageTypeNak:
 		dst = netip.Addr{}
@@ -139,7 +140,8 @@ func (p *port) reply(m *dhcpv4.DHCPv4, kind dhcpv4.MessageType, a netip.Addr, op
 		dst = netip.Addr{}
 	}
 	if !dst.IsValid() {
-		dst, to = netip.AddrFrom4([4]byte{255, 255, 255, 255}), broadcast
+		dst = netip.AddrFrom4([4]byte{255, 255, 255, 255})
+		to = broadcast
 	}
 	p.answer(to, etherIPv4, datagram(netip.AddrPortFrom(own, dhcpServer), netip.AddrPortFrom(dst, dhcpClient), answer.ToBytes()))
 }

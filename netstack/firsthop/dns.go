@@ -39,7 +39,8 @@ func (p *port) query(h *ip.Header) {
 		return
 	}
 	sport, _ := h.Ports()
-	client, router := netip.AddrPortFrom(h.Src(), sport), netip.AddrPortFrom(h.Dst(), dnsPort)
+	client := netip.AddrPortFrom(h.Src(), sport)
+	router := netip.AddrPortFrom(h.Dst(), dnsPort)
 	select {
 	case p.queries <- struct{}{}:
 	default:
@@ -158,7 +159,8 @@ func emptyResponse(b []byte, set func(h *dnsmessage.Header)) []byte {
 	if err != nil {
 		return nil
 	}
-	head.Response, head.RecursionAvailable = true, true
+	head.Response = true
+	head.RecursionAvailable = true
 	set(&head)
 	m := dnsmessage.Message{Header: head, Questions: []dnsmessage.Question{question}}
 	answer, err := m.Pack()

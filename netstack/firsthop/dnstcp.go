@@ -64,7 +64,8 @@ func (p *port) newStack() (*netstack.Stack, error) {
 
 // fromStack sends the stack's output to the guest until the stack is closed.
 func (p *port) fromStack(stack *netstack.Stack) {
-	bufs, sizes := make([][]byte, stack.BatchSize()), make([]int, stack.BatchSize())
+	bufs := make([][]byte, stack.BatchSize())
+	sizes := make([]int, stack.BatchSize())
 	for i := range bufs {
 		bufs[i] = make([]byte, max(p.router.mtu, minMTU6))
 	}

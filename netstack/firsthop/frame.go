@@ -69,7 +69,8 @@ func datagram(src, dst netip.AddrPort, payload []byte) []byte {
 	b := serialize(outer, udp, gopacket.Payload(payload))
 	if sum := b[len(b)-len(payload)-2:][:2]; sum[0]|sum[1] == 0 {
 		// A zero checksum means "no checksum" (RFC 768), which IPv6 forbids. gopacket does not handle this case.
-		sum[0], sum[1] = 0xff, 0xff
+		sum[0] = 0xff
+		sum[1] = 0xff
 	}
 	return b
 }

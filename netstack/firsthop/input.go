@@ -31,7 +31,8 @@ func (p *port) input(frame []byte) []byte {
 		count.foreign.Add(1)
 		return nil
 	}
-	kind, rest := etherType(binary.BigEndian.Uint16(frame[12:])), frame[headLen:]
+	kind := etherType(binary.BigEndian.Uint16(frame[12:]))
+	rest := frame[headLen:]
 	switch kind {
 	case etherIPv4, etherIPv6:
 		return p.packet(kind, rest, addressed)
@@ -48,12 +49,14 @@ func (p *port) input(frame []byte) []byte {
 // trimPacket returns the IP packet at the start of b without Ethernet padding. It fails if the packet is truncated
 // or its version does not match the EtherType.
 func trimPacket(kind etherType, b []byte) (packet []byte, ok bool) {
-	least, total := ip.MinIPv4, 0
+	least := ip.MinIPv4
+	total := 0
 	switch {
 	case kind == etherIPv4 && len(b) >= ip.MinIPv4 && b[0]>>4 == 4:
 		total = int(binary.BigEndian.Uint16(b[2:]))
 	case kind == etherIPv6 && len(b) >= ip.MinIPv6 && b[0]>>4 == 6:
-		least, total = ip.MinIPv6, ip.MinIPv6+int(binary.BigEndian.Uint16(b[4:]))
+		least = ip.MinIPv6
+		total = ip.MinIPv6 + int(binary.BigEndian.Uint16(b[4:]))
 	}
 	if total < least || total > len(b) {
 		return nil, false

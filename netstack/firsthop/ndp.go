@@ -98,7 +98,8 @@ func (p *port) ownMAC(options []ndp.Option) bool {
 // take, the address is assigned to it without a reply. Other probes are answered, so that the guest does not use
 // the address.
 func (p *port) handleSolicitation(h *ip.Header, m *ndp.NeighborSolicitation) {
-	a, probe := m.TargetAddress, h.Src().IsUnspecified()
+	a := m.TargetAddress
+	probe := h.Src().IsUnspecified()
 	if a.IsMulticast() {
 		p.count().malformed.Add(1)
 		return
@@ -127,7 +128,9 @@ func (p *port) handleSolicitation(h *ip.Header, m *ndp.NeighborSolicitation) {
 
 // solicit sends a neighbour solicitation for the guest's address a.
 func (p *port) solicit(a netip.Addr) {
-	b, group := a.As16(), netip.MustParseAddr("ff02::1:ff00:0").As16() // the solicited-node group (RFC 4291 section 2.7.1)
+	// the solicited-node group (RFC 4291 section 2.7.1)
+	b := a.As16()
+	group := netip.MustParseAddr("ff02::1:ff00:0").As16()
 	copy(group[13:], b[13:])
 	p.sendNDP(&ndp.NeighborSolicitation{
 		TargetAddress: a,

@@ -147,7 +147,8 @@ func (p *port) count() *counters { return &p.record.count }
 // consumed the previous one, so a flooding guest fills its own link and gets no more turns than the others.
 func (p *port) receive() {
 	n := p.link.BatchSize()
-	bufs, sizes := make([][]byte, n), make([]int, n)
+	bufs := make([][]byte, n)
+	sizes := make([]int, n)
 	for i := range bufs {
 		bufs[i] = make([]byte, link.MaxFrame)
 	}
@@ -192,7 +193,8 @@ func (p *port) handOff(packets [][]byte) bool {
 // send writes queued frames to the guest until the port is closed.
 func (p *port) send() {
 	n := p.link.BatchSize()
-	taken, frames := make([]*frame, 0, n), make([][]byte, 0, n)
+	taken := make([]*frame, 0, n)
+	frames := make([][]byte, 0, n)
 	for {
 		taken = p.queue.take(taken)
 		if len(taken) == 0 {
@@ -243,7 +245,8 @@ func (p *port) answer(to [6]byte, kind etherType, packet []byte) {
 // deliver queues a packet for the guest, and fragments it if it exceeds the MTU. It returns false if the packet is
 // too big and must not be fragmented, in which case the caller should send an ICMP error.
 func (p *port) deliver(h *ip.Header, from *share) bool {
-	packet, mtu := h.Packet, p.router.mtu
+	packet := h.Packet
+	mtu := p.router.mtu
 	id := p.identity.Load()
 	if endsConnection(h) && !(id.known && p.link.Status().Up) {
 		if isHeld := p.held.add(h); isHeld {

@@ -33,7 +33,8 @@ func newFrame(n int) *frame {
 
 func (f *frame) free() {
 	if cap(f.buf) == smallFrame {
-		f.buf, f.from = f.buf[:0], nil
+		f.buf = f.buf[:0]
+		f.from = nil
 		smallFrames.Put(f)
 	}
 }
@@ -96,7 +97,8 @@ func (q *queue) take(dst []*frame) []*frame {
 	}
 	dst = dst[:min(q.n, cap(dst))]
 	for i := range dst {
-		dst[i], q.frames[q.head] = q.frames[q.head], nil
+		dst[i] = q.frames[q.head]
+		q.frames[q.head] = nil
 		q.head = (q.head + 1) % queueFrames
 	}
 	q.n -= len(dst)

@@ -35,7 +35,8 @@ const (
 	// sender can cheaply retry.
 	outsideQueue = 64
 	// searchRate per second and searchBurst limit the searches for the guest of an unowned address.
-	searchRate, searchBurst = 10, 64
+	searchRate  = 10
+	searchBurst = 64
 )
 
 // A Router connects guests to a gateway. It implements engine.Port. Its methods are safe for concurrent use,
@@ -131,7 +132,8 @@ func (r *Router) setAddresses(addresses []netip.Prefix) error {
 		return fmt.Errorf("guest router: %w: specify an address with a prefix length, such as 10.1.0.1/24", ErrAddress)
 	}
 	for _, p := range addresses {
-		a, own := p.Addr(), &r.prefix4
+		a := p.Addr()
+		own := &r.prefix4
 		if a.Is6() {
 			own = &r.prefix6
 		}

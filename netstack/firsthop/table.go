@@ -73,7 +73,9 @@ func hostPrefix(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, a.BitLen
 // fixedTargets returns the initial routing table, which has no guests.
 func (r *Router) fixedTargets() *prefixtable.Table[*target] {
 	t := &prefixtable.Table[*target]{}
-	router, group, none := &target{kind: toRouter}, &target{kind: toGroup}, &target{kind: toNone}
+	router := &target{kind: toRouter}
+	group := &target{kind: toGroup}
+	none := &target{kind: toNone}
 	for _, p := range specials {
 		t.Insert(p, none)
 	}
@@ -181,7 +183,8 @@ func (p *port) learn(mac [6]byte) bool {
 // setMAC records the guest's MAC address. If the guest uses SLAAC, it also reserves the IPv6 address derived from
 // mac (RFC 4862 section 5.5.3). The caller must hold Router.mu.
 func (p *port) setMAC(mac [6]byte) {
-	p.mac, p.known = mac, true
+	p.mac = mac
+	p.known = true
 	if q := p.router.macs[mac]; q != nil {
 		if q == p || q.defendsMAC() {
 			return
@@ -362,7 +365,8 @@ func (r *Router) choose(p *port, wanted netip.Addr) netip.Addr {
 	bits := 32 - r.prefix4.Bits()
 	mask := uint32(uint64(1)<<bits - 1)
 	network := r.prefix4.Masked().Addr().As4()
-	first, at := binary.BigEndian.Uint32(network[:]), uint32(xxhash.Sum64String(p.name))
+	first := binary.BigEndian.Uint32(network[:])
+	at := uint32(xxhash.Sum64String(p.name))
 	for _, any := range []bool{false, true} {
 		for i := range uint64(1) << bits {
 			if a := addr4(first | (at+uint32(i))&mask); r.isFree(p, a) && (any || r.leased[a] == nil) {

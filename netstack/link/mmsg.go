@@ -59,13 +59,16 @@ func (m *messages) add(b []byte) {
 // clear empties the batch and drops its references to the borrowed buffers.
 func (m *messages) clear() {
 	clear(m.vectors[:m.count])
-	m.count, m.done, m.err = 0, 0, nil
+	m.count = 0
+	m.done = 0
+	m.err = nil
 }
 
 // transfer receives or sends the batch, and blocks until at least one datagram is transferred or an error occurs.
 // wait is the Read or Write method of the socket's RawConn.
 func (m *messages) transfer(wait func(func(fd uintptr) bool) error) (done int, err error) {
-	m.done, m.err = 0, nil
+	m.done = 0
+	m.err = nil
 	if err := wait(m.try); err != nil {
 		return 0, err
 	}

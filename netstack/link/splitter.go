@@ -39,7 +39,11 @@ type splitter struct {
 func newSplitter() *splitter { return &splitter{buf: make([]byte, splitterSize)} }
 
 // reset discards the buffered bytes in preparation for a new stream. It keeps the invalid count.
-func (s *splitter) reset() { s.start, s.end, s.skip = 0, 0, 0 }
+func (s *splitter) reset() {
+	s.start = 0
+	s.end = 0
+	s.skip = 0
+}
 
 // room compacts the buffer and returns its free space for the next read. The result is never empty once next has
 // returned nil.
@@ -60,7 +64,8 @@ func (s *splitter) next() ([]byte, error) {
 	for {
 		if s.skip > 0 {
 			n := min(s.skip, s.end-s.start)
-			s.start, s.skip = s.start+n, s.skip-n
+			s.start = s.start + n
+			s.skip = s.skip - n
 		}
 		rest := s.buf[s.start:s.end]
 		if len(rest) < lengthSize {

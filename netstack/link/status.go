@@ -19,7 +19,9 @@ type statusTracker struct {
 func (t *statusTracker) up() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.status.Up, t.status.Since, t.status.Fault = true, time.Now(), ""
+	t.status.Up = true
+	t.status.Since = time.Now()
+	t.status.Fault = ""
 	t.status.Connects++
 }
 
@@ -28,7 +30,8 @@ func (t *statusTracker) down(fault string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.status.Up {
-		t.status.Up, t.status.Since = false, time.Now()
+		t.status.Up = false
+		t.status.Since = time.Now()
 	}
 	if fault != "" {
 		t.status.Fault = fault
@@ -41,6 +44,7 @@ func (t *statusTracker) Status() Status {
 	defer t.mu.Unlock() // The counters are read under the lock, so that none is newer than the state.
 	s := t.status
 	s.Received, s.Sent = t.received.Load(), t.sent.Load()
-	s.Dropped, s.Invalid = t.dropped.Load(), t.invalid.Load()
+	s.Dropped = t.dropped.Load()
+	s.Invalid = t.invalid.Load()
 	return s
 }

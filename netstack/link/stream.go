@@ -123,7 +123,8 @@ func (s *Stream) split(bufs [][]byte, sizes []int) (n int, err error) {
 func (s *Stream) awaitGuest() (*net.UnixConn, error) {
 	for {
 		s.mu.Lock()
-		guest, closed := s.guest, s.closed
+		guest := s.guest
+		closed := s.closed
 		s.mu.Unlock()
 		switch {
 		case closed:
@@ -191,7 +192,9 @@ func (s *Stream) attach(guest, helper *net.UnixConn) {
 		closeAll(guest, helper)
 		return
 	}
-	s.guest, s.helper, s.writable = guest, helper, true
+	s.guest = guest
+	s.helper = helper
+	s.writable = true
 	s.up()
 }
 
@@ -213,7 +216,9 @@ func (s *Stream) detach(guest *net.UnixConn, fault error) {
 		return
 	}
 	closeAll(guest, s.helper)
-	s.guest, s.helper, s.writable = nil, nil, false
+	s.guest = nil
+	s.helper = nil
+	s.writable = false
 	if fault != nil {
 		s.down(fault.Error())
 	} else {
@@ -302,8 +307,13 @@ func (s *Stream) writeFailed(guest *net.UnixConn) {
 // Close implements Link.
 func (s *Stream) Close() error {
 	s.mu.Lock()
-	guest, helper, closed := s.guest, s.helper, s.closed
-	s.guest, s.helper, s.writable, s.closed = nil, nil, false, true
+	guest := s.guest
+	helper := s.helper
+	closed := s.closed
+	s.guest = nil
+	s.helper = nil
+	s.writable = false
+	s.closed = true
 	s.mu.Unlock()
 	if closed {
 		return nil

@@ -14,7 +14,10 @@ import (
 
 // The range lies below the ephemeral ports, so the kernel does not give a port to an
 // outgoing connection before the test has bound it.
-const first, count = 12000, 20000
+const (
+	first = 12000
+	count = 20000
+)
 
 var (
 	// start is random to keep test processes that run at the same time apart.

@@ -129,7 +129,8 @@ func (b *Backend) run() {
 		if err == nil {
 			pause = minPause
 		} else {
-			wait, pause = pause, min(2*pause, maxPause)
+			wait = pause
+			pause = min(2*pause, maxPause)
 		}
 		select {
 		case <-b.closing:
@@ -206,7 +207,8 @@ func (b *Backend) setUp(up bool) {
 	if up == b.status.Up {
 		return
 	}
-	b.status.Up, b.status.Since = up, time.Now()
+	b.status.Up = up
+	b.status.Since = time.Now()
 	if up {
 		b.status.Connects++
 		b.status.Fault = ""

@@ -188,7 +188,8 @@ func parseConfig(b []byte) (offset, size uint32, err error) {
 	if len(b) < configHeaderLen {
 		return 0, 0, fmt.Errorf("%d bytes, expected at least %d", len(b), configHeaderLen)
 	}
-	offset, size = binary.LittleEndian.Uint32(b), binary.LittleEndian.Uint32(b[4:])
+	offset = binary.LittleEndian.Uint32(b)
+	size = binary.LittleEndian.Uint32(b[4:])
 	if offset > maxConfig || size > maxConfig-offset {
 		return 0, 0, fmt.Errorf("%d bytes at offset %d exceed the limit of %d", size, offset, maxConfig)
 	}

@@ -89,7 +89,8 @@ func newNIC() *NIC {
 		Features: virtio.FeatureMergeable,
 	}}
 	n.change.L = &n.mu
-	n.reader.take, n.writer.give = n.reader.takeAll, n.writer.giveAll
+	n.reader.take = n.reader.takeAll
+	n.writer.give = n.writer.giveAll
 	n.writer.header[headerBuffers] = 1 // num_buffers is 1 if buffers are not merged (section 5.1.6.4.1).
 	return n
 }
@@ -112,7 +113,8 @@ func OpenNIC(c NICConfig) (*NIC, error) {
 		}
 		binary.LittleEndian.PutUint16(space[configMTU:], uint16(c.MTU))
 		n.offer.Features |= featureMTU
-		n.offer.Config, n.offer.MTU = space, c.MTU
+		n.offer.Config = space
+		n.offer.MTU = c.MTU
 	}
 	var err error
 	n.backend, err = Open(Config{Path: c.Path, Dial: c.Dial, Log: c.Log}, (*nicDevice)(n))
@@ -130,7 +132,8 @@ func (n *nicDevice) Offer() Offer { return n.offer }
 func (n *nicDevice) Start(rings []*Ring, features uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.rings, n.merge = rings, features&virtio.FeatureMergeable != 0
+	n.rings = rings
+	n.merge = features&virtio.FeatureMergeable != 0
 	n.change.Broadcast()
 }
 
@@ -175,9 +178,13 @@ func (n *NIC) Read(bufs [][]byte, sizes []int) (int, error) {
 			return 0, err
 		}
 		r := &n.reader
-		r.bufs, r.sizes, r.n, r.invalid = bufs, sizes, 0, 0
+		r.bufs = bufs
+		r.sizes = sizes
+		r.n = 0
+		r.invalid = 0
 		err = ring.Do(r.take)
-		r.bufs, r.sizes = nil, nil
+		r.bufs = nil
+		r.sizes = nil
 		n.received.Add(uint64(r.n))
 		n.invalid.Add(uint64(r.invalid))
 		if r.n > 0 {
@@ -234,7 +241,10 @@ send:
 			break
 		}
 		w := &n.writer
-		w.frames, w.merge, w.n, w.unfit = frames[:min(len(frames), batchSize)], merge, 0, 0
+		w.frames = frames[:min(len(frames), batchSize)]
+		w.merge = merge
+		w.n = 0
+		w.unfit = 0
 		err = ring.Do(w.give)
 		w.frames = nil
 		frames = frames[w.n:]
@@ -300,7 +310,10 @@ func (n *NIC) BatchSize() int { return batchSize }
 // Status implements link.Link.
 func (n *NIC) Status() link.Status {
 	s := n.backend.Status()
-	s.Received, s.Sent, s.Dropped, s.Invalid = n.received.Load(), n.sent.Load(), n.dropped.Load(), n.invalid.Load()
+	s.Received = n.received.Load()
+	s.Sent = n.sent.Load()
+	s.Dropped = n.dropped.Load()
+	s.Invalid = n.invalid.Load()
 	return s
 }
 

@@ -181,7 +181,8 @@ func (r *Ring) enable(on bool) {
 func (r *Ring) move(q *virtio.Queue, m *memory) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.queue, r.memory = q, m
+	r.queue = q
+	r.memory = m
 	r.kick.interrupt() // Wake Wait to arm the new queue, which may already be past the old event index.
 }
 
@@ -190,7 +191,8 @@ func (r *Ring) move(q *virtio.Queue, m *memory) {
 func (r *Ring) rewire(kick, call *event) {
 	r.mu.Lock()
 	old := r.kick
-	r.kick, r.call = kick, call
+	r.kick = kick
+	r.call = call
 	r.mu.Unlock()
 	old.interrupt()
 	if call != nil {

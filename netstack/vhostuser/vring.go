@@ -55,7 +55,11 @@ func (f *session) setMemory(m *message) error {
 // queue returns the device side of ring v, positioned at the index of the guest's used ring.
 func (f *session) queue(v *vring) (q *virtio.Queue, err error) {
 	// These are the element sizes. The available and used rings each have 6 more bytes (virtio 1.2 section 2.7).
-	const descLen, availLen, usedLen = 16, 2, 8
+	const (
+		descLen  = 16
+		availLen = 2
+		usedLen  = 8
+	)
 	c := virtio.QueueConfig{Size: v.size, Features: f.features}
 	for _, part := range []struct {
 		guest *uint64
@@ -137,7 +141,8 @@ func (f *session) setAddress(payload []byte) error {
 	case v.ring != nil && a != v.address:
 		return fmt.Errorf("ring %d is running", a.index)
 	}
-	v.address, v.addressed = a, true
+	v.address = a
+	v.addressed = true
 	return nil
 }
 
@@ -196,7 +201,9 @@ func (f *session) getBase(payload []byte) ([]byte, error) {
 func (v *vring) stop() {
 	v.kick.close()
 	v.call.close()
-	v.kick, v.call, v.broken = nil, nil, false
+	v.kick = nil
+	v.call = nil
+	v.broken = false
 }
 
 // stopAll handles RESET_OWNER, which Cloud Hypervisor uses to reset a device.

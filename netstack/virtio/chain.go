@@ -78,7 +78,8 @@ func (c *chain) step() (d descriptor, ok bool, err error) {
 	case d.len == 0 || c.total > maxChain:
 		return d, false, fmt.Errorf("%w: %d bytes, %d in all", ErrLength, d.len, c.total)
 	}
-	c.next, c.end = d.next, d.flags&descNext == 0
+	c.next = d.next
+	c.end = d.flags&descNext == 0
 	return d, true, nil
 }
 
@@ -112,6 +113,9 @@ func (c *chain) enter(d descriptor) error {
 	case d.len == 0 || d.len%descLen != 0:
 		return fmt.Errorf("%w: a table of %d bytes", ErrIndirect, d.len)
 	}
-	c.indirect, c.table, c.entries, c.next = true, d.addr, d.len/descLen, 0
+	c.indirect = true
+	c.table = d.addr
+	c.entries = d.len / descLen
+	c.next = 0
 	return nil
 }

@@ -20,7 +20,8 @@ func (b *bytes) cut(n uint64) (p []byte) {
 		from = &b.payload
 	}
 	k := min(n, uint64(len(*from)))
-	p, *from = (*from)[:k], (*from)[k:]
+	p = (*from)[:k]
+	*from = (*from)[k:]
 	return p
 }
 
@@ -131,7 +132,8 @@ func (q *Queue) fit(need int, most uint16) (n uint16, ok bool, err error) {
 // measured them.
 func (q *Queue) fill(from bytes, n uint16) (ok bool, err error) {
 	for ; n > 0; n-- {
-		head, before := q.head(q.next), from.len()
+		head := q.head(q.next)
+		before := from.len()
 		if err := q.fillChain(head, &from); err != nil {
 			return false, q.fail(err)
 		}

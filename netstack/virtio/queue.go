@@ -113,7 +113,8 @@ func NewQueue(m *Memory, c QueueConfig) (*Queue, error) {
 		return nil, err
 	}
 	q.next = uint16(load32(q.used) >> 16)
-	q.seen, q.published = q.next, q.next
+	q.seen = q.next
+	q.published = q.next
 	return q, nil
 }
 
@@ -139,7 +140,8 @@ func (q *Queue) Base() uint16 { return q.next }
 
 // fail makes err the Queue's permanent error, and returns it.
 func (q *Queue) fail(err error) error {
-	q.fault, q.drained = err, false
+	q.fault = err
+	q.drained = false
 	return err
 }
 

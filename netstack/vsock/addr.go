@@ -45,7 +45,8 @@ func ParseAddr(s string) (Addr, error) {
 	}
 	var guest string
 	if i := strings.LastIndexByte(rest, ':'); i >= 0 {
-		guest, rest = rest[:i], rest[i+1:]
+		guest = rest[:i]
+		rest = rest[i+1:]
 		if guest == "" {
 			return Addr{}, fmt.Errorf("%q: %w: expected a guest, as in vsock:GUEST:PORT", s, ErrAddress)
 		}

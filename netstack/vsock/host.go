@@ -145,8 +145,14 @@ func (p *port) status() PortStatus {
 		s.Streams = len(p.session.table.streams)
 	}
 	c := &p.count
-	s.Received, s.Sent, s.Invalid = c.received, c.sent, c.stray
-	s.Calls, s.Dials, s.Refused, s.Violations, s.Overdue = c.calls, c.dials, c.refused, c.violations, c.overdue
+	s.Received = c.received
+	s.Sent = c.sent
+	s.Invalid = c.stray
+	s.Calls = c.calls
+	s.Dials = c.dials
+	s.Refused = c.refused
+	s.Violations = c.violations
+	s.Overdue = c.overdue
 	s.BytesFrom, s.BytesTo = c.bytesFrom, c.bytesTo
 	return s
 }
@@ -270,7 +276,8 @@ func (p *port) dial(ctx context.Context, to uint32) (net.Conn, error) {
 func (h *Host) Close() error {
 	h.mu.Lock()
 	h.closed = true
-	ports, listeners := h.ports, make([]*listener, 0, len(h.listeners))
+	ports := h.ports
+	listeners := make([]*listener, 0, len(h.listeners))
 	for _, l := range h.listeners {
 		listeners = append(listeners, l)
 	}

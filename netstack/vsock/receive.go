@@ -6,7 +6,8 @@ import "golang.org/x/sys/unix"
 
 // handle processes a packet for a stream that is neither broken nor gone.
 func (t *table) handle(s *stream, h *header, payload []byte) {
-	s.peerAlloc, s.peerForwarded = h.alloc, h.forwarded
+	s.peerAlloc = h.alloc
+	s.peerForwarded = h.forwarded
 	if s.credit() > 0 {
 		s.asked = false
 	}

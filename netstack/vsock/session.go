@@ -50,7 +50,8 @@ type session struct {
 // newSession creates a session and starts its goroutines. The caller must hold p.mu.
 func newSession(p *port, rings []*vhostuser.Ring) *session {
 	s := &session{port: p, table: newTable(p.cid, &p.count)}
-	s.sendable.L, s.room.L = &p.mu, &p.mu
+	s.sendable.L = &p.mu
+	s.room.L = &p.mu
 	s.serve(rings)
 	return s
 }

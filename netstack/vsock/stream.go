@@ -143,9 +143,11 @@ func (s *stream) pick(h *header, room int) (payload []byte) {
 	case s.phase == broken:
 		h.op = opReset
 	case s.needs&needRequest != 0:
-		h.op, s.needs = opRequest, s.needs&^needRequest
+		h.op = opRequest
+		s.needs = s.needs &^ needRequest
 	case s.needs&needResponse != 0:
-		h.op, s.needs = opResponse, s.needs&^needResponse
+		h.op = opResponse
+		s.needs = s.needs &^ needResponse
 	case len(s.out) > 0 && s.credit() > 0:
 		payload = s.out[:min(len(s.out), room)]
 		if credit := s.credit(); uint32(len(payload)) > credit {
@@ -155,15 +157,19 @@ func (s *stream) pick(h *header, room int) (payload []byte) {
 		s.sent += uint32(len(payload))
 		h.op = opData
 	case s.needs&needShutdown != 0:
-		h.op, h.flags, s.needs = opShutdown, s.ends, s.needs&^needShutdown
+		h.op = opShutdown
+		h.flags = s.ends
+		s.needs = s.needs &^ needShutdown
 	case s.needs&needCredit != 0:
-		h.op, s.needs = opCreditRequest, s.needs&^needCredit
+		h.op = opCreditRequest
+		s.needs = s.needs &^ needCredit
 	default:
 		h.op = opCreditUpdate
 	}
 	s.needs &^= needUpdate // Every header carries the credit fields.
 	s.reported = s.forwarded
 	h.length = uint32(len(payload))
-	h.alloc, h.forwarded = uint32(s.in.size), s.forwarded
+	h.alloc = uint32(s.in.size)
+	h.forwarded = s.forwarded
 	return payload
 }

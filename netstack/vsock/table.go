@@ -118,7 +118,9 @@ func (t *table) offer(h *header) *stream {
 		t.queueReset(h)
 		return nil
 	}
-	s.inbound, s.peerAlloc, s.peerForwarded = true, h.alloc, h.forwarded
+	s.inbound = true
+	s.peerAlloc = h.alloc
+	s.peerForwarded = h.forwarded
 	t.calls++
 	return s
 }
@@ -141,7 +143,9 @@ func (t *table) add(k key) *stream {
 // admit accepts an offered stream on behalf of a conn, and schedules the response.
 func (t *table) admit(s *stream) {
 	t.count.calls++
-	s.phase, s.held, s.needs = open, true, needResponse
+	s.phase = open
+	s.held = true
+	s.needs = needResponse
 	t.ready(s)
 }
 
@@ -169,7 +173,9 @@ func (t *table) dial(port uint32) (*stream, error) {
 		if s == nil {
 			break
 		}
-		s.phase, s.held, s.needs = connecting, true, needRequest
+		s.phase = connecting
+		s.held = true
+		s.needs = needRequest
 		t.ready(s)
 		return s, nil
 	}
@@ -186,7 +192,9 @@ func (t *table) abort(s *stream, err error) {
 		t.remove(s) // The request was never sent, so no reset is needed.
 		return
 	}
-	s.phase, s.err, s.out = broken, err, nil
+	s.phase = broken
+	s.err = err
+	s.out = nil
 	t.ready(s)
 }
 
@@ -204,7 +212,8 @@ func (t *table) close(s *stream, hard bool, now time.Time) {
 	case hard || s.phase == connecting:
 		t.abort(s, unix.ECONNABORTED)
 	case s.phase == open:
-		s.phase, s.deadline = closing, now.Add(closeTimeout)
+		s.phase = closing
+		s.deadline = now.Add(closeTimeout)
 		if len(t.closing) > 2*len(t.streams) { // Most entries are stale, so compact the list.
 			t.closing = slices.DeleteFunc(t.closing, func(s *stream) bool { return s.phase != closing })
 		}
@@ -236,7 +245,8 @@ func (t *table) expire(now time.Time) (next time.Time) {
 func (t *table) remove(s *stream) {
 	t.unready(s)
 	delete(t.streams, key{s.local, s.peer})
-	s.phase, s.out = gone, nil
+	s.phase = gone
+	s.out = nil
 	if s.err == nil {
 		s.err = unix.ECONNRESET
 	}
@@ -264,7 +274,8 @@ func (t *table) ready(s *stream) {
 	if s.queued || !s.hasPacket() {
 		return
 	}
-	s.queued, s.prev = true, t.last
+	s.queued = true
+	s.prev = t.last
 	if t.last == nil {
 		t.first = s
 	} else {
@@ -288,7 +299,9 @@ func (t *table) unready(s *stream) {
 	} else {
 		s.next.prev = s.prev
 	}
-	s.queued, s.prev, s.next = false, nil, nil
+	s.queued = false
+	s.prev = nil
+	s.next = nil
 }
 
 // hasPacket reports whether next would return a packet.
@@ -334,6 +347,7 @@ func (t *table) clear() (all []*stream) {
 		all = append(all, s)
 		t.remove(s)
 	}
-	t.closing, t.resets = nil, nil
+	t.closing = nil
+	t.resets = nil
 	return all
 }

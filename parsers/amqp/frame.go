@@ -51,7 +51,8 @@ func Parse(b []byte) (Frame, int, error) {
 	r := reader{b: b[:hdr.size-1], at: frameHeaderLen}
 	switch hdr.kind {
 	case typePreamble:
-		r.b, r.at = b[:hdr.size], hdr.size
+		r.b = b[:hdr.size]
+		r.at = hdr.size
 	case typeMethod:
 		r.at = methodHeaderLen
 		if hdr.name == Method {

@@ -62,7 +62,8 @@ func parseHeader(b []byte, hdr *header) fault {
 	switch b[0] {
 	case typeMethod, typeHeader, typeBody, typeHeartbeat:
 	case typePreamble:
-		hdr.name, hdr.size = ProtocolHeader, len(preamble)
+		hdr.name = ProtocolHeader
+		hdr.size = len(preamble)
 		n := min(len(b), len(preamble))
 		switch {
 		case string(b[:n]) != preamble[:n]:

@@ -78,7 +78,8 @@ func (s *Scanner) Rescan(dst []parsers.Span, payload []byte) []parsers.Span {
 	c.rescanning = true
 	c.Lost()
 	if s.topics != nil {
-		s.topics.rescan, s.topics.last = s.topics.rescan[:0], nil
+		s.topics.rescan = s.topics.rescan[:0]
+		s.topics.last = nil
 	}
 	dst = c.scan(dst, payload)
 	s.topics = c.topics
@@ -88,7 +89,8 @@ func (s *Scanner) Rescan(dst []parsers.Span, payload []byte) []parsers.Span {
 // Scan implements parsers.Scanner.
 func (s *Scanner) Scan(dst []parsers.Span, payload []byte) []parsers.Span {
 	if s.topics != nil {
-		s.topics.scan, s.topics.last = s.topics.scan[:0], nil
+		s.topics.scan = s.topics.scan[:0]
+		s.topics.last = nil
 	}
 	return s.scan(dst, payload)
 }
@@ -184,9 +186,12 @@ func (s *Scanner) cut(dst []parsers.Span, b, p []byte) []parsers.Span {
 		c := &s.content
 		s.follows = c.active && (s.kind == typeHeader) == c.header && (s.kind == typeBody) == !c.header
 		if s.follows {
-			s.name, s.key, s.at = c.name, c.key, c.at
+			s.name = c.name
+			s.key = c.key
+			s.at = c.at
 		} else {
-			s.at, s.open = 0, false
+			s.at = 0
+			s.open = false
 		}
 	}
 	if !s.follows {
@@ -220,12 +225,15 @@ func (s *Scanner) enter(b []byte, hdr *header) (topic []byte) {
 			c.active = false
 		case hdr.kind == typeHeader && c.header, hdr.kind == typeBody && !c.header:
 			s.follows = true
-			s.name, s.key, s.at = c.name, c.key, c.at+int64(s.seen)
+			s.name = c.name
+			s.key = c.key
+			s.at = c.at + int64(s.seen)
 			return nil
 		}
 	}
 	s.open = false
-	s.name, s.at = hdr.name, int64(s.seen)
+	s.name = hdr.name
+	s.at = int64(s.seen)
 	if hdr.name.HasContent() {
 		topic = s.topic(hdr.exchange.of(b), hdr.key.of(b))
 	}
@@ -326,13 +334,23 @@ func (s *Scanner) finish() {
 	case typeMethod:
 		s.open = s.name.HasContent()
 		if s.open {
-			c.active, c.header = true, true
-			c.name, c.channel, c.key, c.at, c.rest = s.name, s.channel, s.key, s.at, 0
+			c.active = true
+			c.header = true
+			c.name = s.name
+			c.channel = s.channel
+			c.key = s.key
+			c.at = s.at
+			c.rest = 0
 		}
 	case typeHeader:
 		s.open = s.bodySize > 0
-		c.active, c.header = s.open, false
-		c.name, c.channel, c.key, c.at, c.rest = s.name, s.channel, s.key, s.at, s.bodySize
+		c.active = s.open
+		c.header = false
+		c.name = s.name
+		c.channel = s.channel
+		c.key = s.key
+		c.at = s.at
+		c.rest = s.bodySize
 	case typeBody:
 		s.open = s.follows
 		if s.open {

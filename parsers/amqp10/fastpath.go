@@ -30,7 +30,9 @@ func (hdr *header) readFieldsFast(b []byte) bool {
 		if tag.len <= parsers.MaxHoleText {
 			hdr.tag = tag
 		}
-		hdr.handle, hdr.linked, hdr.id = n, true, id
+		hdr.handle = n
+		hdr.linked = true
+		hdr.id = id
 		return true
 
 	case hdr.name == Disposition && hdr.fields.count >= 3:
@@ -58,7 +60,8 @@ func (hdr *header) readFieldsFast(b []byte) bool {
 				return false
 			}
 		}
-		hdr.handle, hdr.linked = n, true
+		hdr.handle = n
+		hdr.linked = true
 		return true
 	}
 	return false

@@ -163,7 +163,9 @@ func (hdr *header) descriptor(b []byte, at int) (end int, bad fault) {
 }
 
 func (hdr *header) readPreamble(b []byte) fault {
-	hdr.name, hdr.preamble, hdr.size = ProtocolHeader, true, preambleLen
+	hdr.name = ProtocolHeader
+	hdr.preamble = true
+	hdr.size = preambleLen
 	hdr.body = hdr.size
 	n := min(len(b), len(preamble))
 	switch {

@@ -42,7 +42,9 @@ func (l *links) attach(channel uint16, handle uint32, address, other []byte) {
 	if k == nil {
 		k = l.allocate()
 	}
-	k.channel, k.handle, k.attached = channel, handle, true
+	k.channel = channel
+	k.handle = handle
+	k.attached = true
 	if !bytes.Equal(k.other, other) {
 		k.other = bytes.Clone(other)
 	}

@@ -144,7 +144,8 @@ func (o *options) next(b []byte) bool {
 		return false
 	}
 	at := o.at + 1
-	delta, length := int(first>>4), int(first&0x0f)
+	delta := int(first >> 4)
+	length := int(first & 0x0f)
 	if delta > 12 {
 		delta, at, o.bad = extended(b, delta, at)
 		if o.bad != ok {

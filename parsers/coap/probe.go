@@ -31,7 +31,8 @@ func weigh(b []byte, hdr *header) (weight int) {
 	if hdr.request() {
 		where = inRequest
 	}
-	text, before := 0, 0
+	text := 0
+	before := 0
 	for o := (options{at: hdr.options}); o.next(b); before = o.number {
 		if o.number >= len(knownOptions) {
 			return 0

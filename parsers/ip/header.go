@@ -73,7 +73,8 @@ func (h *Header) parse4(b []byte) error {
 	if len(b) < MinIPv4 {
 		return errIPv4Short
 	}
-	h.Packet, h.Version = b, 4
+	h.Packet = b
+	h.Version = 4
 	length := int(b[0]&0x0f) * 4
 	switch {
 	case length < MinIPv4:
@@ -81,7 +82,8 @@ func (h *Header) parse4(b []byte) error {
 	case length > len(b):
 		return errIPv4Short
 	}
-	h.Len, h.Proto = length, b[9]
+	h.Len = length
+	h.Proto = b[9]
 	h.Fragment = fragment(b[6]&0x20 != 0, binary.BigEndian.Uint16(b[6:])&0x1fff)
 	return nil
 }
@@ -91,8 +93,10 @@ func (h *Header) parse6(b []byte, shallow bool) error {
 	if len(b) < MinIPv6 {
 		return errIPv6Short
 	}
-	h.Packet, h.Version = b, 6
-	h.Len, h.Proto = MinIPv6, b[6]
+	h.Packet = b
+	h.Version = 6
+	h.Len = MinIPv6
+	h.Proto = b[6]
 	err := h.walk(b, shallow)
 	if err != nil {
 		*h = Header{Packet: b, Version: 6}

@@ -152,7 +152,8 @@ func (hdr *header) produce(r *reader) fault {
 	if p == nil {
 		return r.bad
 	}
-	acks, timeout := binary.BigEndian.Uint16(p), p[2:]
+	acks := binary.BigEndian.Uint16(p)
+	timeout := p[2:]
 	if acks > 1 && acks != 0xffff || timeout[0] >= 0x80 {
 		return faultNumber
 	}

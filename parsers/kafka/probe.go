@@ -172,7 +172,8 @@ func (r *reader) text(compact bool) bool {
 func (r *reader) software(version uint16) bool {
 	if version >= 3 {
 		r.tags()
-		program, release := r.text(true), r.text(true)
+		program := r.text(true)
+		release := r.text(true)
 		if !program || !release {
 			return false
 		}
@@ -185,8 +186,9 @@ func (r *reader) software(version uint16) bool {
 // has a valid name, or an empty array followed by only a few flags.
 func (r *reader) topics(version uint16) bool {
 	const (
-		compactFrom, numberedFrom = 9, 10
-		flags                     = 4 // the most bytes of flags and tagged fields
+		compactFrom  = 9
+		numberedFrom = 10
+		flags        = 4 // the most bytes of flags and tagged fields
 	)
 	compact := version >= compactFrom
 	if compact {

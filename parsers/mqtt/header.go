@@ -36,7 +36,8 @@ func (hdr *header) qos() uint8 { return hdr.flags >> 1 & 3 }
 // may have the DUP flag.
 var firstByte = func() (ok [256]bool) {
 	for i := range ok {
-		name, flags := Name(i>>4), i&0x0f
+		name := Name(i >> 4)
+		flags := i & 0x0f
 		switch name {
 		case 0:
 		case PUBLISH:
@@ -60,7 +61,8 @@ func parseHeader(b []byte, version uint8, hdr *header) fault {
 	if !firstByte[b[0]] {
 		return faultFirstByte
 	}
-	hdr.name, hdr.flags = Name(b[0]>>4), b[0]&0x0f
+	hdr.name = Name(b[0] >> 4)
+	hdr.flags = b[0] & 0x0f
 	length, n, err := mqttvarint.Parse(b[1:])
 	switch {
 	case err == mqttvarint.ErrShort:

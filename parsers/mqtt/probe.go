@@ -96,7 +96,8 @@ func weigh(b []byte, version uint8, budget *int) (c chain) {
 		switch parseHeader(b, version, &hdr) {
 		case ok:
 		case short:
-			c.cut, c.good = true, true
+			c.cut = true
+			c.good = true
 			return c
 		default:
 			return chain{}

@@ -51,7 +51,8 @@ func parseHeader(b []byte, hdr *header) fault {
 		if length < head+2 || length >= len(b) {
 			return faultEncapsulation
 		}
-		hdr.encapLen, hdr.body = length, length
+		hdr.encapLen = length
+		hdr.body = length
 		length, head, bad = lengths(b[hdr.encapLen:])
 		if bad != ok {
 			return bad
@@ -128,12 +129,14 @@ func lengths(b []byte) (length, head int, bad fault) {
 	if len(b) < 2 {
 		return 0, 0, faultLength
 	}
-	length, head = int(b[0]), 1
+	length = int(b[0])
+	head = 1
 	if length == 1 {
 		if len(b) < 4 {
 			return 0, 0, faultLength
 		}
-		length, head = int(binary.BigEndian.Uint16(b[1:])), 3
+		length = int(binary.BigEndian.Uint16(b[1:]))
+		head = 3
 	}
 	if length <= head || length > len(b) {
 		return 0, 0, faultLength

@@ -40,7 +40,8 @@ func (hdr *header) field(b []byte, i uint8) []byte { return hdr.args[i].of(b) }
 // of the header block and the payload's final CR LF are validated if b contains them.
 func parseHeader(b []byte, hdr *header) fault {
 	name, n, bad := verb(b)
-	hdr.name, hdr.body = name, n
+	hdr.name = name
+	hdr.body = n
 	if bad != ok {
 		return bad
 	}
@@ -89,7 +90,8 @@ func (hdr *header) split(line []byte, n int) (count uint8, end int, bad fault) {
 			a := &hdr.args[count]
 			from := at
 			at = parsers.LowEnd(line, at, ' '+1)
-			a.off, a.len = int32(from), int32(at-from)
+			a.off = int32(from)
+			a.len = int32(at - from)
 		case blank(c):
 			at++
 		case c == '\n':
@@ -179,7 +181,9 @@ func (hdr *header) bare(b []byte, n int) fault {
 	for i := n; i < min(len(b), n+most); i++ {
 		switch {
 		case b[i] == '\n':
-			hdr.size, hdr.line, hdr.body = i+1, i+1, i+1
+			hdr.size = i + 1
+			hdr.line = i + 1
+			hdr.body = i + 1
 			return ok
 		case b[i] != '\r' && !blank(b[i]):
 			return faultVerb

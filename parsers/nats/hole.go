@@ -8,7 +8,8 @@ import (
 
 // fields marks a message's per-flow fields in sp, in order of offset, and returns its topic.
 func (hdr *header) fields(b []byte, sp *parsers.Span) (topic []byte) {
-	subject, reply := hdr.field(b, hdr.subject), hdr.field(b, hdr.reply)
+	subject := hdr.field(b, hdr.subject)
+	reply := hdr.field(b, hdr.reply)
 	switch hdr.name {
 	case UNSUB:
 		addNumber(sp, b, hdr.args[hdr.sid], counterOtherSID, 1)
@@ -82,7 +83,8 @@ func addInbox(sp *parsers.Span, b []byte, a arg) {
 	last := bytes.LastIndexByte(s, '.')
 	tail := s[last+1:]
 	if first == last {
-		last, tail = len(s), nil
+		last = len(s)
+		tail = nil
 	}
 	if last > parsers.MaxHoleText {
 		return
@@ -108,7 +110,8 @@ func isAck(s []byte) bool {
 // The stream sequence and the time are not marked, because they are the same for every consumer of the message
 // (ADR-15 of the NATS architecture).
 func addAck(sp *parsers.Span, b []byte, a arg) (name []byte) {
-	from, end := int(a.off), int(a.off+a.len)
+	from := int(a.off)
+	end := int(a.off + a.len)
 	b = b[:end]
 	at := from + len(ackPrefix)
 	var k ack
@@ -124,7 +127,8 @@ func addAck(sp *parsers.Span, b []byte, a arg) (name []byte) {
 	if n := k.consumer - k.stream - 1; n > 0 && n <= parsers.MaxHoleText {
 		sp.AddHole(k.stream+1, n, parsers.HoleText, textConsumer, 0)
 	}
-	sequence, pending := &k.numbers[2], &k.numbers[4]
+	sequence := &k.numbers[2]
+	pending := &k.numbers[4]
 	sp.AddHole(sequence.from, sequence.to-sequence.from, parsers.HoleDecimal, counterSequence, 1)
 	sp.AddHole(pending.from, pending.to-pending.from, parsers.HoleDecimal, counterPending, 0)
 	return b[from:k.stream]

@@ -103,7 +103,8 @@ func weigh(b []byte, budget *int) (c chain) {
 		case ok:
 		case short:
 			*budget -= len(b) >> costShift
-			c.cut, c.good = true, true
+			c.cut = true
+			c.good = true
 			return c
 		default:
 			return chain{}

@@ -37,7 +37,9 @@ func (u *Suite[B]) AnySplit(t *testing.T, scanner func() parsers.Scanner, draw f
 // checkSplit checks that pieces, the spans of a split stream, agree with whole, which has one span per message.
 func (u *Suite[B]) checkSplit(t TB, whole, pieces []parsers.Span) {
 	t.Helper()
-	i, end, identified := 0, 0, 0
+	i := 0
+	end := 0
+	identified := 0
 	for _, sp := range pieces {
 		if i == len(whole) {
 			t.Fatalf("more pieces than messages: %+v", sp)
@@ -55,7 +57,9 @@ func (u *Suite[B]) checkSplit(t TB, whole, pieces []parsers.Span) {
 			if len(w.Event) > 0 && len(w.Event) <= parsers.MaxKeyEvent && identified != 1 {
 				t.Fatalf("%d spans identify %+v", identified, w)
 			}
-			i, end, identified = i+1, 0, 0
+			i = i + 1
+			end = 0
+			identified = 0
 		}
 	}
 	if i != len(whole) {

@@ -58,7 +58,8 @@ func (u *Suite[B]) Resync(t *testing.T, scanner func() parsers.Scanner, before B
 // scanner's state, which state returns as a comparable value.
 func (u *Suite[B]) Rescan(t TB, s parsers.Scanner, state func() any, segments []B, others ...B) {
 	t.Helper()
-	whole, cut := segments[:len(segments)-1], segments[len(segments)-1]
+	whole := segments[:len(segments)-1]
+	cut := segments[len(segments)-1]
 	first := u.ScanAll(t, s, whole...)
 	u.ScanAll(t, s, cut)
 	before := state()

@@ -157,7 +157,9 @@ func (hdr *header) aggregate(b []byte, from side) fault {
 		}
 	}
 	if b[0] == '>' {
-		hdr.topic, hdr.topicLen, hdr.body = word.off, word.len, next
+		hdr.topic = word.off
+		hdr.topicLen = word.len
+		hdr.body = next
 		return ok
 	}
 	if from != server {
@@ -282,11 +284,13 @@ func (hdr *header) count(b []byte, at int) fault {
 
 // command reads a command from its second element on. n is the total number of elements.
 func (hdr *header) command(b []byte, at, n int, name Name, word extent) fault {
-	hdr.name, hdr.body = name, at
+	hdr.name = name
+	hdr.body = at
 	if name.ofConnection() {
 		return ok
 	}
-	hdr.topic, hdr.topicLen = word.off, word.len
+	hdr.topic = word.off
+	hdr.topicLen = word.len
 	switch name {
 	case COMMAND:
 		return ok
@@ -363,11 +367,13 @@ func (hdr *header) setTopic(b []byte, s extent) fault {
 	needed := min(s.len, parsers.MaxKeyEvent)
 	switch {
 	case s.off+needed > maxHeader:
-		hdr.topic, hdr.topicLen = 0, 0
+		hdr.topic = 0
+		hdr.topicLen = 0
 		return ok
 	case s.off+needed > len(b):
 		return short
 	}
-	hdr.topic, hdr.topicLen = s.off, s.len
+	hdr.topic = s.off
+	hdr.topicLen = s.len
 	return ok
 }

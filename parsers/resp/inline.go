@@ -11,7 +11,8 @@ func (hdr *header) line(b []byte, from side) fault {
 		return faultType
 	}
 	if b[0] == '\r' || b[0] == '\n' {
-		hdr.name, hdr.side = Empty, from
+		hdr.name = Empty
+		hdr.side = from
 		switch {
 		case b[0] == '\n':
 		case len(b) == 1:
@@ -73,7 +74,9 @@ func (hdr *header) word(b []byte, at int) fault {
 	case end < 0:
 		return short
 	case end > 0:
-		hdr.topic, hdr.topicLen, hdr.body = at, end, at+end
+		hdr.topic = at
+		hdr.topicLen = end
+		hdr.body = at + end
 	}
 	return ok
 }

@@ -111,7 +111,8 @@ func (m *Message) list(b []byte, hdr *header) {
 			field.Len = end(at+1) - (at + 1)
 			next = at + 1 + field.Len + 2
 		case kindBulk:
-			field.Off, field.Len = next, h.n
+			field.Off = next
+			field.Len = h.n
 			next += h.n + 2
 		case kindAggregate, kindAttribute:
 			field.Kind = FieldHead

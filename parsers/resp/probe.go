@@ -83,7 +83,8 @@ type chain struct {
 func (c *chain) begins() bool { return c.exact || c.cut && c.whole < maxChain || c.first }
 
 func weigh(b []byte, from side, budget *int) (c chain) {
-	generic, strings := false, 0
+	generic := false
+	strings := 0
 	for len(b) > 0 && c.whole < maxChain {
 		if *budget <= 0 {
 			c.good = c.whole > 0
@@ -102,7 +103,8 @@ func weigh(b []byte, from side, budget *int) (c chain) {
 		}
 		*budget -= n >> costShift
 		if bad == short {
-			c.cut, c.good = true, true
+			c.cut = true
+			c.good = true
 			return c
 		}
 		from = hdr.side
@@ -129,7 +131,8 @@ func weigh(b []byte, from side, budget *int) (c chain) {
 			return chain{}
 		}
 		if !done {
-			c.cut, c.good = true, true
+			c.cut = true
+			c.good = true
 			return c
 		}
 		c.whole++

@@ -64,7 +64,10 @@ func (hdr *header) stream(b []byte, at, left int, pairs bool) fault {
 	if !ends(b, keyEnd) || !ends(b, next) {
 		return faultEnd
 	}
-	hdr.to, hdr.left, hdr.validStrings = next, left-2, 2 // The key and the ID have been consumed.
+	// The key and the ID have been consumed.
+	hdr.to = next
+	hdr.left = left - 2
+	hdr.validStrings = 2
 	hdr.name = Stream
 	hdr.body = at
 	return hdr.setTopic(b, key)

@@ -29,16 +29,21 @@ type walker struct {
 // start begins walking the value or inline command at the start of p. It skips the elements that hdr has already
 // validated. The results are those of walk.
 func (w *walker) start(p []byte, hdr *header) (n int, done bool, bad fault) {
-	w.skip, w.n = 0, 0
+	w.skip = 0
+	w.n = 0
 	if hdr.to > 0 {
-		w.left, w.validStrings = hdr.left, hdr.validStrings
-		w.line, w.lax = false, false
+		w.left = hdr.left
+		w.validStrings = hdr.validStrings
+		w.line = false
+		w.lax = false
 		n, done, bad = w.walk(p[hdr.to:])
 		return hdr.to + n, done, bad
 	}
-	w.left, w.validStrings = 1, 0
+	w.left = 1
+	w.validStrings = 0
 	w.lax = inline(p[0])
-	w.line, w.cr = w.lax, false
+	w.line = w.lax
+	w.cr = false
 	return w.walk(p)
 }
 
@@ -83,7 +88,8 @@ func (w *walker) walk(p []byte) (n int, done bool, bad fault) {
 			if !whole {
 				return at, false, ok
 			}
-			w.line, w.lax = false, false
+			w.line = false
+			w.lax = false
 			w.left--
 		case w.n == 0:
 			h, k, bad := element(p[at:])
@@ -118,7 +124,8 @@ func (w *walker) walk(p []byte) (n int, done bool, bad fault) {
 func (w *walker) take(h elementHeader) {
 	switch h.kind {
 	case kindLine:
-		w.line, w.cr = true, false
+		w.line = true
+		w.cr = false
 	case kindBulk:
 		w.skip = h.n + 2
 		w.left--
@@ -170,7 +177,8 @@ func element(p []byte) (h elementHeader, n int, bad fault) {
 		return elementHeader{}, 0, short
 	}
 	if c := p[0]; (c == '$' || c == '*') && len(p) > 3 && p[1]-'0' <= 9 { // the common case
-		v, at := int(p[1]-'0'), 2
+		v := int(p[1] - '0')
+		at := 2
 		for at < 8 && at < len(p) && p[at]-'0' <= 9 {
 			v = v*10 + int(p[at]-'0')
 			at++

@@ -40,7 +40,10 @@ func parseHeader(b []byte, hdr *header) fault {
 	if bad != ok {
 		return bad
 	}
-	hdr.name, hdr.lower, hdr.length, hdr.body = name, lower, -1, at
+	hdr.name = name
+	hdr.lower = lower
+	hdr.length = -1
+	hdr.body = at
 	b = b[:min(len(b), maxHeader)]
 	for {
 		from := at

@@ -29,7 +29,8 @@ func (fr *framer) Front(b []byte, whole *parsers.Span) parsers.Outcome {
 		whole.Name = uint8(HeartBeat)
 		whole.Class = classes[HeartBeat]
 		whole.Key = parsers.MessageKey(whole.Protocol, whole.Name, nil, 0)
-		whole.Len, whole.Body = n, n
+		whole.Len = n
+		whole.Body = n
 		return parsers.Complete
 	}
 	hdr := header{span: whole}
@@ -43,7 +44,8 @@ func (fr *framer) Front(b []byte, whole *parsers.Span) parsers.Outcome {
 	default:
 		return parsers.Invalid
 	}
-	fr.size, fr.body = hdr.size(), hdr.body
+	fr.size = hdr.size()
+	fr.body = hdr.body
 	whole.Body = hdr.body
 	topic := hdr.topic.of(b)
 	whole.Key = parsers.MessageKey(whole.Protocol, whole.Name, topic, len(topic))

@@ -144,7 +144,8 @@ const handshakeHead = 4 // type(1) length(3), RFC 8446 section 4
 
 // Cut appends the spans of the next handshake bytes to dst. id is the ProtocolID of TLS.
 func (d *Dissector) Cut(id parsers.ProtocolID, b []byte, dst []parsers.Span) []parsers.Span {
-	first, all := len(dst), len(b)
+	first := len(dst)
+	all := len(b)
 	d.Ticket = [2]int{}
 	for len(b) > 0 {
 		for d.rest == 0 {
@@ -154,7 +155,8 @@ func (d *Dissector) Cut(id parsers.ProtocolID, b []byte, dst []parsers.Span) []p
 			}
 		}
 		if d.at == 0 {
-			d.message, d.index = b[0], 0
+			d.message = b[0]
+			d.index = 0
 		}
 		n := min(d.rest, len(b))
 		dst = d.span(id, n, dst, first)
@@ -202,8 +204,11 @@ func (d *Dissector) next() {
 	s := steps[d.field]
 	switch {
 	case d.field == fieldNone, d.field != fieldHead && d.left == 0:
-		d.at, d.ext = 0, 0
-		d.field, d.rest, d.number = fieldHead, handshakeHead, 0
+		d.at = 0
+		d.ext = 0
+		d.field = fieldHead
+		d.rest = handshakeHead
+		d.number = 0
 		return
 	case d.field == fieldHead:
 		s = d.begin()
@@ -248,7 +253,9 @@ func (d *Dissector) enter(s step) {
 	if d.ext > 0 {
 		s.bytes = min(s.bytes, d.ext)
 	}
-	d.field, d.rest, d.number = s.field, min(s.bytes, d.left), 0
+	d.field = s.field
+	d.rest = min(s.bytes, d.left)
+	d.number = 0
 }
 
 // begin returns the first field of a message.

@@ -51,7 +51,8 @@ func (s *Scanner) Scan(dst []parsers.Span, p []byte) []parsers.Span {
 		switch s.state {
 		case boundary:
 			s.encrypted = s.encrypted || s.name == ChangeCipherSpec // s.name is still that of the previous record.
-			s.at, s.have = 0, 0
+			s.at = 0
+			s.have = 0
 			dst, n = s.begin(dst, p)
 		case inHeader:
 			dst, n = s.begin(dst, p)

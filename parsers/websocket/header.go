@@ -57,7 +57,8 @@ func parseHeader(b []byte, h *header) fault {
 		return short
 	}
 	h.masked = b[1]&flagMasked != 0
-	h.size, h.len = 2, int(b[1]&^flagMasked)
+	h.size = 2
+	h.len = int(b[1] &^ flagMasked)
 	if h.len > 125 && h.name.control() {
 		return faultControl
 	}
@@ -66,7 +67,8 @@ func parseHeader(b []byte, h *header) fault {
 		if len(b) < 4 {
 			return short
 		}
-		h.size, h.len = 4, int(binary.BigEndian.Uint16(b[2:]))
+		h.size = 4
+		h.len = int(binary.BigEndian.Uint16(b[2:]))
 		if h.len < 126 {
 			return faultLength
 		}
@@ -81,7 +83,8 @@ func parseHeader(b []byte, h *header) fault {
 		case n > maxFrame:
 			return faultSize
 		}
-		h.size, h.len = 10, int(n)
+		h.size = 10
+		h.len = int(n)
 	}
 	if h.masked {
 		if len(b) < h.size+4 {

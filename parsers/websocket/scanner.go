@@ -141,14 +141,16 @@ func (s *Scanner) enter(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
 
 // startFrame resets the state for a new frame and, unless it is a continuation, for a new message.
 func (s *Scanner) startFrame() {
-	s.passed, s.lead = 0, int(s.have)
+	s.passed = 0
+	s.lead = int(s.have)
 	switch {
 	case s.have > 0:
 		// The message was already started with the first part of the split header.
 	case s.name.control():
 		s.at[1] = 0
 	case s.name != Continuation:
-		s.kind, s.at[0] = s.name, 0
+		s.kind = s.name
+		s.at[0] = 0
 		s.deflated = s.compressed
 		if s.deflated && s.inner != nil && !s.rescanning {
 			s.inner.Lost()
@@ -188,7 +190,8 @@ func (s *Scanner) outerSpan(dst []parsers.Span, n, headerLen int) []parsers.Span
 
 // describe fills in sp as part of the current WebSocket message or control frame.
 func (s *Scanner) describe(sp *parsers.Span) {
-	name, at := s.name, &s.at[0]
+	name := s.name
+	at := &s.at[0]
 	switch name {
 	case Text, Binary, Continuation:
 		name = s.kind
@@ -231,7 +234,8 @@ func (s *Scanner) scanInner(dst []parsers.Span, data []byte, headerLen int, more
 			begun = s.lead
 		}
 		if sp.At == 0 {
-			s.headerBytes, s.keySalt = 0, 0
+			s.headerBytes = 0
+			s.keySalt = 0
 			if i > before || s.passed > 0 {
 				s.keySalt = midFrameSalt
 			}
@@ -272,7 +276,8 @@ func (s *Scanner) mask(spans []parsers.Span, headerLen int) {
 		h := parsers.Hole{Off: headerLen, Kind: parsers.HoleMask, Counter: maskCounter, Key: s.key}
 		switch {
 		case headerLen >= 4:
-			h.Off, h.Len = headerLen-4, 4
+			h.Off = headerLen - 4
+			h.Len = 4
 		case headerLen == sp.Len:
 			return // The span has no payload to unmask.
 		default:
@@ -280,7 +285,8 @@ func (s *Scanner) mask(spans []parsers.Span, headerLen int) {
 		}
 		n := min(sp.NumHoles, parsers.MaxHoles-1)
 		copy(sp.Holes[1:], sp.Holes[:n])
-		sp.Holes[0], sp.NumHoles = h, n+1
+		sp.Holes[0] = h
+		sp.NumHoles = n + 1
 		phase += sp.Len - headerLen
 		headerLen = 0
 	}
@@ -295,7 +301,9 @@ func (s *Scanner) upgrade(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
 			return dst, 0
 		}
 		s.header = header{}
-		s.state, s.newline, s.at[1] = inUpgrade, false, 0
+		s.state = inUpgrade
+		s.newline = false
+		s.at[1] = 0
 	}
 	n := 0
 	for s.state == inUpgrade && n < len(p) {

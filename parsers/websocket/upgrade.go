@@ -65,7 +65,8 @@ func (u *upgrade) field(line []byte) {
 	if i < 0 {
 		return
 	}
-	name, value := line[:i], bytes.TrimSpace(line[i+1:])
+	name := line[:i]
+	value := bytes.TrimSpace(line[i+1:])
 	switch {
 	case bytes.EqualFold(name, []byte("Upgrade")):
 		u.websocket = u.websocket || bytes.EqualFold(value, []byte("websocket"))

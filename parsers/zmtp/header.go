@@ -55,7 +55,8 @@ func parseFrame(b []byte) (f frame, bad fault) {
 		if len(b) < 2 {
 			return f, short
 		}
-		f.head, f.size = 2, int(b[1])
+		f.head = 2
+		f.size = int(b[1])
 		return f, ok
 	}
 	// Check the size even if it is incomplete, so that invalid input is rejected as early as possible.
@@ -70,7 +71,8 @@ func parseFrame(b []byte) (f frame, bad fault) {
 	if n < maxFrameHeader {
 		return f, short
 	}
-	f.head, f.size = maxFrameHeader, int(size)
+	f.head = maxFrameHeader
+	f.size = int(size)
 	return f, ok
 }
 
@@ -109,7 +111,9 @@ func parseHeader(b []byte, subscriber bool, hdr *header) fault {
 	hdr.name = Message
 	switch {
 	case hdr.more:
-		hdr.topic, hdr.topicLen, hdr.body = h.head, h.size, hdr.size
+		hdr.topic = h.head
+		hdr.topicLen = h.size
+		hdr.body = hdr.size
 	case subscriber && h.size > 0:
 		if len(look) == 0 {
 			return short
@@ -122,7 +126,9 @@ func parseHeader(b []byte, subscriber bool, hdr *header) fault {
 		default:
 			return ok
 		}
-		hdr.topic, hdr.topicLen, hdr.body = h.head+1, h.size-1, hdr.size
+		hdr.topic = h.head + 1
+		hdr.topicLen = h.size - 1
+		hdr.body = hdr.size
 	default:
 		return ok
 	}
@@ -162,7 +168,8 @@ func (hdr *header) command(b []byte, h *frame) fault {
 	hdr.body = h.head + 1 + n
 	switch hdr.name {
 	case Subscribe, Cancel, Join, Leave:
-		hdr.topic, hdr.topicLen = hdr.body, h.size-1-n
+		hdr.topic = hdr.body
+		hdr.topicLen = h.size - 1 - n
 		hdr.body = hdr.size
 		return hdr.needTopic(h.head + len(b))
 	case Ready, Initiate:
@@ -195,7 +202,8 @@ func subscribes(metadata []byte) bool {
 // able to fall back to 3.
 func (hdr *header) greeting(b []byte) fault {
 	hdr.name = Greeting
-	hdr.size, hdr.body = greetingSize, greetingSize
+	hdr.size = greetingSize
+	hdr.body = greetingSize
 	switch {
 	case len(b) < signatureSize:
 		return short

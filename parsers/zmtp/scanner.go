@@ -51,7 +51,9 @@ func (fr *framer) Front(b []byte, whole *parsers.Span) parsers.Outcome {
 	}
 	whole.Name = uint8(hdr.name)
 	whole.Class = hdr.name.class()
-	fr.more, fr.end, fr.have = hdr.more, hdr.size, 0
+	fr.more = hdr.more
+	fr.end = hdr.size
+	fr.have = 0
 	whole.Body = hdr.body
 	if hdr.more {
 		whole.Body = unknownOffset // The body starts after the next frame's header.

@@ -155,7 +155,8 @@ func feedPackets(messages []msglog.Message, n int) *msglog.Synthesiser {
 		if len(rest) == 0 {
 			return m, io.EOF
 		}
-		m, rest = rest[0], rest[1:]
+		m = rest[0]
+		rest = rest[1:]
 		return m, nil
 	})
 	for _, m := range messages {

@@ -147,13 +147,15 @@ func flowTable(all []Flows) *table {
 	}
 	for i := range all {
 		f := &all[i]
-		growth, memory := "", ""
+		growth := ""
+		memory := ""
 		if i > 0 {
 			growth = verdict(f.Growth <= targetGrowth)
 		}
 		target := ""
 		if i == len(all)-1 {
-			target, memory = fmt.Sprintf("%d B", targetMemory), verdict(f.heap() <= targetMemory)
+			target = fmt.Sprintf("%d B", targetMemory)
+			memory = verdict(f.heap() <= targetMemory)
 		}
 		t.add(grouped(f.Flows), grouped(f.Packets), fmt.Sprintf("%.0f", f.Encode), fmt.Sprintf("%.0f", f.Decode),
 			fmt.Sprintf("%.2f", f.Growth), fmt.Sprintf("%d", targetGrowth), growth,

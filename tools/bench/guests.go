@@ -50,9 +50,11 @@ var guestWays = []struct {
 
 // measureGuests alternates between the links, so that other load on the machine affects all equally.
 func measureGuests(o options) ([]Guest, error) {
-	passes, batches := 9, 500
+	passes := 9
+	batches := 500
 	if o.short {
-		passes, batches = 3, 100
+		passes = 3
+		batches = 100
 	}
 	if o.passes > 0 {
 		passes = o.passes
@@ -64,7 +66,8 @@ func measureGuests(o options) ([]Guest, error) {
 	defer os.RemoveAll(dir)
 	all := make([]Guest, len(guestWays))
 	ways := make([]guestWay, len(guestWays))
-	times, allocs := make([][2][]float64, len(guestWays)), make([][2][]float64, len(guestWays))
+	times := make([][2][]float64, len(guestWays))
+	allocs := make([][2][]float64, len(guestWays))
 	for i, w := range guestWays {
 		if ways[i], err = w.open(filepath.Join(dir, fmt.Sprint(i))); err != nil {
 			return nil, fmt.Errorf("%s: %w", w.name, err)
@@ -171,9 +174,11 @@ func guestTable(all []Guest) *table {
 	}
 	for i := range all {
 		g := &all[i]
-		target, met := "", ""
+		target := ""
+		met := ""
 		if i == 0 {
-			target, met = fmt.Sprintf("%d ns, 0 allocs", targetRings), verdict(g.fast() && g.allocates() == "")
+			target = fmt.Sprintf("%d ns, 0 allocs", targetRings)
+			met = verdict(g.fast() && g.allocates() == "")
 		}
 		t.add(g.Name, fmt.Sprintf("%.0f", g.Time[up].Median), fmt.Sprintf("%.0f", g.Time[up].Min), fmt.Sprintf("%.4f", g.Allocs[up]),
 			fmt.Sprintf("%.0f", g.Time[down].Median), fmt.Sprintf("%.0f", g.Time[down].Min), fmt.Sprintf("%.4f", g.Allocs[down]), target, met)

@@ -53,7 +53,8 @@ func newRingWay(string) (guestWay, error) {
 }
 
 func (w *ringWay) carry(dir int) error {
-	driver, queue := w.drivers[dir], w.queues[dir]
+	driver := w.drivers[dir]
+	queue := w.queues[dir]
 	for range guestBatch {
 		if dir == up && !driver.Send(w.parts[:]...) || dir == down && !driver.Post(len(w.buf)) {
 			return errors.New("the ring is full")

@@ -99,7 +99,8 @@ func (s *securer) keys(c *secureConn, client, server []byte) error {
 // seal returns an encrypted record with the given content type.
 func (f *secureFlow) seal(kind byte, content []byte) []byte {
 	if f.keys.Suite().TLS13() {
-		content, kind = append(slices.Clone(content), kind), applicationData
+		content = append(slices.Clone(content), kind)
+		kind = applicationData
 	}
 	var nonce [8]byte // The nonce counts from an arbitrary value, as in OpenSSL.
 	binary.BigEndian.PutUint64(nonce[:], f.nonce+f.next)

@@ -308,14 +308,18 @@ func conclude(r *Result, check bool, w io.Writer) error {
 	}
 	if len(r.Speed) > 0 {
 		h, s := r.Speed[0].missed()
-		hard, soft = append(hard, h...), append(soft, s...)
+		hard = append(hard, h...)
+		soft = append(soft, s...)
 	}
 	h, s := missedSealing(r.Sealing)
-	hard, soft = append(hard, h...), append(soft, s...)
+	hard = append(hard, h...)
+	soft = append(soft, s...)
 	h, s = missedGuests(r.Guests)
-	hard, soft = append(hard, h...), append(soft, s...)
+	hard = append(hard, h...)
+	soft = append(soft, s...)
 	h, s = missedFlows(r.Flows)
-	hard, soft = append(hard, h...), append(soft, s...)
+	hard = append(hard, h...)
+	soft = append(soft, s...)
 
 	fmt.Fprintln(w)
 	for _, m := range append(slices.Clone(hard), soft...) {

@@ -60,7 +60,8 @@ func (s *schedule) runLanes(ends [2]*aggregate.Lane, src source, warm int, g gau
 	frame := make([]byte, 0, 1<<16)
 	bytes := 0
 	err := s.frames(src, func(st *step, b *batch) error {
-		merger, expander := &ends[st.dir].Merger, &ends[1-st.dir].Expander
+		merger := &ends[st.dir].Merger
+		expander := &ends[1-st.dir].Expander
 		start := g()
 		from := 0
 		for i, to := range b.ends {

@@ -141,7 +141,12 @@ func accessLog(r *rand.Rand) generator {
 
 // cameraFrames shows a textured scene in which a few pixels flicker, and through which a small object moves.
 func cameraFrames(r *rand.Rand) generator {
-	const width, height, object, flickering = 640, 480, 40, 600
+	const (
+		width      = 640
+		height     = 480
+		object     = 40
+		flickering = 600
+	)
 	scene := image.NewGray(image.Rect(0, 0, width, height))
 	for i := range scene.Pix {
 		x, y := float64(i%width), float64(i/width)

@@ -67,11 +67,15 @@ func newSchedule(src source, known secrets) (*schedule, error) {
 	// those that are due exactly then.
 	advance := func(at time.Duration, inclusive bool) error {
 		for {
-			next, dir, why := at, -1, aggregate.FlushEnd
+			next := at
+			dir := -1
+			why := aggregate.FlushEnd
 			for d := range ends {
 				due, reason, ok := ends[d].Merger.Deadline()
 				if ok && (due < next || inclusive && due <= next && dir < 0) {
-					next, dir, why = due, d, reason
+					next = due
+					dir = d
+					why = reason
 				}
 			}
 			if dir < 0 {
@@ -114,12 +118,17 @@ func (b *batch) add(p *packet) {
 	b.ends = append(b.ends, len(b.bytes))
 }
 
-func (b *batch) reset() { b.bytes, b.at, b.ends = b.bytes[:0], b.at[:0], b.ends[:0] }
+func (b *batch) reset() {
+	b.bytes = b.bytes[:0]
+	b.at = b.at[:0]
+	b.ends = b.ends[:0]
+}
 
 // frames calls do for each frame with its packets, which are borrowed for the call.
 func (s *schedule) frames(src source, do func(*step, *batch) error) error {
 	var batches [2]batch
-	next, n := 0, 0
+	next := 0
+	n := 0
 	for p := range src {
 		batches[p.dir].add(&p)
 		n++

@@ -57,9 +57,11 @@ var sealed = []struct {
 
 // measureSealing measures a fan-out to 100 subscribers at QoS 0 and 1, with and without TLS.
 func measureSealing(o options) ([]Sealing, error) {
-	passes, messages := sealingPasses, sealingMessages
+	passes := sealingPasses
+	messages := sealingMessages
 	if o.short {
-		passes, messages = 2, sealingMessages/2
+		passes = 2
+		messages = sealingMessages / 2
 	}
 	if o.passes > 0 {
 		passes = o.passes
@@ -133,7 +135,10 @@ func newSealingRun(name string, t *trace, known secrets) (*sealingRun, error) {
 func (t *trace) payloads() (share, length float64) {
 	var decoder parsers.Decoder
 	var seg parsers.Segment
-	packets, some, fromBroker, bytes := 0, 0, 0, 0
+	packets := 0
+	some := 0
+	fromBroker := 0
+	bytes := 0
 	for p := range t.packets {
 		packets++
 		if packets <= t.warmUp() || decoder.Decode(p.data, &seg) != nil || len(seg.Payload()) == 0 {
@@ -192,12 +197,15 @@ func sealingTable(all []Sealing) *table {
 	}
 	for i := range all {
 		s := &all[i]
-		beyond, target, met := "", "", ""
+		beyond := ""
+		target := ""
+		met := ""
 		if s.Beyond != 0 {
 			beyond = fmt.Sprintf("%.2f", s.Beyond/1000)
 		}
 		if s.Opened {
-			target, met = fmt.Sprintf("%.1f us", targetSealing/1000.0), verdict(s.Beyond <= targetSealing)
+			target = fmt.Sprintf("%.1f us", targetSealing/1000.0)
+			met = verdict(s.Beyond <= targetSealing)
 		}
 		t.add(s.Name, grouped(s.Packets), grouped(s.Records), fmt.Sprintf("%.0f", s.Bytes), fmt.Sprintf("%.2f", s.Wire),
 			fmt.Sprintf("%.0f", s.Encode), fmt.Sprintf("%.0f", s.Decode), fmt.Sprintf("%.4f", s.Allocs), beyond, target, met)

@@ -108,7 +108,8 @@ func (s *securer) packet(p *packet) error {
 		c = &secureConn{}
 		s.conns[key] = c
 	}
-	f, back := &c.flows[p.dir], &c.flows[1-p.dir]
+	f := &c.flows[p.dir]
+	back := &c.flows[1-p.dir]
 	end := seg.Seq + uint32(len(seg.Payload()))
 	if seg.Flags&parsers.FlagSYN != 0 {
 		end++
@@ -159,7 +160,9 @@ func (s *securer) write(p *packet, r rewrite) {
 	b := append(append([]byte(nil), p.data[:size]...), r.payload...)
 	h := header.IPv4(b)
 	t := header.TCP(b[s.seg.HeaderLen:])
-	dir, from, to := p.dir, t.SourcePort(), t.DestinationPort()
+	dir := p.dir
+	from := t.SourcePort()
+	to := t.DestinationPort()
 	if p.dir == up {
 		to = securePort
 	} else {
@@ -191,7 +194,8 @@ func (s *securer) write(p *packet, r rewrite) {
 // appendix A).
 func (s *securer) swapTimes(t header.TCP) {
 	if o := t.Options(); len(o) == 12 {
-		value, echo := binary.BigEndian.Uint32(o[4:]), binary.BigEndian.Uint32(o[8:])
+		value := binary.BigEndian.Uint32(o[4:])
+		echo := binary.BigEndian.Uint32(o[8:])
 		binary.BigEndian.PutUint32(o[4:], echo)
 		binary.BigEndian.PutUint32(o[8:], value)
 	}
@@ -207,7 +211,8 @@ func (s *securer) handshake(p *packet, c *secureConn) error {
 	sent := [2]uint32{}
 	for i, payload := range flights {
 		dir := i % 2 // The client sends the first flight.
-		f, back := &c.flows[dir], &c.flows[1-dir]
+		f := &c.flows[dir]
+		back := &c.flows[1-dir]
 		s.write(p, rewrite{
 			seq: f.begin + sent[dir], ack: back.begin + sent[1-dir],
 			ids: f.ids, back: dir == down, payload: payload, later: time.Duration(i) * flightTime,

@@ -321,9 +321,12 @@ func sizeTable(of string, all []Size) *table {
 	}
 	for i := range all {
 		s := &all[i]
-		must, aim, state := "", "", ""
+		must := ""
+		aim := ""
+		state := ""
 		if s.Must > 0 {
-			must, state = fmt.Sprintf("%.4g", s.Must), verdict(s.Sheaf <= s.Must)
+			must = fmt.Sprintf("%.4g", s.Must)
+			state = verdict(s.Sheaf <= s.Must)
 		}
 		if s.Aim > 0 {
 			aim = fmt.Sprintf("%.4g", s.Aim)

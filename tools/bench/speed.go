@@ -72,12 +72,15 @@ func speedTraces(o options) []speedTrace {
 
 // measureSpeed measures all traces. Those without targets get fewer passes.
 func measureSpeed(o options) ([]Speed, error) {
-	passes, others := 9, 3
+	passes := 9
+	others := 3
 	if o.short {
-		passes, others = 3, 1
+		passes = 3
+		others = 1
 	}
 	if o.passes > 0 {
-		passes, others = o.passes, o.passes
+		passes = o.passes
+		others = o.passes
 	}
 	var all []Speed
 	for i, st := range speedTraces(o) {
@@ -99,7 +102,8 @@ func measureSpeed(o options) ([]Speed, error) {
 }
 
 func speedOf(name string, t *trace, passes int) (*Speed, error) {
-	src, warm := t.packets, t.warmUp()
+	src := t.packets
+	warm := t.warmUp()
 	s, err := newSchedule(src, nil)
 	if err != nil {
 		return nil, err
@@ -119,7 +123,8 @@ func speedOf(name string, t *trace, passes int) (*Speed, error) {
 		if err != nil {
 			return nil, err
 		}
-		r.Packets, r.Frames = c.packets, c.frames
+		r.Packets = c.packets
+		r.Frames = c.frames
 		encode = append(encode, c.each(c.encode))
 		decode = append(decode, c.each(c.decode))
 		rival = append(rival, z.each(z.encode))
@@ -131,7 +136,8 @@ func speedOf(name string, t *trace, passes int) (*Speed, error) {
 		return nil, err
 	}
 	c, err := s.runLanes(ends, src, warm, mallocs())
-	r.EncodeAllocs, r.DecodeAllocs = c.each(c.encode), c.each(c.decode)
+	r.EncodeAllocs = c.each(c.encode)
+	r.DecodeAllocs = c.each(c.decode)
 	return r, err
 }
 

@@ -144,7 +144,8 @@ func (d *demo) setUp(ctx context.Context) (err error) {
 	}
 	run, stop := context.WithCancel(context.WithoutCancel(ctx))
 	d.stop = stop
-	profile, hubSplit := "default", ""
+	profile := "default"
+	hubSplit := ""
 	if d.cfg.Site {
 		profile = "metered"
 	}
@@ -301,7 +302,9 @@ func (d *demo) figures() Figures {
 		f.Crossed -= min(f.Setup, f.Crossed)
 		f.Packets = d.relay.Packets.Load()
 	}
-	f.Plain, f.InPackets, f.Packets = f.Plain-d.before.Plain, f.InPackets-d.before.InPackets, f.Packets-d.before.Packets
+	f.Plain = f.Plain - d.before.Plain
+	f.InPackets = f.InPackets - d.before.InPackets
+	f.Packets = f.Packets - d.before.Packets
 	f.Crossed -= min(d.before.Crossed, f.Crossed)
 	return f
 }

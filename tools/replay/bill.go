@@ -20,7 +20,8 @@ func (p *Report) Price(t bill.Tariff) {
 	p.Bill = &Bill{Tariff: t, Link: t.Of(p.BytesWire), Plain: t.Of(p.BytesIn)}
 	link, _ := p.Monthly(float64(p.BytesWire))
 	plain, _ := p.Monthly(float64(p.BytesIn))
-	p.Bill.Month, p.Bill.MonthPlain = t.Of(link), t.Of(plain)
+	p.Bill.Month = t.Of(link)
+	p.Bill.MonthPlain = t.Of(plain)
 }
 
 // Monthly projects a number of bytes from the duration of the capture to 30 days. It reports false if

@@ -129,7 +129,8 @@ func (b *bridge) scan(f *flow, packet []byte) []byte {
 		b.unreadable += uint64(len(packet))
 		return nil
 	}
-	tcp, seq := seg.Key.Proto == ip.TCP, seqnum.Value(seg.Seq)
+	tcp := seg.Key.Proto == ip.TCP
+	seq := seqnum.Value(seg.Seq)
 	isSYN := tcp && seg.Flags&parsers.FlagSYN != 0
 	if f.bridged == nil || isSYN {
 		f.bridged = &bridgeFlow{next: seq}
@@ -222,6 +223,8 @@ func (b *bridge) rival() (Rival, bool) {
 		wire[d] += s.bytes + s.segments*b.headers
 		wire[1-d] += s.acks * b.headers
 	}
-	v.BytesUp, v.BytesDown, v.BytesWire = wire[Up], wire[Down], wire[Up]+wire[Down]
+	v.BytesUp = wire[Up]
+	v.BytesDown = wire[Down]
+	v.BytesWire = wire[Up] + wire[Down]
 	return v, b.readable > b.unreadable
 }

@@ -69,7 +69,10 @@ type delayedACK struct {
 
 // came records the arrival of a segment, and reports whether it is acknowledged immediately.
 func (a *delayedACK) came(now time.Duration) bool {
-	const pause, quickAcks = 200 * time.Millisecond, 16
+	const (
+		pause     = 200 * time.Millisecond
+		quickAcks = 16
+	)
 	a.quick--
 	if now-a.cameAt > pause {
 		a.quick = quickAcks
@@ -84,7 +87,8 @@ func newCarrier(cfg *Config) *carrier {
 		c.Transport = estimate.Transport{Overhead: cfg.Overhead, Payload: linksize.UDPPayload}
 		return c
 	}
-	c.Link, c.Transport = *cfg.Link, estimate.TransportOf(cfg.Link.Carrier)
+	c.Transport = estimate.TransportOf(cfg.Link.Carrier)
+	c.Link = *cfg.Link
 	c.tcp = c.Carrier != tunnel.QUIC
 	c.Repeat = c.Repeat && !c.tcp
 	return c
@@ -136,7 +140,8 @@ func (c *carrier) datagram(d Direction, now time.Duration, payload int) int {
 
 // stream counts a write of n bytes to the stream. It returns their cost without the acknowledgements.
 func (c *carrier) stream(d Direction, now time.Duration, n int) (bytes int) {
-	c.sentAt[d], c.ackAt[d] = now, never
+	c.sentAt[d] = now
+	c.ackAt[d] = never
 	if a := &c.delayedACK[d]; now-a.cameAt < c.AckDelay {
 		a.answers = true
 	}
@@ -155,7 +160,8 @@ func (c *carrier) stream(d Direction, now time.Duration, n int) (bytes int) {
 
 func (c *carrier) acknowledge(d Direction, at time.Duration) {
 	c.ways[d].BytesAcks += c.count(d, 1, c.Ack)
-	c.sentAt[d], c.ackAt[d] = max(c.sentAt[d], at), never
+	c.sentAt[d] = max(c.sentAt[d], at)
+	c.ackAt[d] = never
 }
 
 // advance counts the acknowledgements and keepalives that the transport sends up to now.

@@ -66,7 +66,8 @@ func (c *copies) seen(at time.Duration, p *pcap.Packet) bool {
 	t := tap{p.Interface, p.Tap}
 	f := c.fingerprint(p.Data)
 	was, before := c.recent[f.sum]
-	recent, sameFlow := before && at-was.at <= copyWithin, was.key == key
+	recent := before && at-was.at <= copyWithin
+	sameFlow := was.key == key
 	repeatsAtOnce := f.tcp && sameFlow && at-was.at <= twiceWithin
 	switch {
 	case !recent, !f.tcp && !sameFlow:
@@ -90,7 +91,8 @@ func (c *copies) translate(key parsers.FlowKey) {
 	if c.translated == nil || len(c.translated) >= maxTranslated {
 		c.translated = make(map[parsers.FlowKey]bool)
 	}
-	c.translated[key], c.translated[key.Reverse()] = true, true
+	c.translated[key] = true
+	c.translated[key.Reverse()] = true
 }
 
 // note remembers a packet in place of the oldest one.

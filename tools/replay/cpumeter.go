@@ -28,8 +28,10 @@ func (m *cpuMeter) checkpoint(now time.Time) (encode, decode time.Duration) {
 		return 0, 0
 	}
 	share := min(float64(used)/float64(max(m.encode+m.decode, 1)), 1)
-	encode, decode = time.Duration(share*float64(m.encode)), time.Duration(share*float64(m.decode))
-	m.encode, m.decode = 0, 0
+	encode = time.Duration(share * float64(m.encode))
+	decode = time.Duration(share * float64(m.decode))
+	m.encode = 0
+	m.decode = 0
 	m.cpu += used
 	return encode, decode
 }

@@ -86,7 +86,8 @@ func (d *devices) report(wire uint64, names map[netip.Addr]string) (out []Device
 		out = append(out, rest)
 	}
 	for i := range out {
-		out[i].Name, out[i].BytesWire = names[out[i].Address], round(out[i].BytesWire*float64(wire)/max(d.wire, 1), 2)
+		out[i].Name = names[out[i].Address]
+		out[i].BytesWire = round(out[i].BytesWire*float64(wire)/max(d.wire, 1), 2)
 	}
 	return out
 }

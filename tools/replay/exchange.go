@@ -26,7 +26,10 @@ type exchange struct {
 	senders [2]tcpSender
 }
 
-const maxExchange, minPause = 8, 250 * time.Millisecond
+const (
+	maxExchange = 8
+	minPause    = 250 * time.Millisecond
+)
 
 // A captured is one packet of the capture.
 type captured struct {
@@ -46,7 +49,8 @@ func (r *Replay) holds(f *flow) bool {
 // has crossed, so their responses are not due until then.
 func (r *Replay) deadline(e *end) (time.Duration, aggregate.Reason) {
 	at, why := e.core.FrameDue()
-	own, other := &e.codec.Merger, &e.peer.codec.Merger
+	own := &e.codec.Merger
+	other := &e.peer.codec.Merger
 	batchWaits := other.Batching() && !other.OnlyResponses()
 	if batchWaits && own.OnlyResponses() && why != aggregate.FlushFull {
 		at = never
@@ -76,7 +80,8 @@ func (r *Replay) hold(at time.Duration, c captured) bool {
 
 // ask records that a packet begins to wait for its frame.
 func (r *Replay) ask(at time.Duration, c captured) {
-	x, d := &c.flow.of.exchange, c.flow.dir
+	x := &c.flow.of.exchange
+	d := c.flow.dir
 	if c.flow.first == 0 {
 		x.since[d] = at
 	}
@@ -87,7 +92,8 @@ func (r *Replay) ask(at time.Duration, c captured) {
 	if r.seg.Key.Proto == ip.TCP && r.seg.Seq == x.senders[d].seq {
 		r.resent.captured++
 	}
-	x.asking[d], x.senders[d].seq = true, r.seg.Seq
+	x.asking[d] = true
+	x.senders[d].seq = r.seg.Seq
 }
 
 // crossed records that the packets in an end's sentLog have crossed the link. It returns how many
@@ -104,7 +110,8 @@ func (r *Replay) crossed(from *end) (copies uint64, lone bool) {
 		lone = i == 0 && !x.asking[d] && waited < minTimeout
 		copies += x.senders[1-d].answered(waited)
 		if x.asking[d] && e.flow.key.Proto == ip.TCP {
-			x.senders[d].awaits, x.senders[d].waited = true, waited
+			x.senders[d].awaits = true
+			x.senders[d].waited = waited
 		}
 		x.asking[d] = false
 		if len(x.held) > 0 {
@@ -129,7 +136,8 @@ func (r *Replay) release() (err error) {
 			err = r.flush(e, why)
 			continue
 		}
-		x.held[0], x.held = captured{}, x.held[1:]
+		x.held[0] = captured{}
+		x.held = x.held[1:]
 		err = r.merge(r.now, c)
 	}
 	return err

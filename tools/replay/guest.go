@@ -63,7 +63,8 @@ func (g *guests) count(l *sentLog, frame, wire int) {
 	if g == nil || len(l.bytes) == 0 {
 		return
 	}
-	first, several := -1, false
+	first := -1
+	several := false
 	for i := range l.entries {
 		for _, guest := range l.entries[i].flow.of.guests {
 			if first < 0 {
@@ -95,7 +96,8 @@ func (g *guests) report() []GuestReport {
 	}
 	all := slices.Clone(g.all)
 	for i := range all {
-		all[i].BytesFrames, all[i].BytesWire = round(all[i].BytesFrames, 2), round(all[i].BytesWire, 2)
+		all[i].BytesFrames = round(all[i].BytesFrames, 2)
+		all[i].BytesWire = round(all[i].BytesWire, 2)
 	}
 	slices.SortFunc(all, func(a, b GuestReport) int {
 		return cmp.Or(cmp.Compare(b.BytesIn, a.BytesIn), cmp.Compare(a.Name, b.Name))

@@ -70,7 +70,8 @@ func (m *headerModel) cost(packet []byte) int {
 	if n, ok := c.changes(s, header); ok {
 		cost = number + 2 + n + len(s.Payload())
 	}
-	c.header, c.ip = append(c.header[:0], header...), s.HeaderLen
+	c.header = append(c.header[:0], header...)
+	c.ip = s.HeaderLen
 	c.nextSeq = s.Seq + uint32(len(s.Payload()))
 	if s.Flags&parsers.FlagSYN != 0 {
 		c.nextSeq++
@@ -116,7 +117,8 @@ func (c *headerContext) changes(s *parsers.Segment, h []byte) (n int, ok bool) {
 		return n, true
 	}
 	n += 2 // This is the checksum.
-	t, was := h[c.ip:], old[c.ip:]
+	t := h[c.ip:]
+	was := old[c.ip:]
 	n += change(c.nextSeq, s.Seq)
 	n += change(binary.BigEndian.Uint32(was[8:]), s.Ack)
 	if was[12] != t[12] || (was[13]^t[13])&^flagPSH != 0 {

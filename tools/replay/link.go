@@ -34,7 +34,8 @@ func (l *Link) hasDatagrams() bool { return l != nil && l.Carrier == tunnel.QUIC
 func (c *Config) core(codec *aggregate.Lane, class tunnel.Class) lanecore.Config {
 	core := lanecore.Config{Codec: codec, Class: class, Datagrams: c.Link.hasDatagrams(), Padded: c.Lane.Pad != 0}
 	if l := c.Link; l != nil {
-		core.Path, core.Stall = tunnel.Path{RTT: l.RTT, MinRTT: l.RTT}, l.Stall
+		core.Path = tunnel.Path{RTT: l.RTT, MinRTT: l.RTT}
+		core.Stall = l.Stall
 		core.Reliable = l.Carrier != tunnel.QUIC
 	}
 	return core

@@ -236,7 +236,8 @@ func (r *Replay) Add(at time.Duration, packet []byte) error {
 
 // merge gives a packet to its gateway.
 func (r *Replay) merge(at time.Duration, c captured) error {
-	f, packet := c.flow, c.packet
+	f := c.flow
+	packet := c.packet
 	r.ask(at, c)
 	e := r.endOf(f)
 	e.sentLog.send(f, c.number, packet)
@@ -347,7 +348,9 @@ func (r *Replay) nextDue() (next *end, due time.Duration, why aggregate.Reason) 
 	for _, ends := range r.ends {
 		for _, e := range ends {
 			if at, reason := r.deadline(e); next == nil || at < due {
-				next, due, why = e, at, reason
+				next = e
+				due = at
+				why = reason
 			}
 		}
 	}
@@ -356,11 +359,14 @@ func (r *Replay) nextDue() (next *end, due time.Duration, why aggregate.Reason) 
 
 // flush sends a frame, which is a report if no packet waits, and checks what the other end decodes.
 func (r *Replay) flush(e *end, why aggregate.Reason) error {
-	dir, w, m := e.dir, &r.ways[e.dir], &e.codec.Merger
+	dir := e.dir
+	w := &r.ways[e.dir]
+	m := &e.codec.Merger
 	if m.Batching() {
 		e.batchEnd = r.now
 	}
-	before, start := m.Stats().BytesFrames, time.Now()
+	before := m.Stats().BytesFrames
+	start := time.Now()
 	out := e.core.Flush(r.now, why)
 	middle := time.Now()
 	var packets [][]byte
@@ -406,7 +412,8 @@ func (r *Replay) flush(e *end, why aggregate.Reason) error {
 
 // check compares the packets of a frame with those that were sent.
 func (r *Replay) check(e *end, packets [][]byte) error {
-	dir, w := e.dir, &r.ways[e.dir]
+	dir := e.dir
+	w := &r.ways[e.dir]
 	identical := uint64(0)
 	for _, p := range packets {
 		sent, number, ok := e.take(r.sides.flows[flowOf(p)])

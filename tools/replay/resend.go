@@ -9,7 +9,10 @@ import "time"
 // A retransmission and the D-SACK that answers it add resentBytes to frames that are sent anyway. A
 // frame with any of them grows by a further resentFrameBytes. Both were fitted to 100 and 1,000 idle
 // MQTT clients on Linux with the metered profile.
-const resentBytes, resentFrameBytes = 3, 13
+const (
+	resentBytes      = 3
+	resentFrameBytes = 13
+)
 
 // resentPacket is the size of a thin datagram with only a retransmission or only its D-SACK.
 const resentPacket = 55

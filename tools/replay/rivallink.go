@@ -61,7 +61,8 @@ func (l *rivalLink) choose(d Direction, now time.Duration, f rivalFrame) (datagr
 	const digestSize = 4 // No frame is shorter than its digest.
 	n := min(max(f.size, digestSize), thin.MaxPayload+1)
 	l.blank = append(binary.AppendUvarint(l.blank[:0], uint64(n)<<1), make([]byte, n)...)
-	l.out.Datagrams, l.out.Stream = l.out.Datagrams[:0], l.out.Stream[:0]
+	l.out.Datagrams = l.out.Datagrams[:0]
+	l.out.Stream = l.out.Stream[:0]
 	from.Write(&l.out, now, l.blank, f.packets, f.asks)
 	l.frames[d]++
 	datagram = len(l.out.Datagrams) > 0

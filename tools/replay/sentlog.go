@@ -66,5 +66,7 @@ func (l *sentLog) reset() {
 	for i := range l.entries {
 		l.entries[i].flow.first = 0
 	}
-	l.bytes, l.entries, l.taken = l.bytes[:0], l.entries[:0], 0
+	l.bytes = l.bytes[:0]
+	l.entries = l.entries[:0]
+	l.taken = 0
 }

@@ -23,7 +23,8 @@ func ParseEndpoint(s string) (Endpoint, error) {
 	port := uint16(0)
 	if err != nil {
 		ap, perr := netip.ParseAddrPort(s)
-		addr, port = ap.Addr(), ap.Port()
+		addr = ap.Addr()
+		port = ap.Port()
 		if err = perr; err == nil && port == 0 {
 			err = strconv.ErrRange
 		}
@@ -175,7 +176,8 @@ func hostsOf(key parsers.FlowKey) parsers.FlowKey {
 // place records at which ends of the link a flow's hosts are. Both ends can send to a group.
 func (s *sides) place(key parsers.FlowKey, dir Direction) {
 	hosts := hostsOf(key)
-	s.hosts[hosts], s.hosts[hosts.Reverse()] = dir, 1-dir
+	s.hosts[hosts] = dir
+	s.hosts[hosts.Reverse()] = 1 - dir
 	if !key.DstAddr().IsGlobalUnicast() {
 		return
 	}

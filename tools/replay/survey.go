@@ -43,8 +43,13 @@ type survey struct {
 func newSurvey(cfg Config) (*survey, error) {
 	s := &survey{timeline: Timeline{Step: minStep}}
 	chosen := cfg.window()
-	cfg.Survey, cfg.Compare, cfg.Split, cfg.Names, cfg.Rebuilt = false, false, nil, nil, nil
-	cfg.Observe, cfg.Flushed = nil, nil
+	cfg.Survey = false
+	cfg.Compare = false
+	cfg.Split = nil
+	cfg.Names = nil
+	cfg.Rebuilt = nil
+	cfg.Observe = nil
+	cfg.Flushed = nil
 	if cfg.Secrets != nil {
 		cfg.Secrets = struct{ seal.Source }{cfg.Secrets} // This hides Forget, because other trials still need the keys.
 	}

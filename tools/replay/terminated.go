@@ -114,6 +114,7 @@ func (t *terminatedTrials) result() Range {
 	if len(t.trials) == 0 || !t.trials[0].capture.HasTerminated() {
 		return Range{}
 	}
-	typical, incompressible := t.trials[splitmodel.Typical].bytes, t.trials[splitmodel.Incompressible].bytes
+	typical := t.trials[splitmodel.Typical].bytes
+	incompressible := t.trials[splitmodel.Incompressible].bytes
 	return Range{Low: t.direct + min(typical, incompressible), High: t.direct + max(typical, incompressible)}
 }

@@ -3,7 +3,10 @@ package replay
 import "time"
 
 // A Timeline has at most maxSteps steps. At that bound, neighbouring steps are joined in pairs.
-const maxSteps, minStep = 128, time.Second / 64
+const (
+	maxSteps = 128
+	minStep  = time.Second / 64
+)
 
 // A Timeline is the traffic of both directions in steps of equal length.
 type Timeline struct {
@@ -40,5 +43,6 @@ func (t *Timeline) carry(now time.Duration, all Carried) {
 	for i := range pause {
 		pause[i].BytesWire += float64(kept) / float64(len(pause))
 	}
-	t.noted, t.carried = now, all
+	t.noted = now
+	t.carried = all
 }

@@ -44,7 +44,9 @@ type SecretsReport struct {
 func (r *Replay) tlsReport(d Direction) TLSReport {
 	out := TLSReport{Carried: make(map[string]uint64)}
 	s := &r.Stats(d).TLS
-	out.Connections, out.Records, out.Bytes = s.Connections, s.Records, s.Bytes
+	out.Connections = s.Connections
+	out.Records = s.Records
+	out.Bytes = s.Bytes
 	for why := range seal.NumCarried {
 		out.Carried[why.String()] = s.Carried[why]
 	}

@@ -68,11 +68,14 @@ func (r *Registry[K, P]) Put(name string, keys []K, peer P) error {
 		}
 	}
 	if r.entries == nil {
-		r.byName, r.byKey, r.entries = map[string]P{}, map[K]P{}, map[P]*entry[K]{}
+		r.byName = map[string]P{}
+		r.byKey = map[K]P{}
+		r.entries = map[P]*entry[K]{}
 	}
 	if e == nil {
 		e = &entry[K]{name: name, prefixes: map[netip.Prefix]struct{}{}}
-		r.byName[name], r.entries[peer] = peer, e
+		r.byName[name] = peer
+		r.entries[peer] = e
 	}
 	for _, key := range e.keys {
 		delete(r.byKey, key)

@@ -44,7 +44,8 @@ func (d *Decoder) report(g *Group, member, start int, payload []byte) {
 
 	*a = Arrival{Group: g, Segment: parsers.Segment{Packet: d.out.Packets[start:]}, Payload: payload, Member: member}
 	if g.Kind != Verbatim {
-		mb, seg := &g.Members[member], &a.Segment
+		mb := &g.Members[member]
+		seg := &a.Segment
 		a.Flow = int(mb.cid.index())
 		a.Fresh = mb.fresh
 		seg.Key = mb.context.key

@@ -123,7 +123,8 @@ func (e *Encoder) chooseMembers(g *Group) {
 			continue
 		}
 		if c, ok := e.sourceCost(g, from); ok && c < cost {
-			g.source, cost = from, c
+			g.source = from
+			cost = c
 		}
 	}
 	if g.source == sourceNone {
@@ -219,7 +220,8 @@ func (e *Encoder) chooseShuffled(g *Group) {
 			near += halfBits(now - last)
 			far += halfBits(now - first)
 		} else {
-			first, begun = now, true
+			first = now
+			begun = true
 		}
 		last = now
 	}

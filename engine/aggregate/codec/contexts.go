@@ -80,7 +80,8 @@ func (x *codec) codeKey(kind Kind, key *parsers.FlowKey) {
 	n := 16
 	key.Version = 6
 	if kind.v4() {
-		n, key.Version = 4, 4
+		n = 4
+		key.Version = 4
 	}
 	x.codeAddress(0, old.Src[:n], key.Src[:n])
 	x.codeAddress(1, old.Dst[:n], key.Dst[:n])

@@ -45,7 +45,11 @@ func (p *copyPlan) saving() (n int) {
 // isChance reports whether a span has copies, but only such as any two series of digits share. They save a few
 // percent at most, because zstd codes their bytes almost as cheaply.
 func (p *copyPlan) isChance(s *Span) bool {
-	const chanceLen, chanceBits = 8, 28 // These bound the mean length of a copy, and what zstd needs for it.
+	// These bound the mean length of a copy, and what zstd needs for it.
+	const (
+		chanceLen  = 8
+		chanceBits = 28
+	)
 	n := len(p.copies)
 	copied := p.saving() + n*copyCost
 	return copied < n*chanceLen && 8*(copied*int(s.zstdCost())/costScale) < n*chanceBits

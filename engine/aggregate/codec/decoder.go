@@ -333,7 +333,11 @@ func notifiesSealer(g *Group, payload []byte) bool {
 		return false
 	}
 
-	const handshake, major = 22, 3 // content type and major version in a TLS record header (RFC 8446 section 5.1)
+	// content type and major version in a TLS record header (RFC 8446 section 5.1)
+	const (
+		handshake = 22
+		major     = 3
+	)
 	opensOrCloses := g.Flags&(parsers.FlagSYN|parsers.FlagFIN|parsers.FlagRST) != 0
 	startsHandshake := len(payload) > 2 && payload[0] == handshake && payload[1] == major
 	return opensOrCloses || startsHandshake

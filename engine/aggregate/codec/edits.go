@@ -34,7 +34,8 @@ func (x *codec) codeEdit(s *Span, limit int) error {
 	x.codedBytes = x.coder.Len() + len(x.coder.Literals) - before
 	x.topic = e.SplitCost
 	if x.coder.Reading() {
-		x.body, s.Body = b, b
+		x.body = b
+		s.Body = b
 	}
 	return nil
 }
@@ -59,7 +60,8 @@ func (x *codec) codeEditedText(p *private, t []byte, counter uint8) ([]byte, err
 		return nil, invalid(err.Error())
 	}
 	if x.coder.Reading() {
-		x.scratch, t = b, b
+		x.scratch = b
+		t = b
 	}
 	return t, nil
 }

@@ -78,7 +78,8 @@ func estimateZstd(b []byte) int {
 
 	var seen [1 << hashBits]uint16
 	var counts [256]uint16
-	matches, literals := 0, 0
+	matches := 0
+	literals := 0
 
 	for at := 0; at < len(b); {
 		n := 0

@@ -229,7 +229,8 @@ func newLayout(b []byte, ipLen int, proto uint8) (*layout, bool) {
 			l.tsval = ipLen + o.tsval
 		}
 		if o.sack != 0 {
-			l.sack, l.blocks = ipLen+o.sack, o.blocks
+			l.sack = ipLen + o.sack
+			l.blocks = o.blocks
 		}
 	case len(t) != 0 && (proto != ip.UDP || len(t) != udpLen):
 		// Apart from TCP, only UDP has a transport header in a layout.

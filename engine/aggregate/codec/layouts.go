@@ -153,7 +153,8 @@ func (x *codec) codeNewLayout(l *layout, proto uint8) (*layout, error) {
 	var b, was []byte
 	var ip int
 	if l != nil {
-		b, ip = l.bytes, l.ip
+		b = l.bytes
+		ip = l.ip
 	}
 	if last := x.layouts.last; last != nil {
 		was = last.bytes

@@ -67,7 +67,8 @@ func (x *codec) listMember(g *Group, i int, cid CID) error {
 	}
 
 	*mark = x.group
-	mb.context, mb.cid = f, cid
+	mb.context = f
+	mb.cid = cid
 	return nil
 }
 

@@ -94,7 +94,8 @@ func (s *state) dropExtras(f *context) {
 		s.extras -= rareFieldsBytes + cap(f.rare.opaque)
 	}
 
-	f.texts, f.rare = nil, nil
+	f.texts = nil
+	f.rare = nil
 }
 
 // evictExtras drops the extras of all flows if their total exceeds the bound. Active flows then send theirs again.

@@ -152,7 +152,8 @@ func (s *Span) header() int {
 // codeMixedText codes a per-flow string with the model, predicted from the newest string with the same counter
 // index. If the encoder may not use the model, it sends literal bytes.
 func (x *codec) codeMixedText(t []byte, counter uint8) ([]byte, error) {
-	c, topic := &x.coder, &x.textTopics[counter]
+	c := &x.coder
+	topic := &x.textTopics[counter]
 	if c.Bool(&x.models.literalText, !x.mayMix(len(t))) {
 		topic.Bypass()
 		t, ok := c.Literal(t, 1+int(c.Index(uint32(len(t)-1), parsers.MaxHoleText)))

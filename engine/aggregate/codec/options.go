@@ -32,7 +32,8 @@ func appendRuns(dst []run, h []byte, ip int, tcp bool) []run {
 		return dst
 	}
 
-	stamped, sacked := false, false
+	stamped := false
+	sacked := false
 	for i := ip + tcpLen; i+1 < len(h); {
 		switch h[i] {
 		case optionNop:
@@ -145,7 +146,8 @@ func (x *codec) codeOpaque(g *Group) error {
 	var last *context
 	for i := range g.Members {
 		mb := &g.Members[i]
-		f, n := mb.context, mb.layout.opaque
+		f := mb.context
+		n := mb.layout.opaque
 		if n == 0 {
 			continue
 		}
@@ -160,7 +162,8 @@ func (x *codec) codeOpaque(g *Group) error {
 		} else {
 			x.codeOpaqueBits(x.rareFieldsOf(f), mb.opaque, n)
 		}
-		mb.opaque, last = f.rare.opaque, f
+		mb.opaque = f.rare.opaque
+		last = f
 	}
 
 	x.newestOpaque = append(x.newestOpaque[:0], last.rare.opaque...)

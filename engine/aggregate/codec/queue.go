@@ -14,7 +14,8 @@ func (q *queue[T]) push(v ...T) {
 	if q.head > len(q.all)/2 && len(q.all)+len(v) > cap(q.all) {
 		n := copy(q.all, q.all[q.head:])
 		clear(q.all[n:])
-		q.all, q.head = q.all[:n], 0
+		q.all = q.all[:n]
+		q.head = 0
 	}
 	q.all = append(q.all, v...)
 }
@@ -27,6 +28,7 @@ func (q *queue[T]) pop(n int) {
 	clear(q.all[q.head : q.head+n])
 	q.head += n
 	if q.head == len(q.all) {
-		q.all, q.head = q.all[:0], 0
+		q.all = q.all[:0]
+		q.head = 0
 	}
 }

@@ -347,7 +347,8 @@ func matchingBytes(a, b []byte) int {
 		return (matchingBytes(a[:most], b[:most]) + matchingBytes(a[len(a)-most:], b[len(b)-most:])) * (len(b) / most) / 2
 	}
 
-	a0, b0 := a[len(a)-n:], b[len(b)-n:]
+	a0 := a[len(a)-n:]
+	b0 := b[len(b)-n:]
 	suffix := 0
 	for i := range n {
 		if a0[i] == b0[i] {
@@ -355,7 +356,8 @@ func matchingBytes(a, b []byte) int {
 		}
 	}
 
-	prefix, best := 0, suffix
+	prefix := 0
+	best := suffix
 	for i := range n {
 		if a0[i] == b0[i] {
 			suffix--
@@ -392,7 +394,8 @@ func similar(a, b []byte) bool {
 		return false
 	}
 	step := max(1, n/64)
-	same, seen := 0, 0
+	same := 0
+	seen := 0
 	for i := 0; i < n; i += step {
 		seen++
 		if a[i] == b[i] {

@@ -86,7 +86,8 @@ func (mb *Member) predictsTSval() bool { return mb.layout.tsval != 0 && mb.conte
 func (f *context) adjust(residual int32) (by uint32, all bool) {
 	sign := int8(1)
 	if residual < 0 {
-		sign, residual = -1, -residual
+		sign = -1
+		residual = -residual
 	}
 
 	least := uint16(min(residual, 1<<16-1))

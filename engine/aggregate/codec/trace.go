@@ -23,12 +23,16 @@ func (t *recorder) charge(c *frametrace.Cost) {
 	literals := len(t.coder.Literals)
 	c.Bits += bits - t.bits
 	c.Literals += t.literals - literals
-	t.bits, t.literals = bits, literals
+	t.bits = bits
+	t.literals = literals
 }
 
 func (t *recorder) current() *frametrace.Group { return &t.frame.Groups[len(t.frame.Groups)-1] }
 
-func (t *recorder) begin() { t.bits, t.literals = t.coder.Cost(), len(t.coder.Literals) }
+func (t *recorder) begin() {
+	t.bits = t.coder.Cost()
+	t.literals = len(t.coder.Literals)
+}
 
 func (t *recorder) head() { t.charge(&t.frame.Head) }
 

@@ -91,7 +91,8 @@ func (s *state) apply(it *item) {
 		v.tsval = it.tsval
 	}
 	if it.hasAck {
-		v.ack, v.hasAck = it.ack, true
+		v.ack = it.ack
+		v.hasAck = true
 	}
 
 	if it.payload && !v.own.none() {

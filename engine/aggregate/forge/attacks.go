@@ -72,7 +72,9 @@ func (p *Peer) Sets(n int) {
 	for key := 1; key < n; key++ {
 		p.flush()
 		again := p.group(span(key, []byte{0}))
-		again.Kind, again.Flags, again.Members = g.Kind, g.Flags, g.Members
+		again.Kind = g.Kind
+		again.Flags = g.Flags
+		again.Members = g.Members
 	}
 	p.flush()
 }
@@ -82,7 +84,9 @@ func (p *Peer) Sets(n int) {
 func (p *Peer) Contexts(first, n int, fat bool) {
 	l := &p.cfg.Limits
 	for end := first + n; first < end; p.flush() {
-		g, options, values := p.group(), codectest.SACKOption([2]uint32{1, 2}), []uint64(nil)
+		g := p.group()
+		options := codectest.SACKOption([2]uint32{1, 2})
+		values := []uint64(nil)
 		batch := int(l.Packets)
 		if fat {
 			batch = min(batch, codec.MaxValues/parsers.NumCounters, int(l.Bytes)/(80+parsers.NumCounters*parsers.MaxHoleText))
@@ -176,7 +180,8 @@ const DecisionsWork = 17 * codec.MaxSpans
 // is removed, so the frame exceeds the work budget.
 func (p *Peer) Decisions(n int, paid bool) {
 	spans := slices.Repeat([]codec.Span{span(0, nil, parsers.Hole{Kind: parsers.HoleMask})}, codec.MaxSpans)
-	keys, key := make([]uint64, len(spans)), uint64(0)
+	keys := make([]uint64, len(spans))
+	key := uint64(0)
 	for range n {
 		for i := range keys {
 			key += 16
@@ -204,7 +209,8 @@ var (
 func (p *Peer) Records(n, length int) {
 	for i := range n {
 		g := p.group(span(0, append(slices.Clone(takeKeys), 2, 23, byte(length>>8), byte(length), 0)))
-		g.Opened, g.Secrets = true, secrets
+		g.Opened = true
+		g.Secrets = secrets
 		p.member(i, p.segment(i))
 		g.Members[0].Sealed = 6
 		if i%64 == 63 {

@@ -80,7 +80,8 @@ func (p *Peer) member(n int, packet []byte, values ...uint64) {
 	if old == nil {
 		old = &slot{}
 	}
-	s, inFrame := old, old.group > p.groups-len(p.next.Groups)
+	s := old
+	inFrame := old.group > p.groups-len(p.next.Groups)
 	if s.flow.Key != seg.Key {
 		s = &slot{flow: codec.Flow{Key: seg.Key}}
 	}
@@ -95,9 +96,12 @@ func (p *Peer) member(n int, packet []byte, values ...uint64) {
 		cid, _ := old.flow.CID()
 		p.next.Reuse = append(p.next.Reuse, cid)
 	}
-	p.slots[n], s.group = s, p.groups
-	g.Kind, g.Flags = kind, seg.Flags
-	g.Members, g.Values = append(g.Members, *mb), append(g.Values, values...)
+	p.slots[n] = s
+	s.group = p.groups
+	g.Kind = kind
+	g.Flags = seg.Flags
+	g.Members = append(g.Members, *mb)
+	g.Values = append(g.Values, values...)
 }
 
 // segment returns a pure ACK of flow n, which a host answers with a reset.
@@ -119,7 +123,8 @@ func (p *Peer) encode() wire.Frame {
 func (p *Peer) write(f wire.Frame) {
 	if !p.refused {
 		r, err := p.decoder.Decode(f.Control, f.Literals)
-		f.Digest, p.refused = r.Digest, err != nil
+		f.Digest = r.Digest
+		p.refused = err != nil
 	}
 	p.Frames = append(p.Frames, wire.AppendFrame(nil, compressed(f)))
 }
@@ -133,7 +138,8 @@ var compressor = sync.OnceValue(func() *zstd.Encoder {
 
 func compressed(f wire.Frame) wire.Frame {
 	if len(f.Literals) > 0 {
-		f.Literals, f.Coding = compressor().EncodeAll(f.Literals, nil), 3
+		f.Literals = compressor().EncodeAll(f.Literals, nil)
+		f.Coding = 3
 	}
 	return f
 }

@@ -58,7 +58,8 @@ func (s *Script) corrupt(b []byte) []byte {
 func (p *Peer) Frame(s *Script) (f wire.Frame, sound bool) {
 	p.next.Now += time.Duration(s.Choose(256)) * time.Millisecond
 	sound = true
-	left, size := int(p.cfg.Limits.Packets), 0
+	left := int(p.cfg.Limits.Packets)
+	size := 0
 	for n := 1 + s.Choose(4); n > 0 && (left > 0 || s.rarely(16)); n-- {
 		g := p.anyGroup(s, max(left, 1))
 		g.CountHoles()
@@ -68,15 +69,18 @@ func (p *Peer) Frame(s *Script) (f wire.Frame, sound bool) {
 		}
 		sound = sound && !g.Opened && g.Secrets == nil
 	}
-	f, sound = p.encode(), sound && left >= 0 && size < 1<<16
+	f = p.encode()
+	sound = sound && left >= 0 && size < 1<<16
 	if s.rarely(32) {
 		f = compressed(f)
 	}
 	if s.rarely(8) {
-		f.Control, sound = s.corrupt(f.Control), false
+		f.Control = s.corrupt(f.Control)
+		sound = false
 	}
 	if s.rarely(32) {
-		f.Literals, sound = s.corrupt(f.Literals), false
+		f.Literals = s.corrupt(f.Literals)
+		sound = false
 	}
 	return f, sound
 }
@@ -88,9 +92,11 @@ func (p *Peer) anyGroup(s *Script, most int) *codec.Group {
 	for range s.Choose(4) {
 		body := anyBody(s)
 		own := anyHoles(s, len(body))
-		g.Spans, holes = append(g.Spans, span(s.Choose(12), body, own...)), append(holes, own...)
+		g.Spans = append(g.Spans, span(s.Choose(12), body, own...))
+		holes = append(holes, own...)
 	}
-	kind, flags := s.Choose(8), []uint8{0x18, 0x10, 0x18, 0x02, 0x11, 0x04}[s.Choose(6)]
+	kind := s.Choose(8)
+	flags := []uint8{0x18, 0x10, 0x18, 0x02, 0x11, 0x04}[s.Choose(6)]
 	for n, first := s.Choose(most+1), s.Choose(256); n > 0; n-- {
 		values := make([]uint64, len(holes))
 		for i, h := range holes {
@@ -115,7 +121,8 @@ func (p *Peer) anyGroup(s *Script, most int) *codec.Group {
 func open(s *Script, g *codec.Group) {
 	var items []byte
 	if len(g.Members) == 1 && !s.rarely(3) {
-		g.Secrets, items = secrets, slices.Clone(takeKeys)
+		g.Secrets = secrets
+		items = slices.Clone(takeKeys)
 		if s.rarely(8) {
 			g.Secrets = s.corrupt(secrets)
 		}
@@ -127,7 +134,9 @@ func open(s *Script, g *codec.Group) {
 	if s.rarely(8) {
 		items = append(s.corrupt(items), 0)
 	}
-	g.Opened, g.Spans, g.Values = true, []codec.Span{span(s.Choose(12), items)}, nil
+	g.Opened = true
+	g.Spans = []codec.Span{span(s.Choose(12), items)}
+	g.Values = nil
 }
 
 func anyBody(s *Script) []byte {
@@ -149,7 +158,8 @@ func anyHoles(s *Script, body int) (holes []parsers.Hole) {
 		if h.Kind == parsers.HoleMask && i > 0 {
 			h.Kind = parsers.HoleText
 		} else if h.Kind == parsers.HoleMask {
-			h.Len, h.Phase = n>>5&4, uint8(n>>5&3)
+			h.Len = n >> 5 & 4
+			h.Phase = uint8(n >> 5 & 3)
 		}
 		holes = append(holes, h)
 	}

@@ -41,7 +41,8 @@ var rates = func() (r [countLimit + 1]uint32) {
 
 // update trains m with the outcome v.
 func (m *Bit) update(v int) {
-	p, n := m.p(), uint32(*m)&(1<<countBits-1)
+	p := m.p()
+	n := uint32(*m) & (1<<countBits - 1)
 	if v != 0 {
 		p += uint32(uint64(1<<probBits-1-p) * uint64(rates[n]) >> 16)
 	} else {

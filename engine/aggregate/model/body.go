@@ -73,19 +73,24 @@ func (m *Body) Code(c *Coder, dst []byte, e *Edit) ([]byte, error) {
 // code implements Body.Code and Private.Code with the models in x.
 func (x *editCoder) code(dst []byte, e *Edit) ([]byte, error) {
 	c := x.c
-	x.out, x.start = dst, len(dst)
+	x.out = dst
+	x.start = len(dst)
 	if !c.reading {
 		x.ops = e.Plan.edits(e.Base, e.Body)
-		x.out, x.start = e.Body[:0], 0
+		x.out = e.Body[:0]
+		x.start = 0
 	}
-	begin, split := 0.0, 0
+	begin := 0.0
+	split := 0
 	e.SplitCost = 0
 	if !c.reading && e.Split > 0 {
-		begin, split = c.Cost(), e.Split
+		begin = c.Cost()
+		split = e.Split
 	}
 	for {
 		if split > 0 && len(x.out) >= split {
-			e.SplitCost, split = c.Cost()-begin, 0
+			e.SplitCost = c.Cost() - begin
+			split = 0
 		}
 		op, t := x.next()
 		if op.kind == editEnd {
@@ -137,7 +142,8 @@ type editCoder struct {
 func (x *editCoder) next() (op edit, t token) {
 	op.kind = editEnd // A plan omits the final editEnd if it consumes the whole base.
 	if len(x.ops) > 0 {
-		op, x.ops = x.ops[0], x.ops[1:]
+		op = x.ops[0]
+		x.ops = x.ops[1:]
 	}
 	t.at = x.at
 	if x.at == len(x.Base) {
@@ -322,7 +328,8 @@ func (x *bodyContext) pass(kind tokenKind, text []byte) {
 	for _, b := range text {
 		h = (h ^ uint32(b)) * 16777619
 	}
-	x.word, x.since = h, 0
+	x.word = h
+	x.since = 0
 }
 
 // passAll advances the context past all tokens in b.

@@ -192,7 +192,8 @@ func (c *Coder) Literal(b []byte, n int) ([]byte, bool) {
 	if n < 0 || n > len(c.Literals) {
 		return nil, false
 	}
-	b, c.Literals = c.Literals[:n], c.Literals[n:]
+	b = c.Literals[:n]
+	c.Literals = c.Literals[n:]
 	return b, true
 }
 

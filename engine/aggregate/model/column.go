@@ -29,7 +29,8 @@ func (m *Column) Code(c *Coder, res []int64) {
 	if len(res) == 0 {
 		return
 	}
-	zero, same := true, true
+	zero := true
+	same := true
 	if !c.reading {
 		for _, r := range res {
 			zero = zero && r == 0
@@ -53,7 +54,8 @@ func (m *Column) Code(c *Coder, res []int64) {
 		}
 		return
 	}
-	history, miss := 0, int64(0)
+	history := 0
+	miss := int64(0)
 	for i := range res {
 		if c.Bool(&m.hit[history], res[i] == 0) {
 			history = history<<1&7 | 1

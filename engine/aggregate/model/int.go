@@ -58,7 +58,8 @@ func (m *Int) Uint(c *Coder, v uint64) uint64 {
 		return uint64(n)
 	}
 	out := uint64(1)
-	below, node := m.length(c, n), 1
+	below := m.length(c, n)
+	node := 1
 	i := n - 2
 	for ; i >= 0 && i > n-2-modelled; i-- {
 		b := c.Bit(&below[node], int(v>>i)&1)

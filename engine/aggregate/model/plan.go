@@ -39,7 +39,9 @@ type edit struct {
 // of new bytes in the edits, excluding a random-looking tail. If that number exceeds limit, it stops early and
 // Made returns false.
 func (p *Plan) Make(base, body []byte, limit int) (literals int) {
-	p.made, p.base, p.body = false, len(base), len(body)
+	p.made = false
+	p.base = len(base)
+	p.body = len(body)
 	p.ops = p.ops[:0]
 	if random(base, body) {
 		p.Replace(base, body)
@@ -70,7 +72,9 @@ func (p *Plan) Make(base, body []byte, limit int) (literals int) {
 
 // Replace makes a plan that ignores base and inserts the whole body, which must not be empty.
 func (p *Plan) Replace(base, body []byte) {
-	p.made, p.base, p.body = true, len(base), len(body)
+	p.made = true
+	p.base = len(base)
+	p.body = len(body)
 	p.ops = append(p.ops[:0], edit{editInsert, len(body)}, edit{editEnd, 0})
 }
 
@@ -198,7 +202,9 @@ func (s *planner) resync() (a, b int) {
 				continue
 			}
 			oldEnds, newEnds := i+1 == len(s.old), j+1 == len(s.new)
-			long, bothEnd, bothGoOn := s.new[j].n >= 3, oldEnds && newEnds, !oldEnds && !newEnds
+			long := s.new[j].n >= 3
+			bothEnd := oldEnds && newEnds
+			bothGoOn := !oldEnds && !newEnds
 			if long || bothEnd || bothGoOn && s.same(i+1, j+1) {
 				return a, sum - a
 			}
@@ -210,6 +216,7 @@ func (s *planner) resync() (a, b int) {
 // sameFormat reports whether the number new has the same format as old, so that it can be coded as a difference.
 func sameFormat(old, new []byte) bool {
 	var buf [maxDigits + 2]byte
-	o, n := parseNumber(old), parseNumber(new)
+	o := parseNumber(old)
+	n := parseNumber(new)
 	return o.frac == n.frac && bytes.Equal(appendLike(buf[:0], n.value, o), new)
 }

@@ -20,7 +20,8 @@ func (m *Private) Column(c *Coder, k int, res []int64) {
 	if len(res) == 0 {
 		return
 	}
-	t, ctx := table(m.fields[:]), uint32(k+1)*0x85ebca6b
+	t := table(m.fields[:])
+	ctx := uint32(k+1) * 0x85ebca6b
 	res[0] = t.difference(c, ctx, res[0])
 	same := true
 	for _, r := range res {

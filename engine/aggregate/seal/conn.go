@@ -67,7 +67,8 @@ func (c *Conn) hello(b []byte, fromClient bool) {
 		if c.hasRandom && random != c.random {
 			c.forget()
 		}
-		c.random, c.hasRandom = random, true
+		c.random = random
+		c.hasRandom = true
 		c.lookUp()
 		return
 	}
@@ -82,7 +83,9 @@ func (c *Conn) hello(b []byte, fromClient bool) {
 	if c.hasServerRandom && random != c.serverRandom {
 		c.forget()
 	}
-	c.serverRandom, c.hasServerRandom, c.suite = random, true, Suite(suite)
+	c.serverRandom = random
+	c.hasServerRandom = true
+	c.suite = Suite(suite)
 	if !c.table.supports(c.suite) && !c.refused {
 		c.refused = true
 		c.table.stats.refuse(c.suite)
@@ -97,14 +100,23 @@ func (c *Conn) forget() {
 		clear(c.inboundKeys[i].material)
 	}
 	c.inboundKeys = [stages]inboundKey{}
-	c.certificates, c.proof = false, proof{}
-	c.hasRandom, c.hasServerRandom, c.suite, c.keysPending, c.complete, c.lookups, c.counted, c.refused = false, false, 0, false, false, 0, false, false
+	c.certificates = false
+	c.proof = proof{}
+	c.hasRandom = false
+	c.hasServerRandom = false
+	c.suite = 0
+	c.keysPending = false
+	c.complete = false
+	c.lookups = 0
+	c.counted = false
+	c.refused = false
 }
 
 // beginEpoch resets the connection for a new compression epoch, in which the peer has none of its keys. The
 // inbound keys are kept, so that they can be sent to the peer again.
 func (c *Conn) beginEpoch() {
-	c.sending, c.receiving = false, false
+	c.sending = false
+	c.receiving = false
 	c.Out.resetPeer()
 	if k := c.In.keys; k != nil {
 		c.inboundKeys[stageHandshake] = inboundKey{}

@@ -88,7 +88,9 @@ func (o *Opener) sendKeys(k *Keys) {
 	f := o.conn.flags(o.keys.stage)
 	if !o.peer.hasKeys {
 		f |= entryFirst
-		o.peer.hasKeys, o.peer.next, o.peer.position = true, 0, position{}
+		o.peer.hasKeys = true
+		o.peer.next = 0
+		o.peer.position = position{}
 	}
 	if k.fromPeer {
 		o.secrets.b = append(o.secrets.b, f|entryKept)
@@ -132,7 +134,8 @@ func (s *Sealer) knows(of stage) bool {
 func (c *Conn) take(r *reader, last *Suite) {
 	flags := r.byte()
 	if flags == entryFinished {
-		c.Out.expected, c.Out.predicted = readName(r), true
+		c.Out.expected = readName(r)
+		c.Out.predicted = true
 		c.table.scratch.texts.receiveAs(c.Out.expected)
 		return
 	}
@@ -140,7 +143,9 @@ func (c *Conn) take(r *reader, last *Suite) {
 	if flags&entryTraffic != 0 {
 		s = stageTraffic
 	}
-	suite, near, material := c.sentKeys[s].suite, uint64(0), c.sentKeys[s].material
+	suite := c.sentKeys[s].suite
+	near := uint64(0)
+	material := c.sentKeys[s].material
 	if flags&entrySuite != 0 {
 		*last = Suite(r.uint16())
 	}

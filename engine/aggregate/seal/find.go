@@ -41,7 +41,11 @@ func (k *Keys) likely(record []byte, number uint64) bool {
 	if !k.suite.tls13 {
 		return true
 	}
-	const alert, applicationData = 21, 23 // The handshake type lies between these two.
+	// The handshake type lies between these two.
+	const (
+		alert           = 21
+		applicationData = 23
+	)
 	text := record[HeadLen : len(record)-k.tagLen]
 	off := max(0, len(text)-1) / aes.BlockSize * aes.BlockSize
 	var buf [aes.BlockSize]byte

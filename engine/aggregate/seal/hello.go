@@ -120,7 +120,8 @@ func (o *Opener) answer(w *writer, record []byte) bool {
 	if own, _ := sessionOf(client); !c.TLS13() || !c.table.supports(c.suite) || !known || retry || !bytes.Equal(own, session) {
 		return false
 	}
-	o.opened, o.rest = true, 0
+	o.opened = true
+	o.rest = 0
 	o.messages.begin(c.suite, client, message)
 	w.item(itemServer)
 	w.b = append(w.b, name[:]...)
@@ -154,7 +155,8 @@ func (s *Sealer) answer(dst []byte, r *reader) []byte {
 // appendSession appends a copy of a hello record with its session ID replaced and its lengths adjusted.
 func appendSession(dst, record, session []byte) []byte {
 	const at = HeadLen + helloSession
-	from, grown := len(dst), len(session)-int(record[at])
+	from := len(dst)
+	grown := len(session) - int(record[at])
 	dst = append(dst, record[:at]...)
 	dst = append(dst, byte(len(session)))
 	dst = append(dst, session...)

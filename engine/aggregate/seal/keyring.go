@@ -208,8 +208,12 @@ func (k *keyring) use(o *Opener, s stage, number uint64) {
 	}
 	k.current.Clear()
 	k.before.Clear()
-	k.current, k.before, k.stage, k.number = keys, nil, s, number
-	k.had, k.passed = 0, 0
+	k.current = keys
+	k.before = nil
+	k.stage = s
+	k.number = number
+	k.had = 0
+	k.passed = 0
 	o.ring.clear()
 	k.prove()
 }
@@ -217,13 +221,18 @@ func (k *keyring) use(o *Opener, s stage, number uint64) {
 // follow switches to the keys that follow a KeyUpdate.
 func (k *keyring) follow(o *Opener, next *Keys) {
 	k.before.Clear()
-	k.before, k.current, k.number = k.current, next, 0
+	k.before = k.current
+	k.current = next
+	k.number = 0
 	k.had = 0
 	o.ring.clear()
 }
 
 // prove records that the current keys and sequence number are correct.
-func (k *keyring) prove() { k.proven, k.misses = true, 0 }
+func (k *keyring) prove() {
+	k.proven = true
+	k.misses = 0
+}
 
 // miss records that a record failed to decrypt.
 func (k *keyring) miss() {
@@ -259,7 +268,11 @@ func (k *keyring) change(o *Opener) {
 // handshake scans decrypted TLS 1.3 handshake data, and switches keys at the end of a Finished or KeyUpdate
 // message (RFC 8446 sections 4.4.4 and 4.6.3). Messages may span records (section 5.1).
 func (k *keyring) handshake(o *Opener, b []byte) {
-	const certificateRequest, finished, keyUpdate = 13, 20, 24
+	const (
+		certificateRequest = 13
+		finished           = 20
+		keyUpdate          = 24
+	)
 	if !k.current.suite.tls13 {
 		return
 	}
@@ -303,7 +316,9 @@ func (k *keyring) end(o *Opener) {
 	}
 	k.current.Clear()
 	k.before.Clear()
-	k.current, k.before, k.proven = nil, nil, false
+	k.current = nil
+	k.before = nil
+	k.proven = false
 }
 
 // clearFromPeer records that the peer can no longer be assumed to have any of the keys.

@@ -66,7 +66,8 @@ func NewKeys(s Suite, material []byte) (*Keys, error) {
 		return nil, ErrSecret
 	}
 	k := &Keys{suite: p, explicit: p.explicit(), tagLen: s.tagLen(), material: append([]byte(nil), material...)}
-	key, iv := k.material[:p.keyLen:p.keyLen], k.material[p.keyLen:]
+	key := k.material[:p.keyLen:p.keyLen]
+	iv := k.material[p.keyLen:]
 	if p.tls13 {
 		var err error
 		if key, iv, err = p.traffic(k.material); err != nil {
@@ -139,7 +140,10 @@ func (k *Keys) Clear() {
 	clear(k.key)
 	clear(k.iv[:])
 	clear(k.nonce[:])
-	k.material, k.key, k.aead, k.ctr = nil, nil, nil, counterMode{}
+	k.material = nil
+	k.key = nil
+	k.aead = nil
+	k.ctr = counterMode{}
 }
 
 // setNonce computes a record's nonce in k.nonce. explicit may be nil if NonceLen is 0.

@@ -52,13 +52,15 @@ func (c *counterMode) xorCCM(dst, src, nonce []byte, off int) {
 
 // xor applies the keystream from byte off. Two bytes are enough to count a record's blocks.
 func (c *counterMode) xor(dst, src []byte, off int) {
-	block, skip := uint16(off/aes.BlockSize), off%aes.BlockSize
+	block := uint16(off / aes.BlockSize)
+	skip := off % aes.BlockSize
 	for len(src) > 0 {
 		binary.BigEndian.PutUint16(c.counter[aes.BlockSize-2:], block)
 		c.block.Encrypt(c.stream[:], c.counter[:])
 		n := subtle.XORBytes(dst, src, c.stream[skip:])
 		dst, src = dst[n:], src[n:]
-		block, skip = block+1, 0
+		block = block + 1
+		skip = 0
 	}
 }
 

@@ -133,7 +133,8 @@ func (c *Conn) updateUsage() {
 }
 
 func (c *Conn) setUsage(w usage) {
-	all, old := &c.table.usage, &c.usage
+	all := &c.table.usage
+	old := &c.usage
 	all.received += w.received - old.received
 	all.spare += w.spare - old.spare
 	all.sent += w.sent - old.sent

@@ -90,7 +90,9 @@ const (
 // restart resets the Opener for a new connection whose first byte has the given sequence number.
 func (o *Opener) restart(first seqnum.Value) {
 	o.Clear()
-	o.started, o.counted, o.next = true, true, first
+	o.started = true
+	o.counted = true
+	o.next = first
 }
 
 // resetPeer records that the peer's Sealer has lost its state, so that everything it needs is sent again.
@@ -128,12 +130,16 @@ func (o *Opener) dropKeys() {
 // the original payload. Any pieces that were appended in that case still describe the payload's records.
 func (o *Opener) Open(dst []byte, pieces []Piece, seq seqnum.Value, payload []byte) ([]byte, []Piece, bool) {
 	w := writer{b: dst, last: len(dst), pieces: pieces}
-	o.opened, o.Again, o.changes = false, false, 0
+	o.opened = false
+	o.Again = false
+	o.changes = 0
 	if o.conn.outClosed {
 		return dst, pieces, false
 	}
 	if !o.started {
-		o.started, o.lost, o.next = true, true, seq
+		o.started = true
+		o.lost = true
+		o.next = seq
 	}
 	if o.peer.next > maxKeys/2 && !o.inside {
 		o.peer = peerSealer{} // Restart the peer's list of keys before it fills up.
@@ -146,7 +152,9 @@ func (o *Opener) Open(dst []byte, pieces []Piece, seq seqnum.Value, payload []by
 	case seq.LessThan(o.next) && behind <= maxBehind && !o.next.LessThan(end):
 		o.retransmission(&w, seq, payload)
 	case seq.LessThan(o.next) && behind <= maxBehind:
-		w.passThrough, seq, payload = true, o.next, payload[behind:]
+		w.passThrough = true
+		seq = o.next
+		payload = payload[behind:]
 		o.next = end
 		o.advance(&w, seq, payload)
 	default:
@@ -168,7 +176,10 @@ func (o *Opener) Open(dst []byte, pieces []Piece, seq seqnum.Value, payload []by
 // lose records a gap in the stream, after which the record boundaries are unknown.
 func (o *Opener) lose() {
 	o.lost = true
-	o.have, o.rest, o.inside, o.gather = 0, 0, false, false
+	o.have = 0
+	o.rest = 0
+	o.inside = false
+	o.gather = false
 	o.keys.proven = false
 	o.messages.stop()
 }
@@ -196,7 +207,8 @@ func (o *Opener) advance(w *writer, seq seqnum.Value, p []byte) {
 // begins reports whether TLS starts with p, or may have started before the stream was first seen.
 func (o *Opener) begins(p []byte) bool {
 	if hello(p) {
-		o.tls, o.lost = true, false
+		o.tls = true
+		o.lost = false
 		return true
 	}
 	if o.counted {
@@ -206,7 +218,8 @@ func (o *Opener) begins(p []byte) bool {
 		}
 		return false
 	}
-	o.tls, o.lost = true, true
+	o.tls = true
+	o.lost = true
 	return true
 }
 
@@ -250,7 +263,10 @@ func (o *Opener) begin(w *writer, seq seqnum.Value, p []byte) int {
 		o.lose()
 		return 0
 	}
-	o.kind, o.have, o.rest, o.gather = kind, 0, HeadLen+size-had, false
+	o.kind = kind
+	o.have = 0
+	o.rest = HeadLen + size - had
+	o.gather = false
 	if !o.protected(kind) {
 		if had == 0 && kind == handshake {
 			o.conn.hello(p, o.conn.fromClient)
@@ -348,7 +364,9 @@ func (o *Opener) resync(w *writer, seq seqnum.Value, p []byte) int {
 				continue
 			}
 			trials--
-			o.kind, o.have, o.rest = kind, 0, HeadLen+size
+			o.kind = kind
+			o.have = 0
+			o.rest = HeadLen + size
 			record := p[i : i+o.rest]
 			if _, ok := o.keys.open(o, record); !ok {
 				o.keys.miss()
@@ -362,7 +380,8 @@ func (o *Opener) resync(w *writer, seq seqnum.Value, p []byte) int {
 			return i + o.record(w, seq.Add(seqnum.Size(i)), p[i:], 0)
 		}
 	}
-	o.rest, o.Missed = 0, true
+	o.rest = 0
+	o.Missed = true
 	w.plain(len(p), true)
 	w.bytes(p, Piece{Plain: true})
 	return len(p)
@@ -384,17 +403,20 @@ func (o *Opener) retransmission(w *writer, seq seqnum.Value, p []byte) {
 		if len(p) > HeadLen {
 			n = HeadLen + int(binary.BigEndian.Uint16(p[3:]))
 		}
-		inner, ok := []byte(nil), n > 0 && n <= len(p)
+		inner := []byte(nil)
+		ok := n > 0 && n <= len(p)
 		if ok {
 			inner, ok = o.scratch.open(k, p[:n], o.peer.number)
 		}
 		if !ok {
-			o.peer.position, w.passThrough = had, true
+			o.peer.position = had
+			w.passThrough = true
 			return
 		}
 		o.write(w, p[:n], inner, n == len(p), 0)
 		p = p[n:]
 	}
-	o.opened, o.Again = true, true
+	o.opened = true
+	o.Again = true
 	o.peer.position = had
 }

@@ -15,7 +15,12 @@ type part struct {
 
 // begin starts a record.
 func (p *part) begin(head [3]byte, nonce [explicitLen]byte, length int) {
-	p.head, p.nonce, p.inner, p.length, p.tagged, p.wrong = head, nonce, p.inner[:0], length, 0, false
+	p.head = head
+	p.nonce = nonce
+	p.inner = p.inner[:0]
+	p.length = length
+	p.tagged = 0
+	p.wrong = false
 }
 
 // add decrypts the next bytes of the record, appends them to p.inner and returns them. After the last byte it
@@ -48,7 +53,9 @@ func (o *Opener) beginPart(w *writer, b []byte, had int) int {
 	copy(nonce[:], all[HeadLen:][:k.NonceLen()])
 	given := o.unexpected(all)
 	o.part.begin([3]byte(o.head[:]), nonce, size-k.NonceLen()-k.tagLen)
-	o.inside, o.peer.inside, o.peer.head = true, true, 0
+	o.inside = true
+	o.peer.inside = true
+	o.peer.head = 0
 	o.messages.stop()
 
 	fields := append(o.scratch.fields[:0], o.head[0])
@@ -77,7 +84,8 @@ func (o *Opener) pass(w *writer, p []byte) int {
 // piece decrypts the next bytes of a record that spans segments, and checks whatever part of the tag is in this
 // segment. m is the item's marker.
 func (o *Opener) piece(w *writer, m byte, b []byte) int {
-	p, k := &o.part, o.keys.current
+	p := &o.part
+	k := o.keys.current
 	n := min(o.rest, len(b))
 	o.rest -= n
 	text := min(p.length-len(p.inner), n)
@@ -110,7 +118,8 @@ func (o *Opener) piece(w *writer, m byte, b []byte) int {
 
 // writePiece writes the next plaintext of a record that spans segments.
 func (o *Opener) writePiece(w *writer, inner []byte, start, complete bool) {
-	kind, closing := o.part.head[0], 0
+	kind := o.part.head[0]
+	closing := 0
 	if complete && o.keys.current.suite.tls13 {
 		var b []byte
 		kind, b = content(o.part.inner)
@@ -125,7 +134,8 @@ func (o *Opener) writePiece(w *writer, inner []byte, start, complete bool) {
 
 // endPart updates the state after the last byte of a record that spans segments.
 func (o *Opener) endPart() {
-	o.inside, o.peer.inside = false, false
+	o.inside = false
+	o.peer.inside = false
 	o.keys.number++
 	o.peer.number = o.keys.number
 	if o.part.wrong {

@@ -53,7 +53,11 @@ func (s *Sealer) dropKeys() {
 	s.keys.Clear()
 	p := s.part.inner[:cap(s.part.inner)]
 	clear(p)
-	s.position, s.received, s.keys, s.stage, s.part = position{}, nil, nil, 0, part{}
+	s.position = position{}
+	s.received = nil
+	s.keys = nil
+	s.stage = 0
+	s.part = part{}
 }
 
 // Seal re-encrypts a decrypted payload and appends the segment's original payload to dst. An error matches
@@ -62,14 +66,16 @@ func (s *Sealer) Seal(dst, opened []byte) ([]byte, error) {
 	r := reader{b: opened}
 	from := len(dst)
 	s.scratch.data = s.scratch.data[:0]
-	marked, changes := false, 0
+	marked := false
+	changes := 0
 	var before position
 	for len(r.b) > 0 {
 		m := r.byte()
 		switch kind := m & itemKind; {
 		case kind == itemNumber:
 			if m&flagOnce != 0 && !s.once {
-				before, s.once = s.position, true
+				before = s.position
+				s.once = true
 			}
 			r.check(m&^(itemKind|flagOnce) == 0)
 			s.seek(&r)
@@ -106,7 +112,8 @@ func (s *Sealer) Seal(dst, opened []byte) ([]byte, error) {
 		}
 	}
 	if s.once {
-		s.position, s.once = before, false
+		s.position = before
+		s.once = false
 	}
 	if marked && !s.mark(dst[from:]) || len(opened) > 2*(len(dst)-from)+maxIdleItems {
 		return nil, ErrOpened
@@ -176,8 +183,11 @@ func (s *Sealer) take(r *reader) {
 	keys, err := NewKeys(s.received[i].suite, s.received[i].material)
 	r.check(err == nil)
 	s.keys.Clear()
-	s.keys, s.stage = keys, s.received[i].stage
-	s.number, s.offset, s.inside = 0, 0, false
+	s.keys = keys
+	s.stage = s.received[i].stage
+	s.number = 0
+	s.offset = 0
+	s.inside = false
 }
 
 // update switches to the keys that follow a KeyUpdate.
@@ -192,7 +202,8 @@ func (s *Sealer) update(r *reader) {
 		return
 	}
 	s.keys.Clear()
-	s.keys, s.number = next, 0
+	s.keys = next
+	s.number = 0
 }
 
 // whole re-encrypts a record that is complete in this segment, apart perhaps from the start of its header.
@@ -205,7 +216,8 @@ func (s *Sealer) whole(dst []byte, r *reader, m byte) []byte {
 	if verify {
 		m &^= flagVerify
 	}
-	padding, sized := 0, -1
+	padding := 0
+	sized := -1
 	if m&flagSized != 0 {
 		sized = r.uint16()
 	}
@@ -229,7 +241,8 @@ func (s *Sealer) whole(dst []byte, r *reader, m byte) []byte {
 	inner := content
 	if s.keys.suite.tls13 {
 		s.scratch.inner = appendInner(s.scratch.inner[:0], content, kind, padding)
-		inner, kind = s.scratch.inner, applicationData
+		inner = s.scratch.inner
+		kind = applicationData
 	}
 	r.check(len(inner) <= maxInner)
 	if r.bad {
@@ -329,7 +342,8 @@ func (s *Sealer) piece(dst []byte, r *reader, m byte) []byte {
 	dst = append(dst, b...)
 	s.keys.XOR(dst[len(dst)-len(b):], b, s.number, &p.nonce, at)
 	p.finish(s.keys, s.number, at, s.scratch)
-	kind, data := p.head[0], len(b)
+	kind := p.head[0]
+	data := len(b)
 	switch tls13 := s.keys.suite.tls13; {
 	case tls13 && len(p.inner) == p.length:
 		var all []byte

@@ -58,7 +58,8 @@ func (t *Table) supports(s Suite) bool {
 func (t *Table) Begin(stats *Stats) {
 	t.stats = stats
 	t.scratch.texts = textCache{}
-	t.resets, t.swept = nil, false
+	t.resets = nil
+	t.swept = false
 	for _, c := range t.all {
 		c.beginEpoch()
 		c.updateUsage()
@@ -91,7 +92,8 @@ func (t *Table) Flow(now time.Duration, key *parsers.FlowKey) *Conn {
 	}
 	c := t.get(key, fromClient)
 	if c != nil {
-		c.sending, c.used = true, now
+		c.sending = true
+		c.used = now
 		c.own = c.own || len(t.all) <= t.limit
 		c.updateUsage()
 	}
@@ -100,7 +102,8 @@ func (t *Table) Flow(now time.Duration, key *parsers.FlowKey) *Conn {
 
 // Drop is called when the encoder forgets the outbound flow. If the flow returns, the peer treats it as new.
 func (c *Conn) Drop() {
-	c.sending, c.used = false, c.table.now
+	c.sending = false
+	c.used = c.table.now
 	c.Out.resetPeer()
 	c.table.release(c)
 }
@@ -182,7 +185,8 @@ func (t *Table) remove(c *Conn) {
 	t.scratch.clear()
 	delete(t.conns, c.key)
 	last := t.all[len(t.all)-1]
-	t.all[c.index], last.index = last, c.index
+	t.all[c.index] = last
+	last.index = c.index
 	t.all[len(t.all)-1] = nil
 	t.all = t.all[:len(t.all)-1]
 }
@@ -205,7 +209,9 @@ func (t *Table) Tell(key *parsers.FlowKey, secrets []byte) error {
 		c = t.add(&own, secrets[0]&entryClient == 0)
 	}
 	c.receiving = true
-	r, suite, entries := reader{b: secrets}, Suite(0), 0
+	r := reader{b: secrets}
+	suite := Suite(0)
+	entries := 0
 	for len(r.b) > 0 && !r.bad {
 		if r.b[0] != entryFinished {
 			entries++
@@ -259,7 +265,8 @@ func (t *Table) sealUnknown(dst []byte, key *parsers.FlowKey, opened []byte) ([]
 	}
 	t.expire()
 	c := t.add(new(key.Reverse()), true)
-	c.In, c.receiving = s, true
+	c.In = s
+	c.receiving = true
 	c.updateUsage()
 	return dst, t.checkBound()
 }
@@ -322,7 +329,8 @@ func (t *Table) Passed(key *parsers.FlowKey, flags uint8, payload []byte) {
 // Forget is called when the peer evicts an inbound flow from the compression state.
 func (t *Table) Forget(key *parsers.FlowKey) {
 	if c := t.received(key); c != nil {
-		c.receiving, c.used = false, t.now
+		c.receiving = false
+		c.used = t.now
 		c.In.Clear()
 		c.Out.keys.clearFromPeer() // The peer may now discard the keys that it sent.
 		t.release(c)
@@ -359,7 +367,8 @@ func (c *Conn) End(reset bool) {
 
 func (c *Conn) end() {
 	c.Out.Clear()
-	c.outClosed, c.ended = true, true
+	c.outClosed = true
+	c.ended = true
 }
 
 // reopenInbound marks the inbound direction as active again. Either a new connection has started on the same

@@ -151,7 +151,10 @@ func (t *textCache) forget(n int) {
 //
 //	type(1) length(3) lifetime(4) age(4) length(1) nonce length(2) ticket ...
 func ticketsIn(b []byte, use func(ticket []byte)) {
-	const newSessionTicket, fixed = 4, 8
+	const (
+		newSessionTicket = 4
+		fixed            = 8
+	)
 	for len(b) >= messageHead {
 		n := messageLen(b)
 		if n > len(b)-messageHead {

@@ -22,7 +22,9 @@ func Derive12(s Suite, master, clientRandom, serverRandom []byte) (client, serve
 	seed := append([]byte("key expansion"), serverRandom...)
 	seed = append(seed, clientRandom...)
 	block := prf(p.hash, master, seed, 2*p.secretLen())
-	keys, ivs := block[:2*p.keyLen], block[2*p.keyLen:] // AEAD suites have no MAC keys.
+	// AEAD suites have no MAC keys.
+	keys := block[:2*p.keyLen]
+	ivs := block[2*p.keyLen:]
 	part := func(i int) []byte {
 		m := append(make([]byte, 0, p.secretLen()), keys[i*p.keyLen:(i+1)*p.keyLen]...)
 		return append(m, ivs[i*p.ivLen():(i+1)*p.ivLen()]...)

@@ -77,7 +77,8 @@ func hasMessage(content []byte, kind byte) bool {
 // follow adds a decrypted record to the transcript. It returns how many bytes at the end of the content the peer's
 // Sealer can compute, so that they need not be sent.
 func (o *Opener) follow(inner []byte) (known int) {
-	t, k := &o.messages, &o.keys
+	t := &o.messages
+	k := &o.keys
 	if t.hash == nil {
 		return 0
 	}
@@ -163,7 +164,9 @@ func (o *Opener) writePredicted(w *writer, record []byte) bool {
 	if _, known := o.scratch.texts.received[o.expected]; !known {
 		return false
 	}
-	o.opened, o.Missed, o.rest = true, true, 0
+	o.opened = true
+	o.Missed = true
+	o.rest = 0
 	o.predicted = false
 	w.item(itemFinished)
 	w.b = append(w.b, o.expected[:]...)

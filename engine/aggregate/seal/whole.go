@@ -23,12 +23,14 @@ func (o *Opener) record(w *writer, seq seqnum.Value, p []byte, had int) int {
 	if !ok || !o.canSendKeys() {
 		return o.plain(w, p, had == 0)
 	}
-	o.rest, o.lost = 0, false
+	o.rest = 0
+	o.lost = false
 	o.ring.add(seq.Add(-seqnum.Size(had)), o.keys.number)
 	o.prepare(w, o.keys.number, had)
 	o.write(w, record, inner, n == len(p), o.follow(inner))
 	o.keys.number++
-	o.peer.number, o.peer.head = o.keys.number, 0
+	o.peer.number = o.keys.number
+	o.peer.head = 0
 	o.learn(record[0], inner)
 	return n
 }
@@ -47,7 +49,9 @@ func (o *Opener) prepare(w *writer, number uint64, head int) {
 			w.item(itemStage)
 			w.b = append(w.b, byte(f.next))
 			f.next++
-			f.number, f.offset, f.inside = 0, 0, false
+			f.number = 0
+			f.offset = 0
+			f.inside = false
 		}
 		f.keys = k
 		o.changes++
@@ -55,14 +59,17 @@ func (o *Opener) prepare(w *writer, number uint64, head int) {
 	if f.number != number || f.head != head || f.inside {
 		w.item(itemNumber)
 		w.number(number, head)
-		f.number, f.head, f.inside = number, head, false
+		f.number = number
+		f.head = head
+		f.inside = false
 	}
 }
 
 // canSendKeys reports whether the peer's Sealer has the current keys or can still be sent them. A segment that
 // holds several handshakes could exceed the limits on key changes.
 func (o *Opener) canSendKeys() bool {
-	k, f := &o.keys, &o.peer
+	k := &o.keys
+	f := &o.peer
 	if f.keys != k.current && !o.conn.table.supports(k.current.Suite()) {
 		return false // The peer was downgraded while the connection was open.
 	}
@@ -72,7 +79,9 @@ func (o *Opener) canSendKeys() bool {
 // write writes a complete record, omitting the last known bytes of its content, which the Sealer can compute. last
 // says whether the record ends the segment.
 func (o *Opener) write(w *writer, record, inner []byte, last bool, known int) {
-	kind, b, padding := record[0], inner, 0
+	kind := record[0]
+	b := inner
+	padding := 0
 	if o.keys.current.suite.tls13 {
 		kind, b = content(inner)
 		padding = len(inner) - len(b) - 1

@@ -55,9 +55,11 @@ func (w *writer) number(number uint64, head int) {
 
 // bytes ends an item with its content, and records it as a Piece.
 func (w *writer) bytes(b []byte, p Piece) {
-	p.From, p.At = w.last, len(w.b)
+	p.From = w.last
+	p.At = len(w.b)
 	w.b = append(w.b, b...)
-	p.To, w.last = len(w.b), len(w.b)
+	p.To = len(w.b)
+	w.last = len(w.b)
 	w.pieces = append(w.pieces, p)
 }
 
@@ -96,7 +98,10 @@ func (r *ring) find(seq seqnum.Value) (number uint64, ok bool) {
 }
 
 // clear empties the ring. It is called when the keys change.
-func (r *ring) clear() { r.entries, r.oldest = r.entries[:0], 0 }
+func (r *ring) clear() {
+	r.entries = r.entries[:0]
+	r.oldest = 0
+}
 
 // A scratch holds the buffers and the ticket cache that all connections of a Table share.
 type scratch struct {
@@ -124,7 +129,8 @@ func (r *scratch) open(k *Keys, record []byte, number uint64) ([]byte, bool) {
 	if !ok {
 		return nil, false
 	}
-	r.inner, k.authentic = inner, true
+	r.inner = inner
+	k.authentic = true
 	if k.suite.tls13 {
 		if kind, _ := content(inner); kind < changeCipherSpec || kind > heartbeat {
 			return nil, false // No TLS endpoint would accept this content type.

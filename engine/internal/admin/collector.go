@@ -45,7 +45,8 @@ func (*collector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements [prometheus.Collector].
 func (c *collector) Collect(ch chan<- prometheus.Metric) {
-	s, out := c.source.Overview(), scrape(ch)
+	s := c.source.Overview()
+	out := scrape(ch)
 	out.gateway(&s)
 	rows := c.source.PeerSummaries()
 	out.peerStates(rows, c.summary)
@@ -187,7 +188,8 @@ func (out scrape) month(m *status.Month) {
 // named in both modes, so that one alert rule serves both.
 func (out scrape) bills(peers []status.PeerSummary, all *status.Bills, summary bool) {
 	for i := range peers {
-		name, b := peers[i].Name, &peers[i].Bill
+		name := peers[i].Name
+		b := &peers[i].Bill
 		if b.OverBudget {
 			out.gauge(billOverBudget, 1, name)
 		}

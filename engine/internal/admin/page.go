@@ -121,7 +121,9 @@ func (c *viewCache) load(name string, exact bool) (view, []status.PeerSummary) {
 	if time.Since(c.taken) >= snapshotLifetime {
 		c.source.FindBypass()
 		c.snapshot = view{Gateway: c.source.Overview(), History: c.source.History()}
-		c.summaries, c.details, c.taken = c.source.PeerSummaries(), map[string][]status.Peer{}, time.Now()
+		c.summaries = c.source.PeerSummaries()
+		c.details = map[string][]status.Peer{}
+		c.taken = time.Now()
 		c.snapshot.Fleet = newFleet(c.summaries)
 	}
 	v := c.snapshot
@@ -148,7 +150,8 @@ func selectPeer(peers []status.PeerSummary, name string) string {
 		if p.Name == name {
 			return name
 		}
-		up, firstUp := p.State == status.ConditionUp, first.State == status.ConditionUp
+		up := p.State == status.ConditionUp
+		firstUp := first.State == status.ConditionUp
 		if up == firstUp && p.Name < first.Name || firstUp && !up {
 			first = p
 		}
@@ -191,12 +194,14 @@ func (c *viewCache) view(params url.Values) (view, error) {
 // showPeer makes p the view's only peer, with its most expensive topics and busiest devices. Messages
 // without a topic, such as encrypted ones, have rows only if nameless is set.
 func (v *view) showPeer(p status.Peer, nameless bool) {
-	p.Lanes, p.Devices = slices.Clone(p.Lanes), p.Devices[:min(len(p.Devices), viewRows)]
+	p.Lanes = slices.Clone(p.Lanes)
+	p.Devices = p.Devices[:min(len(p.Devices), viewRows)]
 	var sent, received []status.Event
 	for i := range p.Lanes {
 		l := &p.Lanes[i]
 		sent, received = append(sent, l.Events...), append(received, l.ReceivedEvents...)
-		l.Events, l.ReceivedEvents = nil, nil
+		l.Events = nil
+		l.ReceivedEvents = nil
 	}
 	v.Peers, v.Events, v.ReceivedEvents = []status.Peer{p}, topEvents(sent, nameless), topEvents(received, nameless)
 }

@@ -81,7 +81,8 @@ func (p *pageServer) close() {
 	if p.socket != nil {
 		p.socket.close()
 	}
-	p.socket, p.closed = nil, true
+	p.socket = nil
+	p.closed = true
 }
 
 // A pageSocket is the page at one address. It has its own handler, so that a request to a public

@@ -62,12 +62,14 @@ func (s *sheet) raiseAlarms(now time.Time) (all []warning) {
 		if e.Counts[current].Budget == 0 || e.warned == usedUpAlarm {
 			continue
 		}
-		b, level := s.billOf(e, current, now), forecastAlarm
+		b := s.billOf(e, current, now)
+		level := forecastAlarm
 		if b.Link > b.Budget {
 			level = usedUpAlarm
 		}
 		if b.OverBudget && level > e.warned {
-			all, e.warned = append(all, warning{name, b}), level
+			all = append(all, warning{name, b})
+			e.warned = level
 		}
 	}
 	return all

@@ -38,7 +38,8 @@ func (f *ledgerFile) close() {
 // open makes path the ledger's file. The caller holds fileMu.
 func (l *Ledger) open(path string) error {
 	f := &l.file
-	f.damage, f.refused = nil, false
+	f.damage = nil
+	f.refused = false
 	if f.lock != nil && f.path == path {
 		if l.schedule.failed {
 			return l.write()
@@ -84,7 +85,8 @@ func (l *Ledger) acquire() error {
 		f.refused = true
 		return fmt.Errorf("%w; correct that or move the file away, and reload", err)
 	}
-	f.lock, f.borrowed = lock, nil
+	f.lock = lock
+	f.borrowed = nil
 	return nil
 }
 
@@ -148,7 +150,8 @@ func (l *Ledger) save() (err error) {
 func (l *Ledger) write() error {
 	l.mu.Lock()
 	snapshot := l.sheet.snapshot()
-	l.changed, l.unsaved = false, 0
+	l.changed = false
+	l.unsaved = 0
 	l.mu.Unlock()
 	text, err := appendSheet(nil, snapshot)
 	if err == nil && len(text) > maxFileSize {

@@ -80,7 +80,9 @@ func (l *Ledger) Configure(cfg Config, now time.Time) error {
 	l.fileMu.Lock()
 	defer l.fileMu.Unlock()
 	l.mu.Lock()
-	l.day, l.tariff, l.now = cfg.Day, cfg.Tariff, now
+	l.day = cfg.Day
+	l.tariff = cfg.Tariff
+	l.now = now
 	l.stored = l.stored || cfg.BillsFile != ""
 	l.changed = l.sheet.advance(cfg.Day, now, 0) || l.changed
 	l.advanceDay()
@@ -139,7 +141,9 @@ func (l *Ledger) attach(t *Terms, e *entry) {
 		e.warned = noAlarm
 	}
 	l.changed = l.changed || e.hasBytes() && (*tariff != t.Tariff || !slices.Equal(e.Keys, t.Keys))
-	e.Keys, *tariff, e.present = t.Keys, t.Tariff, true
+	e.Keys = t.Keys
+	*tariff = t.Tariff
+	e.present = true
 	t.Meter.entry = e
 }
 
@@ -189,7 +193,9 @@ func (l *Ledger) Update(now time.Time, uptime time.Duration) {
 	defer l.fileMu.Unlock()
 	l.mu.Lock()
 	turned := l.sheet.advance(l.day, now, uptime-l.uptime)
-	l.now, l.uptime, l.changed = now, uptime, l.changed || turned
+	l.now = now
+	l.uptime = uptime
+	l.changed = l.changed || turned
 	dropped := l.sheet.prune(maxRemoved)
 	l.indexFormerKeys()
 	warnings := l.sheet.raiseAlarms(now)
@@ -295,7 +301,8 @@ func (l *Ledger) Hear(m *Meter, heard time.Time) time.Time {
 		return m.entry.Heard
 	case bill.ClockIsSet(heard) && !heard.Before(m.heard):
 		l.changed = l.changed || heard.After(m.heard)
-		m.heard, m.entry.Heard = heard, heard.UTC().Truncate(time.Second)
+		m.heard = heard
+		m.entry.Heard = heard.UTC().Truncate(time.Second)
 	}
 	return heard
 }

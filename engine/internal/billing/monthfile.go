@@ -37,7 +37,8 @@ func (l *Ledger) openMonthFile(path string) error {
 	if err != nil {
 		l.log.Warn("the month file is damaged and was renamed; counting restarts without it", "err", err)
 	}
-	l.monthFile, l.monthPath = f, path
+	l.monthFile = f
+	l.monthPath = path
 	l.continueMonthFile(f.Saved())
 	l.reportMonthFile(nil)
 	return nil
@@ -79,7 +80,8 @@ func sheetOf(t *monthfile.Totals) *sheet {
 	if p := t.Savings.Month; p.Name == t.Current.Name {
 		now.Plain = p.Plain + now.Link - min(p.Link, now.Link) // Bytes from before the savings were counted saved nothing.
 	}
-	s.Rest[current].CarriedOver, s.Rest[previous].CarriedOver = now, volume{Link: t.Previous.Bytes}
+	s.Rest[current].CarriedOver = now
+	s.Rest[previous].CarriedOver = volume{Link: t.Previous.Bytes}
 	return s
 }
 
@@ -118,7 +120,8 @@ func (l *Ledger) totals() monthfile.Totals {
 // thisMonth returns the current month's total. While the clock has never been set, the month is named
 // after what it shows. The caller holds mu.
 func (l *Ledger) thisMonth() bill.Period {
-	m, sum := &l.sheet.Months[current], l.sheet.total(current)
+	m := &l.sheet.Months[current]
+	sum := l.sheet.total(current)
 	return bill.Period{Name: cmp.Or(m.Name, l.day.MonthOf(l.now)), Since: cmp.Or(m.Since, l.today.Since), Plain: sum.Plain, Link: sum.Link}
 }
 
@@ -131,7 +134,8 @@ func (l *Ledger) reportMonthFile(err error) {
 	}
 	l.mu.Lock()
 	isNew := fault != "" && l.monthFault == ""
-	l.monthFault, l.hasMonth = fault, true
+	l.monthFault = fault
+	l.hasMonth = true
 	l.mu.Unlock()
 	if isNew {
 		l.log.Warn("monthly usage is counted but not saved", "err", err)

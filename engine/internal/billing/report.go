@@ -15,7 +15,8 @@ func (v volume) saved() int64 { return int64(v.Plain - v.Link) }
 
 // billOf returns an entry's bill for the current or the previous month.
 func (s *sheet) billOf(e *entry, index int, now time.Time) status.Bill {
-	m, c := &s.Months[index], &e.Counts[index]
+	m := &s.Months[index]
+	c := &e.Counts[index]
 	if index == previous && m.Name == "" {
 		return status.Bill{}
 	}
@@ -25,13 +26,15 @@ func (s *sheet) billOf(e *entry, index int, now time.Time) status.Bill {
 	case index == previous || !e.present:
 	case m.Contains(now):
 		more, early := e.Rate.over(m.End.Sub(now))
-		u.Forecast, u.Early = u.Link+more, early
+		u.Forecast = u.Link + more
+		u.Early = early
 		u.Pending = early && e.Rate.Age < minBasis
 		if !u.Pending {
 			perMonth, _ = e.Rate.over(30 * oneDay)
 		}
 	default: // The clock is wrong, so the rest of the month is unknown.
-		u.Early, u.Pending = true, true
+		u.Early = true
+		u.Pending = true
 	}
 	return status.Bill{
 		Month: m.Name, Usage: u, Rate: perMonth, Tariff: c.Tariff, Cost: c.Of(u.Link).Money, ForecastCost: c.Of(u.Forecast).Money,
@@ -42,7 +45,8 @@ func (s *sheet) billOf(e *entry, index int, now time.Time) status.Bill {
 
 // sum adds up the bills of the current or the previous month.
 func (s *sheet) sum(index int, now time.Time) status.FleetBill {
-	m, r := &s.Months[index], &s.Rest[index]
+	m := &s.Months[index]
+	r := &s.Rest[index]
 	f := status.FleetBill{
 		Month: m.Name, Start: m.Start, End: m.End, Since: cmp.Or(r.PeersSince, m.Since),
 		Unidentified: r.Unidentified, CarriedOver: r.CarriedOver.Link, TotalSaved: s.total(index).saved(),
@@ -52,7 +56,10 @@ func (s *sheet) sum(index int, now time.Time) status.FleetBill {
 	costs := map[string]*status.FleetCost{}
 	for _, e := range s.Peers {
 		b := s.billOf(e, index, now)
-		f.Link, f.Plain, f.Saved, f.Forecast = f.Link+b.Link, f.Plain+b.Plain, f.Saved+b.Saved, f.Forecast+b.Forecast
+		f.Link = f.Link + b.Link
+		f.Plain = f.Plain + b.Plain
+		f.Saved = f.Saved + b.Saved
+		f.Forecast = f.Forecast + b.Forecast
 		if b.Early {
 			early += b.Forecast
 		}
@@ -73,7 +80,8 @@ func (s *sheet) sum(index int, now time.Time) status.FleetBill {
 			c = &status.FleetCost{Currency: b.Currency}
 			costs[b.Currency] = c
 		}
-		c.Cost, c.ForecastCost = c.Cost+b.Cost, c.ForecastCost+b.ForecastCost
+		c.Cost = c.Cost + b.Cost
+		c.ForecastCost = c.ForecastCost + b.ForecastCost
 	}
 	f.Early = early > f.Forecast/10 // One new site does not make a large fleet's forecast uncertain.
 	f.Pending = pending > active/10 || index == current && f.Forecast == 0

@@ -37,7 +37,8 @@ type monthTotal struct {
 // totals returns the part of each month that this process has not counted itself.
 func (s *sheet) totals() (all []monthTotal) {
 	for i, m := range s.Months {
-		sum, fresh := s.total(i), s.Rest[i].fresh
+		sum := s.total(i)
+		fresh := s.Rest[i].fresh
 		all = append(all, monthTotal{m, volume{sum.Link - fresh.Link, sum.Plain - fresh.Plain}})
 	}
 	return all
@@ -64,7 +65,8 @@ func (s *sheet) restore(stored *sheet) {
 			old.Counts[target[i]].add(c.volume)
 		}
 		old.Counts[current].Tariff = e.Counts[current].Tariff
-		e.Counts, e.Heard = old.Counts, cmp.Or(e.Heard, old.Heard)
+		e.Counts = old.Counts
+		e.Heard = cmp.Or(e.Heard, old.Heard)
 		if old.Rate.Age > e.Rate.Age {
 			e.Rate = old.Rate
 		}
@@ -80,7 +82,8 @@ func (s *sheet) raise(floors []monthTotal) {
 			continue
 		}
 		if i, ok := s.place(floor.Month, n == current); ok {
-			have, carried := s.totals()[i], &s.Rest[i].CarriedOver
+			have := s.totals()[i]
+			carried := &s.Rest[i].CarriedOver
 			carried.Link += max(floor.Link, have.Link) - have.Link
 			carried.Plain += max(floor.Plain, have.Plain) - have.Plain
 			s.backdate(i, floor.Since)
@@ -110,7 +113,8 @@ const sameStart = time.Minute
 
 // backdate records that a month's total has been counted since the given time.
 func (s *sheet) backdate(index int, since time.Time) {
-	m, r := &s.Months[index], &s.Rest[index]
+	m := &s.Months[index]
+	r := &s.Rest[index]
 	if !m.Contains(since) || since.Sub(m.Since) >= sameStart {
 		return
 	}

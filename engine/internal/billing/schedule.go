@@ -31,5 +31,6 @@ func (s *writeSchedule) isDue(uptime time.Duration, urgent bool) bool {
 }
 
 func (s *writeSchedule) record(uptime time.Duration, err error) {
-	s.last, s.failed = uptime, err != nil
+	s.last = uptime
+	s.failed = err != nil
 }

@@ -10,7 +10,9 @@ import (
 )
 
 const (
-	current, previous, keptMonths = calendar.Current, calendar.Previous, calendar.Kept
+	current    = calendar.Current
+	previous   = calendar.Previous
+	keptMonths = calendar.Kept
 	// maxRemoved bounds the bills of removed peers. It equals the limit of the peer directory, so
 	// that no bill is dropped while the directory is unreadable.
 	maxRemoved = 250_000
@@ -94,7 +96,8 @@ func (s *sheet) EndMonth() {
 	calendar.Shift(&s.Rest)
 	for _, e := range s.Peers {
 		calendar.Shift(&e.Counts)
-		e.Counts[current].Tariff, e.warned = e.Counts[previous].Tariff, noAlarm
+		e.Counts[current].Tariff = e.Counts[previous].Tariff
+		e.warned = noAlarm
 	}
 }
 

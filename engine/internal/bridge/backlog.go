@@ -68,7 +68,8 @@ func (b *backlog) Read(p []byte) (int, error) {
 	b.size -= n
 	b.chunks[0] = b.chunks[0][n:]
 	if len(b.chunks[0]) == 0 {
-		b.chunks[0], b.chunks = nil, b.chunks[1:]
+		b.chunks[0] = nil
+		b.chunks = b.chunks[1:]
 	}
 	b.changed.Broadcast()
 	return n, nil

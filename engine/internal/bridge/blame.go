@@ -25,7 +25,16 @@ const maxCulprits = 64
 // blamesPacket reports whether the code of a DISCONNECT objects to one packet (section 3.14.2.1). The other codes
 // are about the broker, the session or the rate, so a later attempt may succeed.
 func blamesPacket(code uint8) bool {
-	const malformed, protocol, unauthorized, badFilter, badTopic, badAlias, badPayload, noIdentifiers = 0x81, 0x82, 0x87, 0x8f, 0x90, 0x94, 0x99, 0xa1
+	const (
+		malformed     = 0x81
+		protocol      = 0x82
+		unauthorized  = 0x87
+		badFilter     = 0x8f
+		badTopic      = 0x90
+		badAlias      = 0x94
+		badPayload    = 0x99
+		noIdentifiers = 0xa1
+	)
 	switch code {
 	case malformed, protocol, codeImplementation, unauthorized, badFilter, badTopic, badAlias, codeTooLarge, badPayload,
 		codeNoRetain, codeNoQoS, codeNoSharing, noIdentifiers, codeNoWildcards:
@@ -65,7 +74,8 @@ func (b *blame) noteDisconnect(now time.Time, code uint8, unanswered []request) 
 		b.noRetainAt = now
 		return
 	}
-	b.endedAt, b.suspects = now, map[fingerprint]bool{}
+	b.endedAt = now
+	b.suspects = map[fingerprint]bool{}
 	if len(unanswered) > 0 && unanswered[0].isAlone {
 		b.culprits = append(b.culprits, culprit{unanswered[0].key, code, now})
 		b.culprits = b.culprits[max(len(b.culprits)-maxCulprits, 0):]

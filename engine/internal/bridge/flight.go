@@ -106,7 +106,8 @@ func (f *flight) settle(id uint16, isSubscription bool) (request, bool) {
 	if i < 0 {
 		return request{}, false
 	}
-	q, now := f.requests[i], time.Now()
+	q := f.requests[i]
+	now := time.Now()
 	f.noteSaturation(now)
 	f.remove(i)
 	f.fastest = min(f.fastest, now.Sub(q.sentAt))

@@ -97,7 +97,8 @@ func (j *judge) accept(now time.Time, message fingerprint) {
 
 // connect records a new relayed connection. mosquitto may have stored messages that the gateway has not seen.
 func (j *judge) connect(now time.Time) {
-	j.blockedAt, j.progressAt = now, now
+	j.blockedAt = now
+	j.progressAt = now
 	j.accept(now, 0)
 }
 
@@ -123,7 +124,8 @@ func (j *judge) forget(until time.Time) {
 func (j *judge) follow(now time.Time, e Evidence, maxWait time.Duration) {
 	if e.Answers != j.answers {
 		j.waiting = j.waiting[min(e.Answers-j.answers, uint64(len(j.waiting))):]
-		j.answers, j.progressAt = e.Answers, now
+		j.answers = e.Answers
+		j.progressAt = now
 	}
 	if e.Connection != Idle {
 		j.progressAt = now
@@ -168,7 +170,8 @@ func (j *judge) sample(now time.Time, e Evidence) (b status.Bridge) {
 	case isOverdue && e.Connection == Idle:
 		b.Condition = status.BridgeStalled
 	case isOverdue:
-		b.Condition, b.Inflight.Needed = status.BridgeBehind, j.neededLimit(e)
+		b.Condition = status.BridgeBehind
+		b.Inflight.Needed = j.neededLimit(e)
 	}
 	return b
 }

@@ -81,7 +81,8 @@ func (r *relay) login(connect *mqttpacket.Connect) (bool, error) {
 // accept sets the limits of a connection from the properties of its CONNACK. roundTrip is the time from the CONNECT to
 // the CONNACK.
 func (r *relay) accept(offered mqttpacket.Properties, roundTrip time.Duration) {
-	own, central := r.record.Relay.MaxInflight, uint16(offered.Number(mqttpacket.ReceiveMaximum))
+	own := r.record.Relay.MaxInflight
+	central := uint16(offered.Number(mqttpacket.ReceiveMaximum))
 	switch {
 	case central != 0 && (own == 0 || central <= own):
 		r.inflight = status.BridgeInflight{Limit: central, IsCentral: true}
@@ -111,7 +112,8 @@ func (r *relay) accept(offered mqttpacket.Properties, roundTrip time.Duration) {
 	r.held = r.retained.latest()
 	for _, to := range []*receiver{&r.centre, &r.site} {
 		hasRefusedRetain, hasJustEnded := to.blame.recall(r.connectedAt)
-		to.lacksRetain, to.hasRejectedPacket = to.lacksRetain || hasRefusedRetain, hasJustEnded
+		to.lacksRetain = to.lacksRetain || hasRefusedRetain
+		to.hasRejectedPacket = hasJustEnded
 	}
 }
 

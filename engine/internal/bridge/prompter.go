@@ -100,7 +100,8 @@ func (p *prompter) run(ended <-chan struct{}, site *side, isIdle func() bool) {
 }
 
 func (p *prompter) prompt(site *side) {
-	n, id := min(p.owed.Load(), promptBatch), p.lastID.Load()
+	n := min(p.owed.Load(), promptBatch)
+	id := p.lastID.Load()
 	p.owed.Add(-n)
 	site.send(bytes.Repeat(mqttpacket.Append(nil, mqttpacket.PUBCOMP, 0, byte(id>>8), byte(id)), int(n)))
 }

@@ -22,7 +22,8 @@ func (r *refusals) add(now time.Time, refusal status.BridgeRefusal, isDropped bo
 		return
 	}
 	r.dropped++
-	r.last, r.lastAt = refusal, now
+	r.last = refusal
+	r.lastAt = now
 }
 
 // condition returns the bridge's condition as far as refusals decide it, and its cause.

@@ -89,11 +89,14 @@ type relay struct {
 // newRelay returns a relay between the site's broker and the central broker. The CONNECT has already been read from site.
 func newRelay(record *bridgerecord.Record, m *memory, o observer, site *side, centre net.Conn) *relay {
 	r := &relay{memory: m, record: record, observer: o, backlog: newBacklog()}
-	r.mistaken, r.returned = map[fingerprint]bool{}, map[fingerprint]bool{}
+	r.mistaken = map[fingerprint]bool{}
+	r.returned = map[fingerprint]bool{}
 	r.site = receiver{side: site, blame: &m.siteBlame}
 	r.centre = receiver{side: newSide(centre), blame: &m.centreBlame}
 	r.queue = newSide(r.backlog)
-	r.site.feeds, r.queue.feeds, r.centre.feeds = r.queue, r.centre.side, r.site.side
+	r.site.feeds = r.queue
+	r.queue.feeds = r.centre.side
+	r.centre.feeds = r.site.side
 	return r
 }
 

@@ -34,7 +34,8 @@ func (r *relay) forwardMessage(h mqttpacket.Header, arrival time.Time) error {
 		return err
 	}
 	q := newRequest(p)
-	q.isState, r.expectsState = r.expectsState, false
+	q.isState = r.expectsState
+	r.expectsState = false
 	if r.isReturning(p, q, fromCentre) {
 		return r.discardCopy(p, q)
 	}

@@ -102,9 +102,12 @@ func appendCrossing(dst []byte, c crossing) []byte {
 }
 
 func (l *retainedLog) rebuild(crossings []crossing) {
-	l.crossings, l.byMessage, l.byTopic = crossings, map[fingerprint]crossing{}, map[fingerprint]crossing{}
+	l.crossings = crossings
+	l.byMessage = map[fingerprint]crossing{}
+	l.byTopic = map[fingerprint]crossing{}
 	for _, c := range crossings {
-		l.byMessage[c.message], l.byTopic[c.topic] = c, c
+		l.byMessage[c.message] = c
+		l.byTopic[c.topic] = c
 	}
 }
 
@@ -147,7 +150,9 @@ func (l *retainedLog) note(p mqttpacket.Publish, message fingerprint, from origi
 	if earlier := l.byMessage[message]; earlier.origin == c.origin {
 		c.serial = earlier.serial
 	}
-	l.crossings, l.byMessage[message], l.byTopic[c.topic] = append(l.crossings, c), c, c
+	l.crossings = append(l.crossings, c)
+	l.byMessage[message] = c
+	l.byTopic[c.topic] = c
 	if len(l.crossings) >= 2*maxCrossings {
 		l.cutBack()
 		_ = l.rewrite() // The next call of save tries again, and reports the error.
@@ -163,7 +168,8 @@ func (l *retainedLog) note(p mqttpacket.Publish, message fingerprint, from origi
 // recent others.
 func (l *retainedLog) cutBack() {
 	var kept []crossing
-	isKept, room := make([]bool, len(l.crossings)), maxCrossings
+	isKept := make([]bool, len(l.crossings))
+	room := maxCrossings
 	for _, wantsCurrent := range []bool{true, false} {
 		seen := map[fingerprint]bool{}
 		for i, c := range slices.Backward(l.crossings) {
@@ -206,7 +212,8 @@ func (l *retainedLog) closeFile() {
 	if l.file != nil {
 		l.file.Close()
 	}
-	l.file, l.isUnsynced = nil, false
+	l.file = nil
+	l.isUnsynced = false
 }
 
 // save makes the log survive a power cut. mosquitto saves its copies far less often than this is called.

@@ -25,7 +25,8 @@ const (
 	// acceptPause is the wait after a failure to accept, such as a lack of descriptors.
 	acceptPause = time.Second
 	// ownTopics matches what mosquitto publishes about its bridges, which is no device's message.
-	ownTopics, systemTopics = "sheaf/state/+", "$SYS/#"
+	ownTopics    = "sheaf/state/+"
+	systemTopics = "$SYS/#"
 )
 
 // A Server follows the stored record, and serves the bridge that it describes. Its methods are safe for
@@ -105,7 +106,11 @@ func (s *Server) stopServing() {
 	if s.stop != nil {
 		s.stop()
 	}
-	s.record, s.stop, s.upstream, s.relay, s.judged = nil, nil, nil, nil, status.Bridge{}
+	s.record = nil
+	s.stop = nil
+	s.upstream = nil
+	s.relay = nil
+	s.judged = status.Bridge{}
 	s.refusals = refusals{dropped: s.refusals.dropped}
 }
 
@@ -130,7 +135,9 @@ func (s *Server) listen(record *bridgerecord.Record) error {
 		return err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	s.record, s.judge, s.memory = record, newJudge(time.Now()), &memory{retained: s.retained, witness: &s.witness}
+	s.record = record
+	s.judge = newJudge(time.Now())
+	s.memory = &memory{retained: s.retained, witness: &s.witness}
 	s.save()
 	s.stop = func() {
 		cancel()
@@ -266,7 +273,8 @@ func (s *Server) carry(ctx context.Context, stop func(), site *side, connect *mq
 	_ = conn.SetKeepAliveConfig(net.KeepAliveConfig{Enable: false})
 	s.mu.Lock()
 	if ctx.Err() == nil {
-		s.upstream, s.relay = conn, nil
+		s.upstream = conn
+		s.relay = nil
 	}
 	r := newRelay(record, s.memory, s, site, conn)
 	s.mu.Unlock()
@@ -288,7 +296,9 @@ func (s *Server) update(own, upstream net.Conn, r *relay) {
 	if s.upstream != own {
 		return
 	}
-	s.upstream, s.relay, s.refusals.standing = upstream, r, status.BridgeRefusal{}
+	s.upstream = upstream
+	s.relay = r
+	s.refusals.standing = status.BridgeRefusal{}
 	if r != nil {
 		s.judge.connect(time.Now())
 	}
@@ -341,7 +351,8 @@ func (s *Server) Status() *status.Bridge {
 // status completes the judge's last result. The caller holds mu.
 func (s *Server) status() status.Bridge {
 	b := s.judged
-	b.Relaying, b.Dropped = s.upstream != nil, s.refusals.dropped
+	b.Relaying = s.upstream != nil
+	b.Dropped = s.refusals.dropped
 	if b.Condition == "" {
 		b.Condition, b.Refusal = s.refusals.condition(time.Now())
 	}
@@ -349,12 +360,14 @@ func (s *Server) status() status.Bridge {
 		b.Accepted = len(s.judge.waiting)
 	}
 	if s.relay != nil {
-		b.Inflight.Limit, b.Inflight.IsCentral = s.relay.inflight.Limit, s.relay.inflight.IsCentral
+		b.Inflight.Limit = s.relay.inflight.Limit
+		b.Inflight.IsCentral = s.relay.inflight.IsCentral
 	} else {
 		b.Inflight = status.BridgeInflight{}
 	}
 	if s.record != nil {
-		b.Port, b.GuardsCommands = s.record.Port, s.record.Relay != nil && s.saveErr == nil
+		b.Port = s.record.Port
+		b.GuardsCommands = s.record.Relay != nil && s.saveErr == nil
 	}
 	if s.fault != nil {
 		b.Fault = s.fault.Error()

@@ -120,7 +120,8 @@ func read(lines []string, sections map[string]bool) (all []*Vector, err error) {
 		case key == "spec":
 			v.spec = value
 		case key == "hex":
-			v.hex, v.line = value, i+1
+			v.hex = value
+			v.line = i + 1
 		default:
 			v.fields = append(v.fields, [2]string{key, value})
 		}

@@ -18,12 +18,14 @@ type TooLargeError struct {
 }
 
 func (e *TooLargeError) Error() string {
-	n, unit := e.Limit, "bytes"
+	n := e.Limit
+	unit := "bytes"
 	for _, larger := range []string{"KiB", "MiB", "GiB"} {
 		if n == 0 || n%1024 != 0 {
 			break
 		}
-		n, unit = n/1024, larger
+		n = n / 1024
+		unit = larger
 	}
 	return fmt.Sprintf("file is larger than the limit of %d %s", n, unit)
 }

@@ -33,9 +33,11 @@ func reissue(original *x509.Certificate, keyInfo []byte, issuer crypto.Signer) (
 		return nil, errMalformed
 	}
 	// These are positions in a TBSCertificate (RFC 5280 section 4.1). crypto/x509 has found those fields.
-	algorithm, key := 1, 5
+	algorithm := 1
+	key := 5
 	if hasVersion := fields[0].Class == asn1.ClassContextSpecific; hasVersion {
-		algorithm, key = 2, 6
+		algorithm = 2
+		key = 6
 	}
 	fields[key] = asn1.RawValue{FullBytes: keyInfo}
 	toSign, err := asn1.Marshal(fields)

@@ -47,7 +47,8 @@ func alternateFamilies(addrs []netip.Addr) (out []netip.Addr) {
 	}
 	for len(preferred) > 0 && len(other) > 0 {
 		out = append(out, preferred[0], other[0])
-		preferred, other = preferred[1:], other[1:]
+		preferred = preferred[1:]
+		other = other[1:]
 	}
 	return append(append(out, preferred...), other...)
 }
@@ -72,7 +73,9 @@ func dialFirst(ctx context.Context, dial dialFunc, addrs []netip.Addr, port stri
 				c, err := dial(ctx, address)
 				results <- result{c, err}
 			}()
-			addrs, running, next = addrs[1:], running+1, time.After(attemptDelay)
+			addrs = addrs[1:]
+			running = running + 1
+			next = time.After(attemptDelay)
 		}
 		if running == 0 {
 			break

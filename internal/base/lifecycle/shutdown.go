@@ -12,7 +12,10 @@ import (
 
 // A step of a stop may take StepTimeout. Once one has hung, the others may be waiting for the same thing, and get
 // lateStepTimeout. That still covers the resets which precede the removal of a site's rules.
-const StepTimeout, lateStepTimeout = 10 * time.Second, 2 * time.Second
+const (
+	StepTimeout     = 10 * time.Second
+	lateStepTimeout = 2 * time.Second
+)
 
 // A Shutdown runs the steps of a stop in order, and leaves behind any step that hangs. The later steps then still give
 // the host back its routes and rules.

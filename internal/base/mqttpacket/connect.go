@@ -42,7 +42,8 @@ func ParseConnect(body []byte) (c Connect, err error) {
 	if n == 0 {
 		return Connect{}, ErrMalformed
 	}
-	c.ClientID, c.Rest = string(body[2:n]), body[n:]
+	c.ClientID = string(body[2:n])
+	c.Rest = body[n:]
 	return c, nil
 }
 

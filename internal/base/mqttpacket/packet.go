@@ -38,7 +38,8 @@ const (
 
 const (
 	// Level311 and Level5 are the protocol levels of MQTT 3.1.1 and 5.0.
-	Level311, Level5 = 4, 5
+	Level311 = 4
+	Level5   = 5
 	// FirstFailure is the lowest reason code that reports a failure (section 2.4).
 	FirstFailure = 0x80
 	// MaxLength is the length of the longest body.

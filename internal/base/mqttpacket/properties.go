@@ -70,12 +70,14 @@ func ParseProperties(b []byte) (all Properties, n int, err error) {
 	}
 	end := n + length
 	for b = b[n:end]; len(b) > 0; {
-		id, rest := PropertyID(b[0]), b[1:]
+		id := PropertyID(b[0])
+		rest := b[1:]
 		size := valueLen(id, rest)
 		if size == 0 || size > len(rest) {
 			return nil, 0, ErrMalformed
 		}
-		all, b = append(all, Property{id, rest[:size]}), rest[size:]
+		all = append(all, Property{id, rest[:size]})
+		b = rest[size:]
 	}
 	return all, end, nil
 }

@@ -107,7 +107,8 @@ func (c *Conn) Read(b []byte) (n int, err error) {
 		}
 		c.started = true
 		if info, rest := Cut(c.unread); info.OffersTLS() {
-			c.info, c.unread = info, rest
+			c.info = info
+			c.unread = rest
 		}
 	}
 	if len(c.unread) == 0 {

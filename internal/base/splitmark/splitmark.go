@@ -3,10 +3,17 @@
 package splitmark
 
 // These are the offsets of the hop limit in the IP headers (RFC 791 section 3.1 and RFC 8200 section 3).
-const hopLimit4, hopLimit6 = 8, 7
+const (
+	hopLimit4 = 8
+	hopLimit6 = 7
+)
 
 // These are TCP flags (RFC 9293 section 3.1).
-const flagSYN, flagECE, flagCWR = 0x02, 0x40, 0x80
+const (
+	flagSYN = 0x02
+	flagECE = 0x40
+	flagCWR = 0x80
+)
 
 // IsSegment reports whether a valid IP packet has the hop limit of a segment, which is zero.
 func IsSegment(packet []byte) bool {

@@ -109,14 +109,17 @@ func (t *Timer) Reset(d time.Duration) {
 	if s == nil {
 		s = w.addSlot(now, end)
 	}
-	t.slot, t.prev, t.next = s, s.root.prev, &s.root
+	t.slot = s
+	t.prev = s.root.prev
+	t.next = &s.root
 	t.prev.next, t.next.prev = t, t
 }
 
 // addSlot creates an empty slot. The caller holds mu.
 func (w *Wheel) addSlot(now, end time.Duration) *slot {
 	s := &slot{end: end}
-	s.root.prev, s.root.next = &s.root, &s.root
+	s.root.prev = &s.root
+	s.root.next = &s.root
 	s.alarm = time.AfterFunc(end-now, func() { w.fire(s) })
 	w.slots[end] = s
 	return s
@@ -138,7 +141,9 @@ func (t *Timer) unlink() {
 		return
 	}
 	t.prev.next, t.next.prev = t.next, t.prev
-	t.slot, t.prev, t.next = nil, nil, nil
+	t.slot = nil
+	t.prev = nil
+	t.next = nil
 	t.wheel.pending--
 	if s.root.next == &s.root {
 		t.wheel.retire(s)

@@ -46,7 +46,11 @@ func intersect[T comparable](a, b []T) bool {
 // ChainFits reports whether the certificates fit into a record of the given size. crypto/tls does not
 // fragment its handshake to suit a client.
 func ChainFits(chain [][]byte, limit int) bool {
-	const messageOverhead, entryOverhead = 8, 5 // RFC 8446 section 4.4.2.
+	// RFC 8446 section 4.4.2.
+	const (
+		messageOverhead = 8
+		entryOverhead   = 5
+	)
 	size := messageOverhead
 	for _, der := range chain {
 		size += entryOverhead + len(der)

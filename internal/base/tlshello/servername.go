@@ -13,7 +13,10 @@ const (
 // if it finds none. The record may be cut off after the name, because a ClientHello with an ML-KEM key
 // share is longer than a TCP segment. The name is not validated.
 func ServerName(record []byte) string {
-	const recordHeader, lengthVersionRandom = 5, 3 + 2 + 32
+	const (
+		recordHeader        = 5
+		lengthVersionRandom = 3 + 2 + 32
+	)
 	if len(record) <= recordHeader || record[0] != ContentType || record[recordHeader] != typeClientHello {
 		return ""
 	}

@@ -70,13 +70,20 @@ func (c *Cutter) scan(b []byte) (n int) {
 
 // readHeader takes one byte of a fixed header (MQTT 5.0 sections 2.1.1 and 1.5.5).
 func (c *Cutter) readHeader(b byte) {
-	const maxLengthBytes, continues = 4, 0x80
-	const connack, auth = byte(mqttpacket.CONNACK) << 4, byte(mqttpacket.AUTH) << 4
+	const (
+		maxLengthBytes = 4
+		continues      = 0x80
+	)
+	const (
+		connack = byte(mqttpacket.CONNACK) << 4
+		auth    = byte(mqttpacket.AUTH) << 4
+	)
 	switch {
 	case c.next == firstType && b != connack && b != auth, c.next == length && c.lengthBytes == maxLengthBytes:
 		c.next = notMQTT
 	case c.next != length:
-		c.next, c.lengthBytes = length, 0
+		c.next = length
+		c.lengthBytes = 0
 	default:
 		c.remaining |= int(b&^continues) << (7 * c.lengthBytes)
 		c.lengthBytes++

@@ -38,7 +38,8 @@ func (l *ReadLimit) Advance(b []byte) {
 		l.headerBytes += n
 		b = b[content+n:]
 		if l.headerBytes == headerSize {
-			l.headerBytes, l.remaining = 0, int(binary.BigEndian.Uint16(l.header[headerSize-2:]))
+			l.headerBytes = 0
+			l.remaining = int(binary.BigEndian.Uint16(l.header[headerSize-2:]))
 		}
 	}
 }

@@ -72,17 +72,23 @@ func Lookalike(text string) string {
 		case r <= unicode.MaxASCII:
 			continue
 		case strings.ContainsRune("\u00a0\u2007\u202f", r):
-			name, advice = "a no-break space", "delete it or type an ordinary space"
+			name = "a no-break space"
+			advice = "delete it or type an ordinary space"
 		case unicode.Is(unicode.Zs, r):
-			name, advice = "a typographic space", "delete it or type an ordinary space"
+			name = "a typographic space"
+			advice = "delete it or type an ordinary space"
 		case unicode.Is(unicode.Quotation_Mark, r):
-			name, advice = "a typographic quote", `type a straight quote (") instead`
+			name = "a typographic quote"
+			advice = `type a straight quote (") instead`
 		case unicode.Is(unicode.Dash, r):
-			name, advice = "a typographic dash", "type - or -- instead"
+			name = "a typographic dash"
+			advice = "type - or -- instead"
 		case string(r) == BOM:
-			name, advice = "a byte-order mark", "delete it"
+			name = "a byte-order mark"
+			advice = "delete it"
 		case unicode.Is(unicode.Cf, r):
-			name, advice = "an invisible character", "delete it"
+			name = "an invisible character"
+			advice = "delete it"
 		default:
 			continue
 		}

@@ -15,13 +15,16 @@ const (
 	pingSize = 2
 
 	// These are what TLS 1.3 and TLS 1.2 add to each record with AES-GCM, and the content of a close_notify.
-	tls13Record, tls12Record, tlsAlert = 22, 29, 2
+	tls13Record = 22
+	tls12Record = 29
+	tlsAlert    = 2
 	// tlsTicket is the record with one of OpenSSL's session tickets, as measured with mosquitto.
 	tlsTicket = 271
 
 	// answerTime is how long after a write the peer's bytes are guessed to be its answer. A window may hold
 	// a request for much longer.
-	answerTime, requestTime = time.Second, time.Hour
+	answerTime  = time.Second
+	requestTime = time.Hour
 )
 
 // A Conn follows one split connection, and adds to a [Tally] what TCP would have needed beside the
@@ -187,16 +190,19 @@ func (c *Conn) furtherSegments(earlier, bytes int) Volume {
 
 // write returns the cost of a host's write, and records that the other host may answer it in some time.
 func (c *Conn) write(now time.Duration, d tunnel.Direction, bytes int, answerIn time.Duration) Volume {
-	v, h := c.segments(d, bytes), &c.hosts[d]
+	v := c.segments(d, bytes)
+	h := &c.hosts[d]
 	if h.owesAck && now < h.answerBy {
 		if h.interactive {
 			v[d] -= uint64(c.headers)
 		}
 		h.interactive = true
 	}
-	h.owesAck, h.wroteAt = false, now
+	h.owesAck = false
+	h.wroteAt = now
 	other := &c.hosts[1-d]
-	other.owesAck, other.answerBy = true, now+answerIn
+	other.owesAck = true
+	other.answerBy = now + answerIn
 	return v
 }
 

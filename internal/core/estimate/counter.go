@@ -17,7 +17,8 @@ import (
 const (
 	// A Counter remembers a connection for one to two generations. A generation ends after a time that
 	// covers the usual keepalives, or when it has maxConnections. A forgotten one's next packet counts in full.
-	generation, maxConnections = 2 * time.Minute, 1024
+	generation     = 2 * time.Minute
+	maxConnections = 1024
 
 	// After a retransmission, Linux stops delaying its ACKs for about so many exchanges.
 	disturbedExchanges = 2
@@ -122,8 +123,11 @@ func connectionKey(d tunnel.Direction, h *ip.Header, remote netip.Addr) uint64 {
 
 // follow records a segment, and reports which of its parts the hosts would have needed without sheaf.
 func (c *connection) follow(now time.Duration, d tunnel.Direction, tcp header.TCP, payload int) (needsHeaders, needsPayload bool) {
-	f, other := &c[d], &c[1-d]
-	seq, ack, flags := seqnum.Value(tcp.SequenceNumber()), seqnum.Value(tcp.AckNumber()), tcp.Flags()
+	f := &c[d]
+	other := &c[1-d]
+	seq := seqnum.Value(tcp.SequenceNumber())
+	ack := seqnum.Value(tcp.AckNumber())
+	flags := tcp.Flags()
 	size := seqnum.Size(payload)
 	if flags.Intersects(header.TCPFlagSyn | header.TCPFlagFin) {
 		size++
@@ -135,7 +139,10 @@ func (c *connection) follow(now time.Duration, d tunnel.Direction, tcp header.TC
 	}
 	sameAck := ack == f.ack
 	if !sameAck {
-		f.ack, f.ackedAt, f.answered, f.wasAnswered = ack, now, false, f.answered
+		f.ack = ack
+		f.ackedAt = now
+		f.wasAnswered = f.answered
+		f.answered = false
 	}
 	switch {
 	case size == 0:
@@ -146,7 +153,8 @@ func (c *connection) follow(now time.Duration, d tunnel.Direction, tcp header.TC
 		}
 	case f.repeats(seq, size, payload):
 		other.provoked = min(other.provoked, math.MaxUint8-1) + 1
-		f.disturbed, other.disturbed = disturbedExchanges, disturbedExchanges
+		f.disturbed = disturbedExchanges
+		other.disturbed = disturbedExchanges
 		return false, false
 	case !f.answered && now < f.ackedAt+promptAnswer:
 		f.answered = true

@@ -17,7 +17,9 @@ const (
 	// A statement is needed when the peer's figure is off by minError bytes, and by one part in errorShare
 	// of what has been counted since the last one. After maxUnstated bytes it is needed anyway, because the
 	// peer's guess may differ from this end's copy of it, and the last statement may have been lost.
-	minError, errorShare, maxUnstated = 256, 16, 64 << 10
+	minError    = 256
+	errorShare  = 16
+	maxUnstated = 64 << 10
 
 	// A statement adds about statementSize bytes to a frame. To keep that within 1 % of the link's bytes,
 	// statementPrice bytes must be sent for each one. The tunnel's set-up pays for the first maxAdvance,
@@ -28,11 +30,13 @@ const (
 
 	// A scale ends with a pause that is pauseFactor times as long as any in the periods that it was learnt from,
 	// and at least minPause. Writes that a burst has joined say nothing about the sparse ones after it.
-	pauseFactor, minPause = 8, time.Second
+	pauseFactor = 8
+	minPause    = time.Second
 
 	// A surplus of up to 1/surplusShare of the total is repaid with 1/repayShare of each guess, which keeps
 	// the current rate near the truth. A larger surplus is repaid with whole guesses.
-	surplusShare, repayShare = 8, 16
+	surplusShare = 8
+	repayShare   = 16
 
 	// deliveryTime is how long the hosts take to read the bytes that arrived with a statement.
 	deliveryTime = 50 * time.Millisecond
@@ -186,7 +190,8 @@ func (t *Tally) Statement() (s stream.Statement, due bool) {
 		t.lastScale[d] = scale
 	}
 	t.mirror.restart(t.own, s)
-	t.opened, t.handshakes = 0, Volume{}
+	t.opened = 0
+	t.handshakes = Volume{}
 	return s, true
 }
 
@@ -224,11 +229,13 @@ func (t *Tally) Receive(now time.Duration, s stream.Statement) {
 	}
 	t.theirs.noteTime(now) // The statement covers the bytes that arrive with it, and so the pause before them.
 	t.theirs.restart(stated, s)
-	t.last, t.coveredUntil = s, now+deliveryTime
+	t.last = s
+	t.coveredUntil = now + deliveryTime
 }
 
 // toward returns the volume of some bytes in one direction, and others in the opposite one.
 func toward(d tunnel.Direction, forth, back int) (v Volume) {
-	v[d], v[1-d] = uint64(forth), uint64(back)
+	v[d] = uint64(forth)
+	v[1-d] = uint64(back)
 	return v
 }

@@ -24,10 +24,12 @@ const (
 	QUICKeepalive = udpHeaders + 1
 	// QUICProbe asks the peer for a sign of life, and quicAck is an acknowledgement in a packet of its
 	// own. Both depend on quic-go's encoding, and were measured between live gateways.
-	QUICProbe, quicAck = 76, 54
+	QUICProbe = 76
+	quicAck   = 54
 
 	// These are the ACK delays of QUIC (RFC 9000 section 18.2) and of Linux's TCP.
-	quicAckDelay, tcpAckDelay = 25 * time.Millisecond, 40 * time.Millisecond
+	quicAckDelay = 25 * time.Millisecond
+	tcpAckDelay  = 40 * time.Millisecond
 )
 
 // A Transport describes the packets in which one transport carries a lane's stream.

@@ -128,7 +128,8 @@ func New(cfg Config) *End {
 // BeginSplit starts split mode. With afterOffer, the first segments travel on the stream, because a
 // datagram could overtake the offer that this end has just written there (SPEC.md 16.1).
 func (e *End) BeginSplit(s Streams, afterOffer bool) {
-	e.streams, e.offerFirst = s, afterOffer
+	e.streams = s
+	e.offerFirst = afterOffer
 	s.SetReliable(e.cfg.Reliable)
 }
 

@@ -43,7 +43,8 @@ func (c *peerClock) read(now, stamped time.Duration) time.Duration {
 	c.sampleAt = now
 
 	if (sample - c.steady).Abs() > steadyTolerance {
-		c.steady, c.steadySince = sample, now
+		c.steady = sample
+		c.steadySince = now
 	} else if now-c.steadySince >= steadyTime {
 		c.offset = sample
 	}
@@ -83,7 +84,8 @@ func (x *expiry) maxAgeOr(own time.Duration) time.Duration {
 // heard records that a datagram or bytes of the stream have arrived.
 func (x *expiry) heard(now, ownMaxAge time.Duration) {
 	if isOutage(now-x.heardAt, x.maxAgeOr(ownMaxAge)) {
-		x.silenceBegan, x.silenceEnded = x.heardAt, now
+		x.silenceBegan = x.heardAt
+		x.silenceEnded = now
 	}
 	x.heardAt = now
 }

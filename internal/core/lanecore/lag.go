@@ -30,7 +30,8 @@ func (l *lag) beginPoll(now time.Duration, held bool, rtt time.Duration) {
 
 	// Arrival times cannot show a backlog, because a busy thread does not read packets either. The
 	// packets of a lane that is rarely idle have waited for its previous poll.
-	l.poll, l.since = now, now
+	l.poll = now
+	l.since = now
 	if took := l.ended - l.began; now-l.ended < 2*took {
 		l.since -= took
 	}
@@ -46,9 +47,11 @@ func (l *lag) late(now time.Duration) time.Duration {
 
 // encoded records that the frame with the given number has been built.
 func (l *lag) encoded(now time.Duration, frame uint64) {
-	l.began, l.ended = l.poll, now
+	l.began = l.poll
+	l.ended = now
 	if l.timed == 0 {
-		l.timed, l.timedAt = frame, now
+		l.timed = frame
+		l.timedAt = now
 	}
 }
 
@@ -56,7 +59,8 @@ func (l *lag) encoded(now time.Duration, frame uint64) {
 // arrived. A silent peer is not late, because it may delay its reports.
 func (l *lag) acknowledged(now time.Duration, frames uint64, rtt time.Duration) {
 	if frames >= l.timed {
-		l.timed, l.peer = 0, 0
+		l.timed = 0
+		l.peer = 0
 		return
 	}
 	l.peer = max(now-max(l.timedAt, l.linkBusy)-2*rtt-peerMargin, 0)

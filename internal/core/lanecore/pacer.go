@@ -44,7 +44,8 @@ func (pc *pacer) acknowledged() { pc.inFlight = 0 }
 func (pc *pacer) retryAt(p tunnel.Path) time.Duration { return pc.opened + StallTime(time.Second, p) }
 
 func (pc *pacer) grant(now time.Duration, p tunnel.Path) grant {
-	window, inFlight := p.Window, max(pc.inFlight, p.InFlight)
+	window := p.Window
+	inFlight := max(pc.inFlight, p.InFlight)
 	if pc.class == tunnel.ClassMessages {
 		window += window / 8 // Messages take precedence over bulk traffic.
 	}

@@ -42,7 +42,8 @@ func (p *peerSpeed) hasCaughtUp() bool { return p.acked >= p.frame }
 // sent adds a frame to the train.
 func (p *peerSpeed) sent(now time.Duration, frame uint64, size int, took time.Duration) {
 	if p.hasCaughtUp() {
-		p.first, p.work = now, 0
+		p.first = now
+		p.work = 0
 	}
 
 	p.frame = frame
@@ -56,7 +57,8 @@ func (p *peerSpeed) sent(now time.Duration, frame uint64, size int, took time.Du
 func (p *peerSpeed) observe(now time.Duration, path tunnel.Path) {
 	hasCrossed := now-p.last > path.RTT && path.InFlight < p.size && !path.Policed
 	if hasCrossed && p.arrived != p.frame {
-		p.arrived, p.arrivedAt = p.frame, now
+		p.arrived = p.frame
+		p.arrivedAt = now
 	}
 }
 
@@ -72,9 +74,11 @@ func (p *peerSpeed) acknowledged(now time.Duration, frames uint64, minRTT time.D
 	isBehind := frames < p.arrived && now-p.arrivedAt > peerMargin
 	switch estimate := p.estimate(now); {
 	case p.hasCaughtUp(): // The acknowledgement may have waited for a frame, so the ratio is only an upper bound.
-		p.slowdown, p.measuredAt = min(estimate, ratio), now
+		p.slowdown = min(estimate, ratio)
+		p.measuredAt = now
 	case isBehind:
-		p.slowdown, p.measuredAt = min(max(estimate, ratio), maxSlowdown), now
+		p.slowdown = min(max(estimate, ratio), maxSlowdown)
+		p.measuredAt = now
 	}
 }
 

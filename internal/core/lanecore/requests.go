@@ -42,7 +42,8 @@ func (r *requests) sent(now time.Duration, f outgoing) (asks bool) {
 	overdue := r.frames >= maxUnaskedFrames || r.bytes >= maxUnaskedBytes || now-r.since >= maxUnaskedAge
 	asks = overdue || f.request == thin.Ask
 	if asks {
-		r.frames, r.bytes = 0, 0
+		r.frames = 0
+		r.bytes = 0
 	}
 	return asks
 }
@@ -51,7 +52,8 @@ func (r *requests) sent(now time.Duration, f outgoing) (asks bool) {
 // frame asks.
 func (r *requests) received(acked uint64) (asks bool) {
 	if acked >= r.last {
-		r.frames, r.bytes = 0, 0
+		r.frames = 0
+		r.bytes = 0
 	}
 
 	asks = r.peerAsks

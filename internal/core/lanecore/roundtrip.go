@@ -37,7 +37,8 @@ func (r *roundTripCap) pathChanged(p *tunnel.Path) {
 // asked records a datagram that the peer must answer.
 func (r *roundTripCap) asked(now time.Duration, frame uint64) {
 	if r.frame == 0 {
-		r.frame, r.sentAt = frame, now
+		r.frame = frame
+		r.sentAt = now
 	}
 }
 

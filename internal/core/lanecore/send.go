@@ -216,7 +216,8 @@ func (e *End) flush(now time.Duration, why aggregate.Reason) {
 
 // encode builds the next frame. If the driver can measure CPU time, the codec learns how far behind it is.
 func (e *End) encode(now time.Duration, why aggregate.Reason) []byte {
-	m, stopwatch := e.framer.merger, e.cfg.Stopwatch
+	m := e.framer.merger
+	stopwatch := e.cfg.Stopwatch
 	if stopwatch == nil || m.Pending() == 0 {
 		return e.framer.encode(now, why)
 	}

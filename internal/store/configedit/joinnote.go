@@ -31,7 +31,8 @@ func parseComments(text string) (f JoinFacts) {
 		f.Name = m[1]
 	}
 	if m := originNote().FindStringSubmatch(text); m != nil {
-		f.Invitation, f.Key = m[1], m[2]
+		f.Invitation = m[1]
+		f.Key = m[2]
 	}
 	if note, ok := ParseJoinNote(text); ok {
 		f.Note = &note

@@ -79,9 +79,11 @@ func (a list) without(text string, at int) string {
 			return text[:before] + text[it.to:]
 		}
 	}
-	between, behind := "", text[it.to:]
+	between := ""
+	behind := text[it.to:]
 	if at := commaAfter(text, it.to); at >= 0 {
-		between, behind = text[it.to:at], strings.TrimLeft(text[at+1:], " \t")
+		between = text[it.to:at]
+		behind = strings.TrimLeft(text[at+1:], " \t")
 	}
 	return text[:it.from] + strings.TrimLeft(between, " \t") + behind
 }
@@ -110,15 +112,20 @@ func commaAfter(text string, at int) int {
 func findList(text string, in Table, key string) (found list, ok bool) {
 	var p unstable.Parser
 	p.Reset([]byte(text))
-	tables, here, root := 0, in == Table{}, true // root is true before the first table.
+	// root is true before the first table.
+	tables := 0
+	here := in == Table{}
+	root := true
 	for p.NextExpression() {
 		e := p.Expression()
 		switch {
 		case e.Kind != unstable.KeyValue && in.Name != "" && isKey(e, in.Name):
-			here, root = tables == in.Index, false
+			here = tables == in.Index
+			root = false
 			tables++
 		case e.Kind == unstable.Table || e.Kind == unstable.ArrayTable:
-			here, root = false, false
+			here = false
+			root = false
 		case here && isKey(e, key):
 			return listAt(e.Value())
 		case root && isKey(e, in.Name) && e.Value().Kind == unstable.Array:

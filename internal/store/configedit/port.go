@@ -245,7 +245,9 @@ func removePortFile(path string) error {
 func findPortTable(text string, i int) (from, to int, ok bool) {
 	var p unstable.Parser
 	p.Reset([]byte(text))
-	from, to, n := -1, len(text), 0
+	from = -1
+	to = len(text)
+	n := 0
 	for p.NextExpression() {
 		e := p.Expression()
 		if e.Kind != unstable.Table && e.Kind != unstable.ArrayTable {

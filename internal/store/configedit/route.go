@@ -73,9 +73,11 @@ func (t peerText) edit(r status.Route, want bool) error {
 	if !want && len(had) == 1 {
 		return fmt.Errorf("%w: %s: this is the last subnet of [[peer]] %q: remove the peer by hand", config.ErrConfig, path, r.Peer)
 	}
-	do, more := "add %q to", 1
+	do := "add %q to"
+	more := 1
 	if !want {
-		do, more = "remove %q from", -1
+		do = "remove %q from"
+		more = -1
 	}
 	text, ok := EditAllowed(t.text, t.table, r.Prefix, want)
 	if ok {

@@ -81,7 +81,8 @@ func AddElement(text, array string, fields ...string) (string, error) {
 		return "", err
 	}
 	inline := "{ " + strings.Join(fields, ", ") + " }"
-	first, c := l.find(array+".0"), l.container(array)
+	first := l.find(array + ".0")
+	c := l.container(array)
 	switch e := l.find(array); {
 	case first != nil && first.inline:
 		end := l.last(func(o *entry) bool { return o.parent == e }).to
@@ -118,7 +119,8 @@ func Unset(text, path string) (string, error) {
 
 // insert adds a key after the last one of its container.
 func (l *layout) insert(path, value string) (string, error) {
-	c, key := l.container(path), path
+	c := l.container(path)
+	key := path
 	if c != nil {
 		key = path[len(c.path)+1:]
 	}
@@ -147,7 +149,8 @@ func (l *layout) appendSection(at int, header string, fields ...string) string {
 
 // insertLines inserts lines at the start of a line or at the end of the text.
 func (l *layout) insertLines(at int, lines ...string) string {
-	before, newline := l.text[:at], l.newline()
+	before := l.text[:at]
+	newline := l.newline()
 	if before != "" && !strings.HasSuffix(before, "\n") {
 		before += newline
 	}
@@ -178,7 +181,8 @@ func (l *layout) remove(e *entry) string {
 	if rest := strings.TrimLeft(l.text[e.to:line.to], " \t"); strings.HasPrefix(rest, "#") {
 		return l.replace(e, line, rest)
 	}
-	blank, after := l.newline()+l.newline(), l.text[line.to:]
+	blank := l.newline() + l.newline()
+	after := l.text[line.to:]
 	if e.isHeader() && strings.HasSuffix(l.text[:line.from], blank) && (after == "" || strings.HasPrefix(after, l.newline())) {
 		line.from -= len(l.newline())
 	}

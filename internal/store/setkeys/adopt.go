@@ -140,7 +140,8 @@ func (f *File) changeSite(name string, edit func(*editor)) error {
 	if site.IsPeerFile {
 		f.otherFiles = append(f.otherFiles, site)
 	} else {
-		f.text, f.cfg = site.text, site.cfg
+		f.text = site.text
+		f.cfg = site.cfg
 	}
 	return nil
 }

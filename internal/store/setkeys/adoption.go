@@ -38,7 +38,8 @@ func (c Change) IsForAdoption() bool {
 func (c Change) EditAdoption(table *config.Adoption) {
 	switch {
 	case c.Key == KeyClientCA:
-		table.ClientCA, table.ClientCAKey = "", ""
+		table.ClientCA = ""
+		table.ClientCAKey = ""
 	case c.Key == KeyDeviceAddresses:
 		table.DeviceAddresses = c.value == "true"
 	case c.Removes():
@@ -134,7 +135,8 @@ func (f *File) UpdateAdoptions(path string, tables []config.Adoption, peers []co
 
 // putAdoption makes the text have a table, or none for that server if the table sets nothing.
 func (f *File) putAdoption(table config.Adoption) error {
-	e, i := newEditor(f), adoptionIndex(f.cfg, table.Server)
+	e := newEditor(f)
+	i := adoptionIndex(f.cfg, table.Server)
 	if table.Certificate == "" && table.To == "" {
 		if i >= 0 {
 			e.unset(fmt.Sprint("adoption.", i))
@@ -147,7 +149,8 @@ func (f *File) putAdoption(table config.Adoption) error {
 			return configedit.AddElement(text, "adoption", "server = "+strconv.Quote(table.Server))
 		})
 	}
-	path, old := fmt.Sprint("adoption.", i), AdoptionOf(f.loaded, table.Server)
+	path := fmt.Sprint("adoption.", i)
+	old := AdoptionOf(f.loaded, table.Server)
 	put := func(key, value, before string) {
 		if value == "" {
 			e.unset(path + "." + key)

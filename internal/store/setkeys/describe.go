@@ -108,7 +108,8 @@ func Overrides(peer *config.Peer, key string) bool {
 // DescribeLocal returns the settings that a gateway uses itself. The configuration inEffect is its own
 // with the settings of its hub.
 func DescribeLocal(own, inEffect *config.Config) []status.Setting {
-	local, received := localLayer(SourceLocal, own), localLayer(SourceHub, inEffect)
+	local := localLayer(SourceLocal, own)
+	received := localLayer(SourceHub, inEffect)
 	local.values[KeyPage] = own.HTTP
 	if own.Split != nil && inEffect.Split == nil {
 		delete(local.values, sitekeys.SplitEnabled)

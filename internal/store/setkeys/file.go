@@ -73,7 +73,9 @@ func Open(path string, cfg *config.Config, scope Scope) (*File, error) {
 	case cfg.PeersDir == "" || config.CheckPeerName(scope.Site) != nil:
 		return nil, unknownSite(scope.Site)
 	default:
-		f.Path, f.IsPeerFile, limit = config.PeerPath(cfg.PeersDir, scope.Site), true, config.MaxPeerFileSize
+		f.Path = config.PeerPath(cfg.PeersDir, scope.Site)
+		f.IsPeerFile = true
+		limit = config.MaxPeerFileSize
 	}
 	var err error
 	f.original, err = boundedfile.Read(f.Path, limit)

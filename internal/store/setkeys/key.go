@@ -137,7 +137,8 @@ func ParseSet(argument string) (Change, error) {
 	case err != nil:
 		return c, err
 	case c.Key == sitekeys.Split:
-		c.Key, kind = sitekeys.SplitEnabled, sitekeys.Switch
+		c.Key = sitekeys.SplitEnabled
+		kind = sitekeys.Switch
 	case c.Key == KeyClientCA:
 		return c, errors.New("name the devices' CA with --client-ca FILE --client-ca-key FILE, or remove it with --unset client_ca")
 	case c.Key == sitekeys.Hubs && c.field == "":
@@ -180,10 +181,12 @@ func parseKey(spelling string) (Change, sitekeys.Kind, error) {
 		parts = parts[1:]
 	}
 	if usertext.Keyword(parts[0]) == sitekeys.Hubs {
-		c, last := Change{Key: sitekeys.Hubs}, usertext.Keyword(parts[len(parts)-1])
+		c := Change{Key: sitekeys.Hubs}
+		last := usertext.Keyword(parts[len(parts)-1])
 		kind, isField := hubFields[last]
 		if isField {
-			c.field, parts = last, parts[:len(parts)-1]
+			c.field = last
+			parts = parts[:len(parts)-1]
 		}
 		c.hub = strings.Join(parts[1:], ".")
 		return c, kind, nil

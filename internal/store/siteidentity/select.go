@@ -37,7 +37,8 @@ func (s Store) Select(site *config.Peer, device Fingerprint) (c Choice, err erro
 	case !isAnonymous:
 		c.Reason = fmt.Sprintf(`the device's certificate %s is not an identity of %s; see "sheaf identity list %[2]s"`, device.Short(), site.Name)
 	case len(all) == 0:
-		c.Reason, c.IsExpected = site.Name+" has no identity", true
+		c.Reason = site.Name + " has no identity"
+		c.IsExpected = true
 	case site.StrictIdentities:
 		c.Reason = fmt.Sprintf("the device presented no certificate, and %s has strict_identities", site.Name)
 	default:

@@ -30,7 +30,8 @@ func AppendMembers(dst []byte, s *config.Sites, version uint8) []byte {
 			continue
 		}
 		dot := strings.IndexByte(k.path(), '.')
-		object, member := k.path()[:max(dot, 0)], k.path()[dot+1:]
+		object := k.path()[:max(dot, 0)]
+		member := k.path()[dot+1:]
 		if open != "" && object != open {
 			dst = append(dst, '}')
 		}

@@ -90,7 +90,8 @@ func Own(c *config.Config) *config.Sites {
 // Inherit gives a configuration the hub's value, unless it has its own. It returns the key's bit if the
 // two differ. The key must follow [OwnWins]. Nothing happens if the configuration lacks the key's table.
 func (k Key) Inherit(c *config.Config, hub *config.Sites) Kept {
-	own, sent := get(c, k), get(hub, k)
+	own := get(c, k)
+	sent := get(hub, k)
 	switch {
 	case !own.IsValid() || !isSet(sent):
 	case !isSet(own):

@@ -44,7 +44,8 @@ func (t *Tracker[K]) Sent(body []byte, keys ...K) {
 // Arrived records a delivery, which is a fault unless it is the key's oldest pending message.
 // The body is borrowed for the call.
 func (t *Tracker[K]) Arrived(body []byte, key K) {
-	hash, now := xxhash.Sum64(body), time.Now()
+	hash := xxhash.Sum64(body)
+	now := time.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	pending := t.pending[key]

@@ -97,7 +97,8 @@ func (s *Site) StartRabbitMQ(lines ...string) *Process {
 	)
 	start := func(program string, ports ...int) *Process {
 		cmd := s.LAN.Command(program)
-		cmd.Env, cmd.Dir = env, dir
+		cmd.Env = env
+		cmd.Dir = dir
 		p := Launch(l.T, filepath.Base(program), cmd)
 		for _, port := range ports {
 			s.LAN.AwaitListening(fmt.Sprint(":", port))

@@ -119,7 +119,8 @@ func (f Flow) String() string {
 func FlowOf(p []byte) (f Flow, at int) {
 	var h, shallow ip.Header
 	if h.Parse(p) == nil && shallow.ParseShallow(p) == nil {
-		f.Protocol, f.shown = h.Proto, shallow.Proto
+		f.Protocol = h.Proto
+		f.shown = shallow.Proto
 		f.part = h.Fragment
 		if f.part.Part() {
 			f.part = ip.First // All fragments belong to one flow.
@@ -146,7 +147,9 @@ func flowsFrom(packets [][]byte, s *Site) map[Flow][][]byte {
 // wantSame fails the test unless each flow has the same packets at both TUN interfaces.
 func wantSame(t *testing.T, what string, near, far map[Flow][][]byte) {
 	t.Helper()
-	packets, size, wrong := 0, 0, 0
+	packets := 0
+	size := 0
+	wrong := 0
 	for f, want := range near {
 		got := far[f]
 		packets += len(want)
@@ -194,12 +197,14 @@ func joined(packets [][]byte) [][]byte {
 			clear(p[at+6 : at+8]) // checksum
 		}
 		if f.Protocol != syscall.IPPROTO_TCP || f.SrcPort == 0 || len(p) < at+20 {
-			out, next = append(out, p), 0
+			out = append(out, p)
+			next = 0
 			continue
 		}
 		header := at + int(p[at+12]>>4)*4
 		if header < at+20 || header > len(p) {
-			out, next = append(out, p), 0
+			out = append(out, p)
+			next = 0
 			continue
 		}
 		p = bytes.Clone(p)

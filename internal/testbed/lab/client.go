@@ -90,7 +90,8 @@ func (c *MQTTClient) Send(topic string, qos byte, payloads ...string) {
 func (c *MQTTClient) Take() (payloads []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	payloads, c.payloads = c.payloads, nil
+	payloads = c.payloads
+	c.payloads = nil
 	return payloads
 }
 

@@ -44,7 +44,8 @@ func (l *Lab) FinishCaptures(gateways []*Gateway, captures [2]TUNCapture) (up, d
 	Eventually(l.T, HangGuard, func() string {
 		time.Sleep(time.Second)
 		a, b := gateways[0].MustStatus().Peers[0], gateways[1].MustStatus().Peers[0]
-		sent, received := [2]uint64{a.Sent.Packets, b.Sent.Packets}, [2]uint64{b.Received.Packets, a.Received.Packets}
+		sent := [2]uint64{a.Sent.Packets, b.Sent.Packets}
+		received := [2]uint64{b.Received.Packets, a.Received.Packets}
 		drained := sent == received && sent == last
 		last = sent
 		return MissingUnless(drained, fmt.Sprintf("sent %d packets, received %d", sent, received))
@@ -54,7 +55,10 @@ func (l *Lab) FinishCaptures(gateways []*Gateway, captures [2]TUNCapture) (up, d
 			l.T.Fatalf("the TUN interface on %s dropped packets: its counter went from %s to %s", s.Router.Name, before, after)
 		}
 	}
-	a, b, atA, atB := l.Clients(), l.Broker(), captures[0].Packets(), captures[1].Packets()
+	a := l.Clients()
+	b := l.Broker()
+	atA := captures[0].Packets()
+	atB := captures[1].Packets()
 	return [2]map[Flow][][]byte{flowsFrom(atA, a), flowsFrom(atB, a)}, [2]map[Flow][][]byte{flowsFrom(atB, b), flowsFrom(atA, b)}
 }
 

@@ -51,18 +51,22 @@ func (l *Lab) FanOutWith(f FanOut, meanwhile func()) *Measurement {
 	topic := cmp.Or(f.Topic, "plant/line-3/state")
 	plain := netip.AddrPortFrom(l.Broker().Host4, ProtocolOf(f.Protocol).Port)
 	broker := cmp.Or(f.Broker, plain)
-	publishAt, publishTLS := broker, f.TLS
+	publishAt := broker
+	publishTLS := f.TLS
 	if f.Terminated {
-		publishAt, publishTLS = plain, nil
+		publishAt = plain
+		publishTLS = nil
 	}
 	subs := l.Clients().LAN.StartRole("subscribe", Subscribers{
 		Protocol: f.Protocol, Broker: broker, First: l.Clients().Host4, Count: f.Subscribers, Topic: topic, QoS: f.QoS, TLS: f.TLS,
 	})
 	time.Sleep(500 * time.Millisecond) // Wait for the last ACKs of the subscriptions.
 	sent0, got0 := l.Clients().WANCounters()
-	beside, from := l.Broker(), l.Broker().Host(1)
+	beside := l.Broker()
+	from := l.Broker().Host(1)
 	if f.PublisherAtSite {
-		beside, from = l.Clients(), l.Clients().Host(f.Subscribers)
+		beside = l.Clients()
+		from = l.Clients().Host(f.Subscribers)
 	}
 	pub := beside.LAN.StartRole("publish", Publisher{
 		Protocol: f.Protocol, Broker: publishAt, From: from, Topic: topic, QoS: f.QoS, Rate: f.Rate, For: f.Length, Extend: true, TLS: publishTLS,

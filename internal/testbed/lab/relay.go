@@ -70,7 +70,8 @@ func relay(w Link) (*LinkCounts, error) {
 func (w *Link) forward(name string, from, to int, link netem.Link, c *LinkCounts) {
 	line := netem.NewLine(context.Background(), RandomFor(name), 1<<16)
 	disorder := RandomFor(name + " disorder")
-	buf, began := make([]byte, 1<<16), time.Now()
+	buf := make([]byte, 1<<16)
+	began := time.Now()
 	for {
 		n, err := unix.Read(from, buf)
 		if err != nil {

@@ -101,7 +101,10 @@ func (l *SplitLab) WantFanOuts(fanouts ...FanOut) {
 	const subscribers = 3
 	opened := int(l.Site.SplitStatus().Opened)
 	for _, f := range fanouts {
-		f.PublisherAtSite, f.Subscribers, f.Rate, f.Length = true, subscribers, 10, 2*time.Second
+		f.PublisherAtSite = true
+		f.Subscribers = subscribers
+		f.Rate = 10
+		f.Length = 2 * time.Second
 		l.RunTrial(Trial{FanOut: f}, "split")
 		opened += subscribers + 1
 		l.WantOpened(opened)

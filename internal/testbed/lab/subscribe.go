@@ -58,7 +58,8 @@ func InParallel(n int, f func(i int) error) error {
 }
 
 func subscribe(a Subscribers) ([]check.Log, error) {
-	logs, locks := make([]check.Log, a.Count), make([]sync.Mutex, a.Count)
+	logs := make([]check.Log, a.Count)
+	locks := make([]sync.Mutex, a.Count)
 	err := InParallel(a.Count, func(i int) error {
 		log, mu, from := &logs[i], &locks[i], AddressAfter(a.First, i)
 		log.Name = fmt.Sprintf("subscriber-%s", from)

@@ -42,7 +42,9 @@ func (l *Lab) Compare(trials ...Trial) {
 	l.SetDirectRoutes(true)
 	for i := range trials {
 		f := &trials[i]
-		f.Subscribers, f.Rate, f.Length = 50, 20, 1500*time.Millisecond
+		f.Subscribers = 50
+		f.Rate = 20
+		f.Length = 1500 * time.Millisecond
 		plain[i] = l.RunTrial(*f, "plain")
 	}
 	l.SetDirectRoutes(false)

@@ -45,7 +45,8 @@ func (l *Lab) StartWireGuard() []*Process {
 		device := fmt.Sprintf("wg%d-%d-%d", os.Getpid()%100000, l.id, i)
 		control := "/var/run/wireguard/" + device + ".sock"
 		p := Launch(t, "wireguard-go on "+s.Router.Name, s.Router.Command(program, "-f", device))
-		processes, controls = append(processes, p), append(controls, control)
+		processes = append(processes, p)
+		controls = append(controls, control)
 		t.Cleanup(func() { os.Remove(control) })
 		Eventually(t, HangGuard, func() string {
 			c, err := net.Dial("unix", control) // The file exists before the socket listens.

@@ -15,7 +15,8 @@ import (
 
 const (
 	// A host assigns its ephemeral ports in turn.
-	firstEphemeral, numEphemeral = 32768, 32768
+	firstEphemeral = 32768
+	numEphemeral   = 32768
 
 	defaultReceiveQueue = 1024
 )

@@ -94,7 +94,8 @@ func (c *UDPConn) receive(p Packet) {
 func (c *UDPConn) ReadFrom(b []byte) (int, net.Addr, error) {
 	for {
 		c.mu.Lock()
-		deadline, deadlineChanged := c.readDeadline, c.deadlineChanged
+		deadline := c.readDeadline
+		deadlineChanged := c.deadlineChanged
 		c.mu.Unlock()
 		if err := c.check(deadline); err != nil {
 			return 0, nil, opError("read", c.LocalAddr(), err)

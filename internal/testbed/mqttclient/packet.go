@@ -19,15 +19,21 @@ func Encode(p packets.ControlPacket) []byte {
 // ConnectPacket returns a CONNECT of MQTT 3.1.1.
 func ConnectPacket(id string, cleanSession bool, keepalive time.Duration) []byte {
 	p := packets.NewControlPacket(packets.Connect).(*packets.ConnectPacket)
-	p.ProtocolName, p.ProtocolVersion, p.ClientIdentifier = "MQTT", 4, id
-	p.CleanSession, p.Keepalive = cleanSession, uint16(keepalive.Seconds())
+	p.ProtocolName = "MQTT"
+	p.ProtocolVersion = 4
+	p.ClientIdentifier = id
+	p.CleanSession = cleanSession
+	p.Keepalive = uint16(keepalive.Seconds())
 	return Encode(p)
 }
 
 // PublishPacket returns a PUBLISH at QoS 1.
 func PublishPacket(id uint16, topic string, payload []byte) []byte {
 	p := packets.NewControlPacket(packets.Publish).(*packets.PublishPacket)
-	p.Qos, p.MessageID, p.TopicName, p.Payload = 1, id, topic, payload
+	p.Qos = 1
+	p.MessageID = id
+	p.TopicName = topic
+	p.Payload = payload
 	return Encode(p)
 }
 

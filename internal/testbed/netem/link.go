@@ -48,7 +48,8 @@ func (l Link) TransmissionTime(bytes int) time.Duration {
 // one second, or at least two packets. A rate of zero leaves the link as it is.
 func (l Link) Narrowed(rate int) Link {
 	if rate > 0 {
-		l.Rate, l.Queue = rate, max(rate/8, 3000)
+		l.Rate = rate
+		l.Queue = max(rate/8, 3000)
 	}
 	return l
 }

@@ -62,7 +62,8 @@ func (t *Table) fill(lines []string) error {
 	if len(lines) < 3 {
 		return errors.New("no table with a row follows")
 	}
-	columns, alignments := splitCells(lines[0]), splitCells(lines[1])
+	columns := splitCells(lines[0])
+	alignments := splitCells(lines[1])
 	for i := 2; i < len(lines); i++ {
 		cells := splitCells(lines[i])
 		if len(cells) != len(columns) || len(alignments) != len(columns) {

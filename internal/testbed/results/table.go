@@ -120,7 +120,8 @@ func (t *Table) Publish(page, name string) error {
 	path := filepath.Join(filepath.Dir(page), "data", name+".csv")
 	stored, err := Read(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		stored, err = &Table{}, os.MkdirAll(filepath.Dir(path), 0o755)
+		stored = &Table{}
+		err = os.MkdirAll(filepath.Dir(path), 0o755)
 	}
 	if err != nil {
 		return err

@@ -93,7 +93,8 @@ type Source func() (topic string, body []byte)
 
 // Readings returns the messages of a device. They are the same in every run.
 func (l Load) Readings(device int) Source {
-	random, n := rand.New(rand.NewPCG(uint64(device), 1)), 0
+	random := rand.New(rand.NewPCG(uint64(device), 1))
+	n := 0
 	clock := time.Unix(1_800_000_000, 0).Add(time.Duration(random.Int64N(int64(l.Interval))))
 	temperature := 85 + 10*random.Float64()
 	return func() (string, []byte) {

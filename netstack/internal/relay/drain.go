@@ -31,7 +31,8 @@ func Drain(groups []*Group, deadline time.Time) {
 			return
 		}
 		if progress != before {
-			before, movedAt = progress, time.Now()
+			before = progress
+			movedAt = time.Now()
 		}
 	}
 }

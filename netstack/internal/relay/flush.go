@@ -36,7 +36,8 @@ type Backlog struct {
 // AwaitDelivery implements [Flusher] for a TCP connection. It reads the backlog again when changed has a token, which
 // may be nil, and returns when reset is closed.
 func AwaitDelivery(read func() Backlog, changed, reset <-chan struct{}) {
-	backlog, movedAt := read(), time.Now()
+	backlog := read()
+	movedAt := time.Now()
 	for pause := minFlushPoll; backlog.Bytes > 0 && time.Since(movedAt) < stallTimeout; pause = min(2*pause, maxFlushPoll) {
 		select {
 		case <-time.After(pause):

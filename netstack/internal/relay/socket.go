@@ -132,7 +132,10 @@ func (e *Socket) close(linger int) {
 }
 
 // These arguments of [net.TCPConn.SetLinger] decide what the kernel sends when a socket is closed.
-const lingerReset, lingerClose = 0, -1
+const (
+	lingerReset = 0
+	lingerClose = -1
+)
 
 func (e *Socket) setLinger(linger int) {
 	if c, ok := e.Conn.(interface{ SetLinger(int) error }); ok {

@@ -61,5 +61,6 @@ func (s *SocketStream) releaseChunk() {
 	if s.chunk != nil {
 		s.memory.Put(s.chunk)
 	}
-	s.chunk, s.unread = nil, nil
+	s.chunk = nil
+	s.unread = nil
 }

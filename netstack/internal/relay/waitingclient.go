@@ -9,7 +9,10 @@ import (
 
 // A WaitingClient stops reading once it holds more than maxAhead bytes, or more than tightAhead while memory is tight.
 // The smaller limit still covers a login or a TLS ClientHello.
-const maxAhead, tightAhead = 256 << 10, 4 << 10
+const (
+	maxAhead   = 256 << 10
+	tightAhead = 4 << 10
+)
 
 // A WaitingClient is the [End] for a client that has been accepted before its server has answered.
 //

@@ -101,7 +101,8 @@ func flowOf(h *ip.Header) flow {
 func (a *account) watch(f flow) {
 	a.table.mu.Lock()
 	defer a.table.mu.Unlock()
-	a.flow, a.table.byFlow[f] = f, a
+	a.flow = f
+	a.table.byFlow[f] = a
 }
 
 // attach gives the account its endpoint after the handshake.
@@ -159,7 +160,8 @@ func (a *account) arrive(n int64) bool {
 // The caller holds mu.
 func (a *account) limitBuffer() (size, used int64) {
 	options := a.ep.SocketOptions()
-	size, used = options.GetReceiveBufferSize(), int64(a.queues.received.Load())
+	size = options.GetReceiveBufferSize()
+	used = int64(a.queues.received.Load())
 	a.wanted = max(a.wanted, size)
 	// The buffer never shrinks below its contents. They may be waiting for a missing segment, which must still be
 	// accepted.
@@ -194,7 +196,8 @@ func (a *account) writable() bool {
 	defer a.ep.UnlockUser()
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	unacked, held := a.settle(), a.written.cost
+	unacked := a.settle()
+	held := a.written.cost
 	ok := held < budget.MinShare || held < a.budget.Share() && (unacked < int64(*a.queues.window) || unacked < firstBuffer && !a.budget.Tight())
 	size := int64(math.MaxInt32)
 	if !ok {
@@ -319,7 +322,8 @@ func (a *account) close() {
 	}
 	a.table.mu.Unlock()
 	a.mu.Lock()
-	a.closed, a.collapsedSize = true, 0
+	a.closed = true
+	a.collapsedSize = 0
 	if a.ep == nil {
 		a.keep(0)
 	}

@@ -62,7 +62,8 @@ func (a *account) collapse() {
 		b := make([]byte, queued)
 		w := tcpip.SliceWriter(b)
 		res, err := a.ep.Read(&w, tcpip.ReadOptions{})
-		c.bytes, c.err = append(c.bytes, b[:res.Count]...), err
+		c.bytes = append(c.bytes, b[:res.Count]...)
+		c.err = err
 	}
 	a.fitBuffer()
 }
@@ -138,6 +139,7 @@ func (a *account) stopReading() (wereUnread bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	wereUnread = len(c.bytes) > 0
-	c.bytes, c.err = nil, new(tcpip.ErrConnectionAborted)
+	c.bytes = nil
+	c.err = new(tcpip.ErrConnectionAborted)
 	return wereUnread
 }

@@ -125,7 +125,8 @@ func (s *Stack) listener(addr netip.Addr) *Listener {
 // addPending returns the NIC for a client's connection, or nil if the client is already pending or
 // would exceed a limit.
 func (l *Listener) addPending(f flow, isn uint32, quote []byte) *nic {
-	client, limit := f.remote.Addr(), l.cfg.Pending
+	client := f.remote.Addr()
+	limit := l.cfg.Pending
 	owner := l.cfg.Owner(client)
 	l.mu.Lock()
 	defer l.mu.Unlock()

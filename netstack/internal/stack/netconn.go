@@ -87,7 +87,8 @@ func (c *netConn) read(b []byte) (int, error) {
 // take copies the bytes that have arrived, and records the end of the input. The caller holds readMu.
 func (c *netConn) take(b []byte) (n int) {
 	if c.hasFirst {
-		n, c.hasFirst = copy(b, c.first[:]), false
+		n = copy(b, c.first[:])
+		c.hasFirst = false
 	}
 	if n == len(b) || c.readErr != nil {
 		return n

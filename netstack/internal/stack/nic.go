@@ -83,7 +83,8 @@ type nics struct {
 
 // open creates the main NIC.
 func (t *nics) open(s *stack.Stack, e *endpoint) (err error) {
-	t.stack, t.endpoint = s, e
+	t.stack = s
+	t.endpoint = e
 	t.main, err = t.create(connectionsOfMain)
 	t.hasRoom = []*nic{t.main}
 	return err

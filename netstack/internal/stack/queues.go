@@ -66,7 +66,8 @@ func (f *endpointField[T]) resolve(path ...string) error {
 		if !ok {
 			return fmt.Errorf("%v has no field %s", t, name)
 		}
-		f.index, t = append(f.index, field.Index...), field.Type
+		f.index = append(f.index, field.Index...)
+		t = field.Type
 	}
 	if want := reflect.TypeFor[T](); t != want {
 		return fmt.Errorf("field %v has type %v instead of %v", path, t, want)

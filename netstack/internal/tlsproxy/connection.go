@@ -77,8 +77,11 @@ func (c *Connection) open(ctx context.Context, address string) error {
 	if err != nil {
 		return err
 	}
-	c.socket, c.secured, c.unread = relay.NewSocket(conn), nil, nil
-	c.opened, c.dialTime = time.Now(), time.Since(start)
+	c.socket = relay.NewSocket(conn)
+	c.secured = nil
+	c.unread = nil
+	c.opened = time.Now()
+	c.dialTime = time.Since(start)
 	return nil
 }
 
@@ -160,14 +163,16 @@ func (c *Connection) greet(ctx context.Context, client relay.Stream) {
 // sendInfo passes the server's INFO line, if there is one, to a client that still waits for it.
 func (c *Connection) sendInfo(ctx context.Context, client relay.Stream, info natsinfo.Info) {
 	if info != nil && ctx.Err() == nil {
-		c.greeted, c.pinned = true, info["nonce"] != nil
+		c.greeted = true
+		c.pinned = info["nonce"] != nil
 		_ = client.Send(info.WithoutURLs().Line(true)) // The handshake notices a broken stream.
 	}
 }
 
 // readInfo waits for the server's INFO line until ctx ends. It returns nil if there is none.
 func (c *Connection) readInfo(ctx context.Context) natsinfo.Info {
-	conn, interrupted := c.socket.Conn, make(chan struct{})
+	conn := c.socket.Conn
+	interrupted := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
 		conn.SetReadDeadline(time.Now())
 		close(interrupted)
@@ -291,7 +296,8 @@ func (c *Connection) begin(ctx context.Context, session *Session) (relay.End, er
 		return end, nil
 	}
 	if c.secured != nil { // The greeting has completed the handshake.
-		server.End, end.unread = c.secured, c.unread
+		server.End = c.secured
+		end.unread = c.unread
 		return end, nil
 	}
 	info, err := c.handshake(ctx, client)
@@ -314,7 +320,8 @@ func (c *Connection) handshake(ctx context.Context, client UpstreamClient) (nats
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	raw := natsinfo.NewConn(connOf(c.socket), c.unread)
-	c.secured, c.unread = newTLSSocketEnd(c.socket, raw, cfg), nil
+	c.secured = newTLSSocketEnd(c.socket, raw, cfg)
+	c.unread = nil
 	err = c.secured.conn.HandshakeContext(ctx)
 	return natsinfo.TakeInfo(raw), err
 }

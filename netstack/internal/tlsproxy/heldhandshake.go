@@ -43,7 +43,8 @@ func beginHandshake(ctx context.Context, server *relay.Socket, cfg *tls.Config, 
 		own.ClientSessionCache = interruptingCache{survey, h}
 	}
 	own.VerifyConnection = func(state tls.ConnectionState) error {
-		h.state, h.conn.isHolding = state, true
+		h.state = state
+		h.conn.isHolding = true
 		if cfg.VerifyConnection == nil {
 			return nil
 		}
@@ -167,7 +168,9 @@ func (c *heldConn) Read(b []byte) (int, error) {
 
 func (c *heldConn) release() error {
 	held := c.held
-	c.isHolding, c.held, c.pause = false, nil, nil
+	c.isHolding = false
+	c.held = nil
+	c.pause = nil
 	if len(held) == 0 {
 		return nil
 	}

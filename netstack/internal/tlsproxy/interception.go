@@ -195,7 +195,8 @@ func (p *interceptor) redial(ctx context.Context) error {
 	p.server.Reset()
 	conn, err := p.Dial(ctx)
 	if err == nil {
-		p.server, p.hasRedialled = relay.NewSocket(conn), true
+		p.server = relay.NewSocket(conn)
+		p.hasRedialled = true
 	}
 	return err
 }

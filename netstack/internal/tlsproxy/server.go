@@ -124,7 +124,8 @@ func (s *Server) handshake(ctx context.Context, cfg *tls.Config, raw *streamConn
 		return nil, err
 	}
 	session.recordLimit = tlshello.RecordLimit(raw.flight)
-	raw.handshaking, raw.flight = false, nil
+	raw.handshaking = false
+	raw.flight = nil
 	if !s.cfg.Proxy {
 		return session, nil
 	}

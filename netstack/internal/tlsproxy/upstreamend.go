@@ -131,7 +131,8 @@ func (e *tlsSocketEnd) readFirst() error {
 	if e.hasFirst {
 		return nil
 	}
-	e.transport.paused, e.transport.isRelaying = false, true
+	e.transport.paused = false
+	e.transport.isRelaying = true
 	_, err := io.ReadFull(e.conn, e.first[:])
 	e.hasFirst = err == nil
 	return err

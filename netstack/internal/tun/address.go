@@ -93,7 +93,8 @@ func (t *Interface) addLocalAddress(a netip.Addr) error {
 	if a.Is4() {
 		address.Scope = unix.RT_SCOPE_HOST
 	} else {
-		address.ValidLft, address.PreferedLft = math.MaxInt32, 0
+		address.ValidLft = math.MaxInt32
+		address.PreferedLft = 0
 	}
 	return t.putAddress(p, address)
 }

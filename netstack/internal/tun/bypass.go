@@ -67,7 +67,8 @@ func (b bypass) apply(exemptions []Exemption, isHostRoute func(route) bool) erro
 func (b bypass) setRoutes(listed, wanted []route) (first error) {
 	missing := make(map[route]bool, len(wanted))
 	for i := range wanted {
-		wanted[i].table, wanted[i].protocol = b.table, fallbackProtocol
+		wanted[i].table = b.table
+		wanted[i].protocol = fallbackProtocol
 		missing[wanted[i]] = true
 	}
 

@@ -115,7 +115,8 @@ func (s steered) with(direct directRules, server netip.AddrPort) steered {
 	s.rules = slices.DeleteFunc(slices.Clone(s.rules), func(r steeringRule) bool { return r.action != actionSteer })
 
 	add := func(r steeringRule) {
-		r.table, r.to = s.route.table, server.Addr()
+		r.table = s.route.table
+		r.to = server.Addr()
 		s.rules = append(s.rules, r)
 	}
 	only := func(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, a.BitLen()) }

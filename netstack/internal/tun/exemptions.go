@@ -38,7 +38,10 @@ type exemptions struct {
 
 // Beyond maxCovered the oldest exemption is forgotten, and beyond maxDormant all dormant ones are.
 // A forgotten exemption returns when its peer is dialed again.
-const maxCovered, maxDormant = 256, 1 << 16
+const (
+	maxCovered = 256
+	maxDormant = 1 << 16
+)
 
 // Exempt makes packets follow the host's own routes even if a present or future route of the
 // interface contains their destination. [Interface.Faults] reports a failure.

@@ -172,7 +172,8 @@ func (p *policy) flows(af int) (flows []flow) {
 			hosts := samples(clients)
 			i := slices.IndexFunc(hosts, func(a netip.Addr) bool { return !p.local.Contains(a) })
 			if i >= 0 && family(hosts[i]) == af {
-				f.from, f.in = hosts[i], r.link
+				f.from = hosts[i]
+				f.in = r.link
 				add(f)
 			}
 		}
@@ -245,7 +246,8 @@ func isDiscard(err error) bool {
 
 // fix returns the command that sends a prefix to the main table ahead of all foreign rules.
 func (p *policy) fix(prefix netip.Prefix) string {
-	ip, first := "ip", bypassPriority
+	ip := "ip"
+	first := bypassPriority
 	if prefix.Addr().Is6() {
 		ip = "ip -6"
 	}

@@ -44,7 +44,8 @@ func (w *policyWatch) close() {
 	if w.handle != nil {
 		w.handle.Close()
 	}
-	w.kernel, w.handle = nil, nil
+	w.kernel = nil
+	w.handle = nil
 }
 
 // current returns the description of the detours, or "" if there are none.

@@ -43,7 +43,8 @@ func (s *splitter) load(read []byte) bool {
 
 	if kind == unix.VIRTIO_NET_HDR_GSO_NONE {
 		if flags&unix.VIRTIO_NET_HDR_F_NEEDS_CSUM != 0 {
-			start, at := field(6), field(8)
+			start := field(6)
+			at := field(8)
 			if start+at+checksum.Size > len(p) {
 				return false
 			}
@@ -111,7 +112,8 @@ func (s *splitter) next(dst []byte) int {
 		addresses = p[8:ip.MinIPv6]
 	}
 
-	segment, at := p[s.ip.Len:], udpChecksumAt
+	segment := p[s.ip.Len:]
+	at := udpChecksumAt
 	if s.ip.Proto == ip.UDP {
 		header.UDP(segment).SetLength(uint16(len(segment)))
 	} else {

@@ -129,7 +129,8 @@ func (t *Interface) planSteering(server netip.AddrPort, sources []netip.Prefix, 
 
 // applySteering makes the kernel's rules and routes match those that are wanted, and returns the first error.
 func (t *Interface) applySteering() (first error) {
-	wanted, routes := map[steeringRule]bool{}, map[netip.Prefix]route{}
+	wanted := map[steeringRule]bool{}
+	routes := map[netip.Prefix]route{}
 	for _, s := range t.steered {
 		routes[s.route.prefix] = s.route
 		for _, r := range s.rules {
@@ -208,7 +209,8 @@ func (t *Interface) inspectSteering() (faults []Fault, err error) {
 	}
 
 	rules = slices.DeleteFunc(rules, func(r steeringRule) bool { return r.table != t.steeringTable() })
-	wanted, intact := map[steeringRule]bool{}, true
+	wanted := map[steeringRule]bool{}
+	intact := true
 	for _, s := range t.steered {
 		intact = intact && slices.ContainsFunc(routes, func(r route) bool { return r.table == s.route.table && r.prefix == s.route.prefix })
 		for _, r := range s.rules {

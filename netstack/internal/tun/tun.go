@@ -149,7 +149,8 @@ func (cfg *Config) check() error {
 		cfg.MTU = packet.DefaultMTU
 	}
 
-	least, why := minMTU, ""
+	least := minMTU
+	why := ""
 	for i, a := range cfg.Addresses {
 		isUsable := a.IsValid() && !a.Addr().Is4In6() && a.Addr().Zone() == "" &&
 			!a.Addr().IsUnspecified() && !a.Addr().IsMulticast() && !a.Addr().IsLoopback()
@@ -160,7 +161,8 @@ func (cfg *Config) check() error {
 			return fmt.Errorf("TUN interface: address %s is listed twice: %w: remove one", a, ErrAddress)
 		}
 		if a.Addr().Is6() {
-			least, why = packet.MinMTU6, ", as IPv6 requires"
+			least = packet.MinMTU6
+			why = ", as IPv6 requires"
 		}
 	}
 
@@ -388,7 +390,8 @@ func (t *Interface) Close() error {
 	}
 
 	// The kernel does not remove policy rules together with the interface.
-	t.exempt.listeners, t.exempt.covered = nil, nil
+	t.exempt.listeners = nil
+	t.exempt.covered = nil
 	t.updateBypass()
 	if t.steeringRoutes != nil {
 		_, _ = t.removeSteeringRules(nil) // A rule that stays is harmless, and the next start removes it.

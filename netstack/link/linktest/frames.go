@@ -211,7 +211,8 @@ func testWriteBorrows(t *testing.T, k Kind) {
 	p := r.guest()
 	var frames, want [][]byte
 	for i := range 8 {
-		frames, want = append(frames, numbered(i, 60+i)), append(want, numbered(i, 60+i))
+		frames = append(frames, numbered(i, 60+i))
+		want = append(want, numbered(i, 60+i))
 	}
 	r.write(frames...)
 	for i, f := range frames {

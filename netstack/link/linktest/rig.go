@@ -54,7 +54,8 @@ func (r *rig) open() {
 	if err != nil {
 		r.t.Fatalf("open: %v", err)
 	}
-	r.link, r.frames = l, make(chan []byte, backlog)
+	r.link = l
+	r.frames = make(chan []byte, backlog)
 	go r.read(l, r.frames)
 }
 
@@ -194,7 +195,8 @@ func (r *rig) exchange(p *peer, i int) {
 // whose first frames may be lost because the link is not up yet.
 func (r *rig) reach(p *peer) {
 	r.t.Helper()
-	probe, before := numbered(1<<21, 60), r.link.Status().Received
+	probe := numbered(1<<21, 60)
+	before := r.link.Status().Received
 	r.status("guest heard", func(s link.Status) bool {
 		if s.Received > before {
 			return true
@@ -290,7 +292,8 @@ func within(t testing.TB, what string, f func()) {
 
 // noLeaks fails the test if it leaves goroutines or descriptors behind. Call it first.
 func noLeaks(t *testing.T) {
-	routines, files := len(goroutines()), descriptors(t)
+	routines := len(goroutines())
+	files := descriptors(t)
 	t.Cleanup(func() {
 		for deadline := time.Now().Add(timeout); ; time.Sleep(10 * time.Millisecond) {
 			now := goroutines()

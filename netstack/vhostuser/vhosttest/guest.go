@@ -81,7 +81,11 @@ func Start(path string, o Options) (*Guest, error) {
 // boot allocates the guest's memory, eventfds and rings, and creates the socket if the hypervisor listens.
 func (g *Guest) boot() (err error) {
 	slots := g.slots()
-	const page, rest = 4096, 1 << 20 // rest is the space for the rings and the indirect descriptor tables.
+	// rest is the space for the rings and the indirect descriptor tables.
+	const (
+		page = 4096
+		rest = 1 << 20
+	)
 	size := (g.options.Size*(slots[0]+slots[1]) + rest) &^ (page - 1)
 	if g.Memory, err = virtiotest.NewMemory(rest, size); err != nil { // Use two regions, like a machine with a hole below 4 GiB.
 		return err
@@ -110,7 +114,8 @@ func (g *Guest) boot() (err error) {
 // long.
 func (g *Guest) slots() (slots [2]int) {
 	const frame = virtio.NetHeaderLen + link.MaxFrame + 1
-	slots[Transmit], slots[Receive] = frame, frame
+	slots[Transmit] = frame
+	slots[Receive] = frame
 	if g.features&virtio.FeatureMergeable != 0 {
 		slots[Receive] = mergeSlot
 	}
@@ -235,7 +240,8 @@ func (g *Guest) connect() (*FrontEnd, error) {
 func (g *Guest) setFrontEnd(f *FrontEnd) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.frontEnd, g.ready = f, false
+	g.frontEnd = f
+	g.ready = false
 	if g.killed {
 		return net.ErrClosed
 	}

@@ -70,7 +70,9 @@ func (r Ring) NewDriver(slot int) (*Driver, error) {
 
 // StartAt sets both indexes of a ring that neither side has used yet.
 func (d *Driver) StartAt(index uint16) {
-	d.avail, d.published, d.used = index, index, index
+	d.avail = index
+	d.published = index
+	d.used = index
 	d.SetAvailIndex(index)
 	d.SetUsedIndex(index)
 	d.SetUsedEvent(index)
@@ -105,7 +107,8 @@ func (d *Driver) add(n int, flags uint16, size func(i int) int, fill func(i int,
 		d.next[id], d.sizes[id] = id, size(i)
 		if i < n-1 {
 			desc.Flags |= Next
-			desc.Next, d.next[id] = heads[i+1], heads[i+1]
+			desc.Next = heads[i+1]
+			d.next[id] = heads[i+1]
 		}
 		fill(i, desc.Addr)
 		d.SetDescriptor(int(id), desc)
@@ -121,7 +124,8 @@ func (d *Driver) addIndirect(n int, flags uint16, size func(i int) int, fill fun
 	}
 	id := d.free[len(d.free)-1]
 	d.free = d.free[:len(d.free)-1]
-	table, total := d.tables+uint64(id)*MaxParts*DescLen, 0
+	table := d.tables + uint64(id)*MaxParts*DescLen
+	total := 0
 	for i := range n {
 		desc := Descriptor{Addr: d.slotAt(id) + uint64(total), Len: uint32(size(i)), Flags: flags}
 		if i < n-1 {
@@ -133,7 +137,8 @@ func (d *Driver) addIndirect(n int, flags uint16, size func(i int) int, fill fun
 		fill(i, desc.Addr)
 		desc.Put(d.Memory, table+uint64(i)*DescLen)
 	}
-	d.next[id], d.sizes[id] = id, total
+	d.next[id] = id
+	d.sizes[id] = total
 	d.SetDescriptor(int(id), Descriptor{Addr: table, Len: uint32(n * DescLen), Flags: Indirect})
 	d.offer(id)
 	return true

@@ -135,7 +135,8 @@ func (m *Memory) Write(guest uint64, p []byte) {
 		if n == 0 {
 			return
 		}
-		p, guest = p[n:], guest+uint64(n)
+		p = p[n:]
+		guest = guest + uint64(n)
 	}
 }
 
@@ -147,7 +148,8 @@ func (m *Memory) AppendRead(dst []byte, guest uint64, n int) []byte {
 			break
 		}
 		dst = append(dst, b...)
-		guest, n = guest+uint64(len(b)), n-len(b)
+		guest = guest + uint64(len(b))
+		n = n - len(b)
 	}
 	return dst
 }
@@ -161,6 +163,8 @@ func (m *Memory) Close() error {
 	for _, f := range m.files {
 		errs = append(errs, f.Close())
 	}
-	m.regions, m.maps, m.files = nil, nil, nil
+	m.regions = nil
+	m.maps = nil
+	m.files = nil
 	return errors.Join(errs...)
 }

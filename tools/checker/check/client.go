@@ -115,7 +115,10 @@ func (c *client) updateLog(change func(*Log)) {
 // deliver records a received message and its stream position, if any. The body
 // is borrowed for the call.
 func (c *client) deliver(body []byte, cursor string) {
-	c.updateLog(func(l *Log) { l.Events, c.cursor = append(l.Events, NewEvent(body)), cursor })
+	c.updateLog(func(l *Log) {
+		l.Events = append(l.Events, NewEvent(body))
+		c.cursor = cursor
+	})
 }
 
 // position returns the stream position of the last delivery, or "" before the

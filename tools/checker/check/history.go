@@ -55,7 +55,8 @@ func (h History) messages() map[uint64]*message {
 // Recovery is complete when every subscriber has received a message from every
 // publisher. The result is false if that never happened.
 func (h History) MovedAgain(t time.Time) (time.Duration, bool) {
-	sent, since := h.messages(), t.UnixNano()
+	sent := h.messages()
+	since := t.UnixNano()
 	var longest time.Duration
 	for _, s := range h.Subscribers {
 		heard := map[int]bool{}
@@ -89,7 +90,8 @@ func (h History) Report() *Report {
 	last := map[*message]time.Duration{}
 	for _, s := range h.Subscribers {
 		c := Counts{Received: len(s.Events), Lost: r.Sent - r.InDoubt, Reconnects: len(s.Breaks)}
-		seen, newest := map[*message]bool{}, make([]int, len(h.Publishers))
+		seen := map[*message]bool{}
+		newest := make([]int, len(h.Publishers))
 		for i, e := range s.Events {
 			if i > 0 {
 				r.Pause = max(r.Pause, time.Duration(e.At-s.Events[i-1].At))
@@ -109,9 +111,11 @@ func (h History) Report() *Report {
 			default:
 				c.Lost--
 			}
-			seen[m], newest[m.publisher] = true, max(newest[m.publisher], m.seq)
+			seen[m] = true
+			newest[m.publisher] = max(newest[m.publisher], m.seq)
 			took := time.Duration(e.At - m.at)
-			all, last[m] = append(all, took), max(last[m], took)
+			all = append(all, took)
+			last[m] = max(last[m], took)
 		}
 		r.add(c)
 		r.Subscribers = append(r.Subscribers, Subscriber{s.Name, c, s.Breaks})

@@ -56,7 +56,8 @@ func Start(c Config, w Way) (*Run, error) {
 	}
 	ctx, stop := context.WithCancelCause(context.Background())
 	r := &Run{config: c, protocol: p, topic: "check" + rand.Text()[:8], stop: stop}
-	r.publishers, r.subscribers = r.newClients("p", w.Publishers), r.newClients("s", w.Subscribers)
+	r.publishers = r.newClients("p", w.Publishers)
+	r.subscribers = r.newClients("s", w.Subscribers)
 	defer time.AfterFunc(connectTimeout, func() { stop(context.DeadlineExceeded) }).Stop()
 	// One subscriber connects first and creates the stream, if the protocol uses
 	// one. nats-server 2.9 crashes on a request for a stream that it is still
@@ -82,9 +83,11 @@ func (r *Run) launch(ctx context.Context, clients []*client) error {
 	var all errgroup.Group
 	all.SetLimit(maxConnecting)
 	for _, c := range clients {
-		subscriber, work := true, listen
+		subscriber := true
+		work := listen
 		if slices.Contains(r.publishers, c) {
-			subscriber, work = false, c.send
+			subscriber = false
+			work = c.send
 		}
 		all.Go(func() error {
 			first := make(chan error)
@@ -142,7 +145,8 @@ func (c *client) sendNext(ctx context.Context, s session) error {
 		seq := len(l.Events)
 		body = fmt.Appendf(nil, `{"publisher":%q,"seq":%d,"sent":%d,"state":"running","padding":"%s"}`,
 			l.Name, seq, time.Now().UnixNano(), padding[:c.run.config.Padding])
-		l.Events, l.InDoubt = append(l.Events, NewEvent(body)), append(l.InDoubt, seq)
+		l.Events = append(l.Events, NewEvent(body))
+		l.InDoubt = append(l.InDoubt, seq)
 	})
 	if err := s.publish(ctx, body); err != nil {
 		return err

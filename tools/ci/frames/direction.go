@@ -50,28 +50,39 @@ func (w *directions) of(packet []byte) direction {
 	case from != to && from, !syn && from == to && e[0].port < e[1].port:
 		d = down
 	}
-	w.known[reverse], w.known[e] = 1-d, d
+	w.known[reverse] = 1 - d
+	w.known[e] = d
 	return d
 }
 
 // parse returns a packet's endpoints and whether it opens a TCP connection. The
 // ports are zero for fragments and for protocols other than TCP and UDP.
 func parse(p []byte) (e ends, syn bool) {
-	const protoTCP, protoUDP, flagsSYN = 6, 17, 0x12
-	at, proto := 0, byte(0)
+	const (
+		protoTCP = 6
+		protoUDP = 17
+		flagsSYN = 0x12
+	)
+	at := 0
+	proto := byte(0)
 	switch {
 	case len(p) >= 40 && p[0]>>4 == 6:
-		e[0].address, e[1].address = string(p[8:24]), string(p[24:40])
-		at, proto = 40, p[6]
+		e[0].address = string(p[8:24])
+		e[1].address = string(p[24:40])
+		at = 40
+		proto = p[6]
 	case len(p) >= 20 && p[0]>>4 == 4:
-		e[0].address, e[1].address = string(p[12:16]), string(p[16:20])
+		e[0].address = string(p[12:16])
+		e[1].address = string(p[16:20])
 		if binary.BigEndian.Uint16(p[6:])&0x3fff == 0 {
-			at, proto = int(p[0]&15)*4, p[9]
+			at = int(p[0]&15) * 4
+			proto = p[9]
 		}
 	}
 	if proto != protoTCP && proto != protoUDP || len(p) < at+14 {
 		return e, false
 	}
-	e[0].port, e[1].port = binary.BigEndian.Uint16(p[at:]), binary.BigEndian.Uint16(p[at+2:])
+	e[0].port = binary.BigEndian.Uint16(p[at:])
+	e[1].port = binary.BigEndian.Uint16(p[at+2:])
 	return e, proto == protoTCP && p[at+13]&flagsSYN == 2
 }

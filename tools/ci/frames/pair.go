@@ -28,7 +28,9 @@ var configurations = []struct {
 	{"some", limits(64, 32, 64<<10)}, // These limits cause evictions in large captures.
 	{"few", limits(8, 8, 4<<10)},     // These limits cause evictions in all but the smallest.
 	{"slow", func(c *aggregate.Config) {
-		c.Window, c.AckWait, c.MaxIdle = 20*time.Millisecond, 100*time.Millisecond, time.Second
+		c.Window = 20 * time.Millisecond
+		c.AckWait = 100 * time.Millisecond
+		c.MaxIdle = time.Second
 	}},
 	{"content", func(c *aggregate.Config) { c.Similarity = aggregate.ByContent }},
 }
@@ -84,11 +86,13 @@ func (p *pair) add(at time.Duration, d direction, packet []byte) error {
 // set, it also sends those due exactly at that time.
 func (p *pair) advance(at time.Duration, inclusive bool) error {
 	for {
-		d, next := -1, at
+		d := -1
+		next := at
 		for i := range p.ends {
 			due, _, ok := p.ends[i].Merger.Deadline()
 			if ok && (due < next || inclusive && due <= next && d < 0) {
-				d, next = i, due
+				d = i
+				next = due
 			}
 		}
 		if d < 0 {
@@ -167,7 +171,8 @@ func replay(out io.Writer, path, name string) error {
 			break
 		}
 		if packet.Skip == pcap.SkipNone {
-			at, d := clock.At(packet.Time), flows.of(packet.Data)
+			at := clock.At(packet.Time)
+			d := flows.of(packet.Data)
 			each(func(p *pair) error { return p.add(at, d, packet.Data) })
 		}
 	}

@@ -22,7 +22,8 @@ func vectors(out io.Writer, dir string) error {
 		}
 		text, err := os.ReadFile(path)
 		for _, block := range bytes.Split(text, []byte("\n\n")) {
-			name, hex := field(block, "name: "), field(block, "hex:")
+			name := field(block, "name: ")
+			hex := field(block, "hex:")
 			if len(name) == 1 && len(hex) > 0 {
 				lines = append(lines, fmt.Sprintf("vector\t%s\t%s\n", name[0], strings.Join(hex, " ")))
 			}

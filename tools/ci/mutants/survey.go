@@ -59,8 +59,10 @@ func runSurvey(patterns []string, o surveyOptions, out io.Writer) error {
 	if err := s.prepare(patterns); err != nil {
 		return err
 	}
-	tested, survived := map[string]int{}, map[string]int{}
-	chosen, survivors := s.choose(o), 0
+	tested := map[string]int{}
+	survived := map[string]int{}
+	chosen := s.choose(o)
+	survivors := 0
 	for _, i := range chosen {
 		isCaught, err := s.test(i)
 		if err != nil {
@@ -103,7 +105,8 @@ func (s *survey) prepare(patterns []string) error {
 	sources := map[string][]byte{}
 	for line := range strings.Lines(string(listed)) {
 		words := strings.Fields(line)
-		name, pkg := words[0], strings.TrimPrefix(words[1], "/")
+		name := words[0]
+		pkg := strings.TrimPrefix(words[1], "/")
 		packages = append(packages, pkg)
 		for _, file := range words[2:] {
 			file = path.Join(pkg, file)

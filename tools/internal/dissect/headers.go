@@ -24,7 +24,8 @@ func Headers(packet []byte) (found []Layer, payload []byte) {
 		}
 		l := Layer{Name: kind.String()}
 		n, more := describeHeader(&l, header)
-		l.Data, packet = packet[:n], packet[n:]
+		l.Data = packet[:n]
+		packet = packet[n:]
 		found = append(found, l)
 		if !more {
 			break
@@ -92,9 +93,11 @@ func describeHeader(l *Layer, header gopacket.DecodingLayer) (n int, more bool) 
 		l.Summary = fmt.Sprintf("%d > %d", h.SrcPort, h.DstPort)
 		n = len(h.Contents)
 	case *layers.ICMPv4:
-		l.Summary, n = h.TypeCode.String(), len(h.Contents)
+		l.Summary = h.TypeCode.String()
+		n = len(h.Contents)
 	case *layers.ICMPv6:
-		l.Summary, n = h.TypeCode.String(), len(h.Contents)
+		l.Summary = h.TypeCode.String()
+		n = len(h.Contents)
 	}
 	return n, false
 }

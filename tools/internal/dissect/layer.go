@@ -56,7 +56,8 @@ func Differing(a, b []byte, protocol string) (names []string) {
 		layers, payload := Headers(packet)
 		return append(layers, Messages(protocol, payload, nil)...)
 	}
-	own, other := all(a), all(b)
+	own := all(a)
+	other := all(b)
 	for i := range max(len(own), len(other)) {
 		if i == len(own) {
 			return appendNew(names, other[i].Name)

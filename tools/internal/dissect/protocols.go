@@ -200,7 +200,8 @@ func zmtpOf(subscriber bool) decoder {
 		}
 		body := l.Frames[0]
 		if len(l.Frames) > 1 {
-			m.Topic, body = body.Bytes(data), l.Frames[1]
+			m.Topic = body.Bytes(data)
+			body = l.Frames[1]
 		}
 		m.setBody(body.Off, l.Length-body.Off)
 		return m, err

@@ -71,7 +71,8 @@ func (*Describer) Sending(*parsers.Segment, []byte, []parsers.Span, bool) {}
 
 // Received implements aggregate.Observer.
 func (d *Describer) Received(a *codec.Arrival, _ float64) {
-	g, seg := a.Group, &a.Segment
+	g := a.Group
+	seg := &a.Segment
 	if a.Member == 0 {
 		r := received{kind: g.Kind, key: seg.Key, flags: g.Flags, opened: g.Opened, keyBytes: len(g.Secrets)}
 		for i := range g.Spans {
@@ -128,7 +129,8 @@ func (d *Describer) Describe(at time.Duration, direction replay.Direction, why a
 	} else {
 		o.Rounding = rest
 	}
-	d.trace, d.received = frametrace.Frame{}, nil
+	d.trace = frametrace.Frame{}
+	d.received = nil
 	return f
 }
 

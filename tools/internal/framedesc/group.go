@@ -30,7 +30,9 @@ var (
 
 // group describes the i-th group of the current frame.
 func (d *Describer) group(i int, costs *meter) Group {
-	r, t, advice := &d.received[i], &d.trace.Groups[i], d.trace.Advice[i]
+	r := &d.received[i]
+	t := &d.trace.Groups[i]
+	advice := d.trace.Advice[i]
 	before := costs.shown
 	g := Group{
 		Packets: r.packets, BytesIn: r.bytes,
@@ -45,7 +47,8 @@ func (d *Describer) group(i int, costs *meter) Group {
 	}
 	for k, s := range t.Spans {
 		m := d.message(&advice[k], r.bodies[k], r.guesses[k])
-		m.Cost, m.Coding = costs.add(s.Cost), codings[s.Coding]
+		m.Cost = costs.add(s.Cost)
+		m.Coding = codings[s.Coding]
 		m.BodyCost = min(costs.body(&s, &advice[k], m.Bytes), m.Cost)
 		g.Messages[k] = m
 	}

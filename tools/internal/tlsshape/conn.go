@@ -13,11 +13,16 @@ type End int
 const Client, Server End = 0, 1
 
 // These are the sizes of MQTT's control packets. An acknowledgement of MQTT 5 can have a reason and empty properties.
-const PingSize, ackSize, MaxAckSize = 2, 4, 6
+const (
+	PingSize   = 2
+	ackSize    = 4
+	MaxAckSize = 6
+)
 
 const (
 	// These are what TLS 1.2 adds to a record with ChaCha20-Poly1305, and with AES-GCM.
-	overheadChaCha, overheadGCM = 16, 8 + 16
+	overheadChaCha = 16
+	overheadGCM    = 8 + 16
 	// minTicket is smaller than the NewSessionTicket messages of TLS 1.3, and larger than a usual CONNACK.
 	minTicket = 50
 	// maxTickets is the most that common servers send after a handshake.
@@ -76,7 +81,8 @@ func (c *Conn) Handshake() (hasEnded, isFull bool) {
 // borrowed for the call, and the result until the next call.
 func (c *Conn) Add(from End, gap int, payload []byte) []Write {
 	reader := &c.readers[from]
-	c.records, c.writes = reader.read(reader.skip(c.records[:0], gap), payload), c.writes[:0]
+	c.records = reader.read(reader.skip(c.records[:0], gap), payload)
+	c.writes = c.writes[:0]
 	for _, r := range c.records {
 		if c.followHandshake(from, r) || r.kind != typeData {
 			continue
@@ -84,7 +90,8 @@ func (c *Conn) Add(from End, gap int, payload []byte) []Write {
 		w := Write{Size: r.length - c.overhead, length: r.length}
 		switch {
 		case c.phase == awaitingConnect && from == Client:
-			c.phase, w.IsLogin = awaitingConnack, true
+			c.phase = awaitingConnack
+			w.IsLogin = true
 		case c.phase == awaitingConnect: // The server's records are session tickets.
 			continue
 		case c.phase == awaitingConnack && from == Server:
@@ -92,7 +99,8 @@ func (c *Conn) Add(from End, gap int, payload []byte) []Write {
 				c.tickets++
 				continue
 			}
-			c.phase, w.IsLogin = loggedIn, true
+			c.phase = loggedIn
+			w.IsLogin = true
 		}
 		c.writes = append(c.writes, w)
 	}

@@ -6,7 +6,8 @@ const (
 	overhead13 = 1 + 16
 	// finished12 is the size of a Finished message in TLS 1.2, and maxFinished12 is its longest record, which has an IV,
 	// a block of padding and an HMAC-SHA384.
-	finished12, maxFinished12 = 4 + 12, 4 + 12 + 16 + 16 + 48
+	finished12    = 4 + 12
+	maxFinished12 = 4 + 12 + 16 + 16 + 48
 	// minCertificate is smaller than any Certificate message, and larger than the other messages of a resumed handshake.
 	minCertificate = 200
 	// maxClientFlight counts Certificate, CertificateVerify and Finished.
@@ -44,7 +45,8 @@ func (h *handshake) add(from End, r record) bool {
 		h.changedCipher[from] = true
 	case r.kind == typeHandshake && from == Client && h.changedCipher[Client] && r.length > finished12 && r.length <= maxFinished12:
 		// In TLS 1.2, the server finishes first only if it resumes a session (RFC 5246 section 7.3).
-		h.isFull, h.overhead = !h.changedCipher[Server], r.length-finished12
+		h.isFull = !h.changedCipher[Server]
+		h.overhead = r.length - finished12
 	case r.kind == typeData && from == Server:
 		h.addFromServer(r)
 	case r.kind == typeData && h.serverReplied: // The client has put its whole flight into one record, or has padded it.

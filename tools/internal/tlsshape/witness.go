@@ -4,13 +4,15 @@ import "time"
 
 const (
 	// replyTime is how long a host may take to answer, and closeTime how long before a FIN its last records may be.
-	replyTime, closeTime = 4 * time.Second, time.Second
+	replyTime = 4 * time.Second
+	closeTime = time.Second
 	// maxHeartbeat is the size of AMQP's heartbeat, and of a PINGREQ in a WebSocket frame. Those of STOMP and NATS are shorter.
 	maxHeartbeat = 8
 	// maskSize is what a client's WebSocket frame has more than a server's (RFC 6455 section 5.2).
 	maskSize = 4
 	// Loss and a capture's gaps cause some misfits. One is allowed for so many fits, or for so many writes.
-	fitsPerMisfit, writesPerMisfit = 4, 10
+	fitsPerMisfit   = 4
+	writesPerMisfit = 10
 )
 
 // Evidence counts the writes on the connections to one server.
@@ -63,10 +65,12 @@ func (w *Witness) Add(at time.Duration, from End, gap int, payload []byte) {
 
 // judge returns the evidence that a write adds.
 func (w *Witness) judge(at time.Duration, from End, write Write) Evidence {
-	fit, misfit := Evidence{fits: 1}, Evidence{misfits: 1}
+	fit := Evidence{fits: 1}
+	misfit := Evidence{misfits: 1}
 	isAnswer := w.lastFrom != from && at < w.lastAt+replyTime
 	// The previous size is calculated again, because this write may have corrected the overhead.
-	size, lastSize := write.Size, w.last.length-write.length+write.Size
+	size := write.Size
+	lastSize := w.last.length - write.length + write.Size
 	switch {
 	case size <= 0 || size > maxHeartbeat:
 	case size < PingSize:
@@ -114,7 +118,9 @@ func (w *Witness) remember(at time.Duration, from End, write Write, found Eviden
 	case write.Size > maxHeartbeat || at < w.answerBy[from]: // At QoS 2, an acknowledgement is answered too.
 		w.answerBy[1-from] = at + replyTime
 	}
-	w.last, w.lastFrom, w.lastAt = write, from, at
+	w.last = write
+	w.lastFrom = from
+	w.lastAt = at
 }
 
 // Close takes the connection's first FIN or RST. The Witness must not be used afterwards.

@@ -144,7 +144,8 @@ func (c *conn) transmit(from *endpoint, data []byte, mode ackMode, arrived func(
 // send builds one segment, which leaves its sender after the delay in queued.
 // It calls arrived once the receiver's TCP has processed the segment.
 func (c *conn) send(from *endpoint, flags uint16, payload []byte, queued time.Duration, arrived func()) {
-	s, to := c.sim, c.peer(from)
+	s := c.sim
+	to := c.peer(from)
 	tsVal := from.tsOffset + from.host.clock(s.now)
 	options := c.options(from, flags, tsVal)
 	seg := segment{
@@ -178,7 +179,8 @@ func (c *conn) send(from *endpoint, flags uint16, payload []byte, queued time.Du
 	}
 	s.capture(captured, appendSegment(s.buffer(), &seg, payload))
 	s.at(delivered, func() {
-		to.received, to.tsRecent = upTo, tsVal
+		to.received = upTo
+		to.tsRecent = tsVal
 		arrived()
 	})
 }
@@ -202,7 +204,8 @@ func (c *conn) scheduleAck(e *endpoint, mode ackMode) {
 	if e.ackDue && e.ackAt <= at {
 		return
 	}
-	e.ackDue, e.ackAt = true, at
+	e.ackDue = true
+	e.ackAt = at
 	e.ackTimer++
 	timer := e.ackTimer
 	s.at(at, func() {

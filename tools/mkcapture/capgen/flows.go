@@ -56,10 +56,16 @@ func (s *FlowStream) Next() (time.Duration, []byte) {
 	tsVal, tsEcr := uint32(down>>32)+clock, uint32(up>>32)+s.lastAck()
 	payload := s.message
 	if s.ack {
-		seg.ip.src, seg.ip.dst, seg.ip.ttl = client, s.broker, 62
-		seg.ip.id, seg.ip.label = uint16(key>>32)+uint16(s.round), uint32(key>>40)&0xfffff
+		seg.ip.src = client
+		seg.ip.dst = s.broker
+		seg.ip.ttl = 62
+		seg.ip.id = uint16(key>>32) + uint16(s.round)
+		seg.ip.label = uint32(key>>40) & 0xfffff
 		seg.srcPort, seg.dstPort = port, brokerPort
-		seg.seq, seg.ack, seg.flags, seg.window = uint32(up), uint32(down)+s.sent+size, flagACK, 63
+		seg.seq = uint32(up)
+		seg.ack = uint32(down) + s.sent + size
+		seg.flags = flagACK
+		seg.window = 63
 		tsVal, tsEcr = uint32(up>>32)+clock, tsVal
 		payload = nil
 	}
@@ -123,7 +129,8 @@ func flowAddr(flow int, ipv6 bool) netip.Addr {
 // runFlows runs the Flows workload, with cfg.Messages rounds over cfg.Clients flows.
 func runFlows(cfg Config, emit emitFunc) error {
 	s := NewFlows(cfg.Clients, cfg.Seed)
-	s.ipv6, s.broker = cfg.IPv6, brokerAddr(cfg.IPv6)
+	s.ipv6 = cfg.IPv6
+	s.broker = brokerAddr(cfg.IPv6)
 	s.pause = max(0, cfg.period()-time.Duration(cfg.Clients)*s.gap)
 	for range cfg.Messages * cfg.Clients {
 		if err := emit(s.Next()); err != nil {

@@ -21,7 +21,9 @@ var ipOddities = []oddity{
 		quoted := o.talk(brokerPort, false).fromBroker(o.random(60))
 		for i := range 4 {
 			up, down := o.ip(false), o.ip(false)
-			down.src, down.dst, down.ttl = up.dst, up.src, 64
+			down.src = up.dst
+			down.dst = up.src
+			down.ttl = 64
 			body := append([]byte{0x12, 0x34, 0, byte(i)}, "abcdefghijklmnopqrstuvwabcdefghi"...)
 			o.put(icmp(&up, protoICMP, 8, 0, body), icmp(&down, protoICMP, 0, 0, body))
 		}
@@ -42,7 +44,9 @@ var ipOddities = []oddity{
 			o.put(appendDatagram(nil, &h, 40000, 514, []byte("<13>pump 7: pressure low, code "+string(rune('0'+i)))))
 		}
 		p := appendDatagram(nil, &h, 40000, 5353, o.random(33))
-		p[26], p[27] = 0, 0 // no checksum
+		// no checksum
+		p[26] = 0
+		p[27] = 0
 		o.put(p)
 		p = appendDatagram(nil, &h, 40000, 5353, o.random(34))
 		p[27] ^= 1
@@ -54,10 +58,14 @@ var ipOddities = []oddity{
 		o.put(appendDatagram(nil, &h6, 40000, 5683, append([]byte{0x40, 1, 0, 7}, "\xb4temp"...)))
 	}},
 	{"IPv6 with hop-by-hop, destination options, routing and fragments", func(o *oddWriter) {
-		t, alarm := o.talk(brokerPort, true), o.alarms()
+		t := o.talk(brokerPort, true)
+		alarm := o.alarms()
 		t.exchange(2, alarm)
 		ext := func(kind byte, b ...byte) tweak {
-			return func(s *segment) { s.ip.extension, s.ip.extensions = kind, b }
+			return func(s *segment) {
+				s.ip.extension = kind
+				s.ip.extensions = b
+			}
 		}
 		o.put(t.fromBroker(alarm(2), ext(protoHopByHop, protoTCP, 0, 5, 2, 0, 0, 1, 0)))
 		o.put(t.fromClient(nil, ext(protoHopByHop, protoTCP, 0, 5, 2, 0, 0, 1, 0)))
@@ -74,7 +82,8 @@ var ipOddities = []oddity{
 		o.put(appendIP(nil, &h, protoNoNext, 0))
 	}},
 	{"IPv4 options", func(o *oddWriter) {
-		t, alarm := o.talk(brokerPort, false), o.alarms()
+		t := o.talk(brokerPort, false)
+		alarm := o.alarms()
 		t.exchange(1, alarm)
 		o.put(t.fromBroker(alarm(1), func(s *segment) { s.ip.options = []byte{148, 4, 0, 0} }))                          // router alert
 		o.put(t.fromBroker(alarm(2), func(s *segment) { s.ip.options = []byte{7, 7, 4, 0, 0, 0, 0, 0} }))                // record route
@@ -96,7 +105,8 @@ var ipOddities = []oddity{
 		o.put(append(appendIP(nil, &h6, 222, 16), o.random(16)...)) // unassigned
 	}},
 	{"bytes behind a consistent packet", func(o *oddWriter) {
-		t, alarm := o.talk(brokerPort, false), o.alarms()
+		t := o.talk(brokerPort, false)
+		alarm := o.alarms()
 		t.exchange(1, alarm)
 		o.put(append(t.fromClient(nil), 0, 0, 0, 0, 0, 0)) // Ethernet padding
 		o.put(append(t.fromBroker(alarm(1)), o.random(13)...))
@@ -104,7 +114,8 @@ var ipOddities = []oddity{
 		t.exchange(1, func(int) []byte { return alarm(3) })
 	}},
 	{"lengths and checksums of IP that are wrong", func(o *oddWriter) {
-		t, alarm := o.talk(brokerPort, false), o.alarms()
+		t := o.talk(brokerPort, false)
+		alarm := o.alarms()
 		lengthen := func(p []byte, by int) []byte {
 			binary.BigEndian.PutUint16(p[2:], uint16(len(p)+by))
 			return fixIPv4(p)
@@ -117,7 +128,8 @@ var ipOddities = []oddity{
 		p[10] ^= 0xff
 		o.put(p)
 		p = t.fromBroker(alarm(4))
-		p[10], p[11] = 0, 0
+		p[10] = 0
+		p[11] = 0
 		o.put(p)
 		p = t.fromBroker(alarm(5))
 		p[0] = 0x44 // a header of 16 bytes
@@ -132,7 +144,9 @@ var ipOddities = []oddity{
 		p[5] += 50 // The payload length exceeds the packet.
 		o.put(p)
 		p = o.talk(brokerPort, true).fromBroker(alarm(9))
-		p[4], p[5] = 0, 0 // The length is 0, as in a jumbogram, but the Jumbo Payload option is missing.
+		// The length is 0, as in a jumbogram, but the Jumbo Payload option is missing.
+		p[4] = 0
+		p[5] = 0
 		o.put(p)
 	}},
 	{"cut off garbage of 1 to 40 bytes", func(o *oddWriter) {
@@ -184,7 +198,8 @@ func fragmentIPv4(packet []byte, n int) [][]byte {
 
 // fixIPv4 recomputes the checksum of a 20-byte IPv4 header.
 func fixIPv4(p []byte) []byte {
-	p[10], p[11] = 0, 0
+	p[10] = 0
+	p[11] = 0
 	binary.BigEndian.PutUint16(p[10:], ^fold(sum(p[:20], 0)))
 	return p
 }

@@ -9,7 +9,8 @@ import (
 // streamOddities covers TCP streams that are not pub-sub, or whose messages are malformed or unusually segmented.
 var streamOddities = []oddity{
 	{"MQTT cut anywhere and several to a segment", func(o *oddWriter) {
-		t, alarm := o.talk(brokerPort, false), o.alarms()
+		t := o.talk(brokerPort, false)
+		alarm := o.alarms()
 		first := alarm(0)
 		for i := range 40 {
 			o.put(t.fromBroker(first[i : i+1]))
@@ -31,12 +32,14 @@ var streamOddities = []oddity{
 		o.put(t.fromClient(acks), t.fromBroker(nil))
 	}},
 	{"capture begins in the middle of a message", func(o *oddWriter) {
-		t, alarm := o.talk(brokerPort, false), o.alarms()
+		t := o.talk(brokerPort, false)
+		alarm := o.alarms()
 		o.put(t.fromBroker(alarm(0)[70:]), t.fromClient(nil))
 		t.exchange(5, func(i int) []byte { return alarm(i + 1) })
 	}},
 	{"broken MQTT: endless length, reserved type, wrong packet length", func(o *oddWriter) {
-		t, alarm := o.talk(brokerPort, false), o.alarms()
+		t := o.talk(brokerPort, false)
+		alarm := o.alarms()
 		t.exchange(1, alarm)
 		o.put(t.fromBroker([]byte{0x30, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1, 2, 3}), t.fromClient(nil))
 		o.put(t.fromBroker([]byte{0xf0, 0}), t.fromBroker([]byte{0, 0}))
@@ -81,7 +84,8 @@ var streamOddities = []oddity{
 		o.put(t.fromClient(record(21, 19)))
 	}},
 	{"segments larger than any MTU", func(o *oddWriter) {
-		t, alarm := o.talk(brokerPort, false), o.alarms()
+		t := o.talk(brokerPort, false)
+		alarm := o.alarms()
 		var stream []byte
 		for i := 0; len(stream) < 43_000; i++ {
 			stream = append(stream, alarm(i)...)
@@ -105,10 +109,12 @@ var streamOddities = []oddity{
 		}
 	}},
 	{"both ends speak at once", func(o *oddWriter) {
-		t, alarm := o.talk(brokerPort, false), o.alarms()
+		t := o.talk(brokerPort, false)
+		alarm := o.alarms()
 		for i := range 4 {
 			old := t.down.ack
-			a, b := t.fromClient(appendPubAck(nil, uint16(i))), t.fromBroker(alarm(i), func(s *segment) { s.ack = old })
+			a := t.fromClient(appendPubAck(nil, uint16(i)))
+			b := t.fromBroker(alarm(i), func(s *segment) { s.ack = old })
 			o.put(b, a)
 			o.wait(10 * time.Millisecond)
 		}

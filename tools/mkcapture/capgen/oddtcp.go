@@ -8,7 +8,8 @@ import (
 // tcpOddities covers TCP's loss recovery, its rarely used features, and invalid segments.
 var tcpOddities = []oddity{
 	{"retransmission", func(o *oddWriter) {
-		t, alarm := o.talk(brokerPort, false), o.alarms()
+		t := o.talk(brokerPort, false)
+		alarm := o.alarms()
 		t.exchange(2, alarm)
 		lost := t.fromBroker(alarm(2))
 		o.put(lost)
@@ -23,7 +24,8 @@ var tcpOddities = []oddity{
 		o.put(t.fromBroker(half), t.fromClient(nil)) // with more data than the first time
 	}},
 	{"out of order, duplicates and SACK blocks", func(o *oddWriter) {
-		t, alarm := o.talk(brokerPort, false), o.alarms()
+		t := o.talk(brokerPort, false)
+		alarm := o.alarms()
 		t.exchange(2, alarm)
 		hole := t.up.ack
 		first := t.fromBroker(alarm(2))
@@ -51,13 +53,15 @@ var tcpOddities = []oddity{
 		o.put(t.fromClient(nil), t.fromClient(nil), t.fromClient(nil))
 	}},
 	{"bad TCP checksum", func(o *oddWriter) {
-		t, alarm := o.talk(brokerPort, false), o.alarms()
+		t := o.talk(brokerPort, false)
+		alarm := o.alarms()
 		t.exchange(1, alarm)
 		p := t.fromBroker(alarm(1))
 		p[36] ^= 0x55
 		o.put(p, t.fromClient(nil))
 		p = t.fromBroker(alarm(2))
-		p[36], p[37] = 0, 0
+		p[36] = 0
+		p[37] = 0
 		o.put(p, t.fromClient(nil))
 		t.exchange(1, func(int) []byte { return alarm(3) })
 	}},
@@ -76,7 +80,8 @@ var tcpOddities = []oddity{
 		}
 	}},
 	{"urgent data, unknown options, other option orders", func(o *oddWriter) {
-		t, alarm := o.talk(brokerPort, false), o.alarms()
+		t := o.talk(brokerPort, false)
+		alarm := o.alarms()
 		o.put(t.fromBroker(alarm(0), func(s *segment) { s.flags |= flagURG; s.urgent = 7 }))
 		o.put(t.fromBroker(alarm(1), func(s *segment) { s.urgent = 9 })) // an urgent pointer without URG
 		o.put(t.fromClient(nil, moreOptions(253, 8, 0xca, 0xfe, 1, 2, 3, 4)))
@@ -90,9 +95,13 @@ var tcpOddities = []oddity{
 		o.put(t.fromBroker(alarm(7), moreOptions(30, 20, 0x20, 1, 0, 0, 0, 1, 0, 0, 0, 2, 0, 8, 9, 9, 0, 0, 0, 0, 1, 1, 1, 1)))
 	}},
 	{"reset", func(o *oddWriter) {
-		t, alarm := o.talk(brokerPort, false), o.alarms()
+		t := o.talk(brokerPort, false)
+		alarm := o.alarms()
 		t.exchange(1, alarm)
-		o.put(t.fromClient(nil, flags(flagRST), onlyOptions(), func(s *segment) { s.ack, s.window = 0, 0 }))
+		o.put(t.fromClient(nil, flags(flagRST), onlyOptions(), func(s *segment) {
+			s.ack = 0
+			s.window = 0
+		}))
 		o.put(t.fromBroker(nil, flags(flagRST|flagACK), onlyOptions(), func(s *segment) { s.window = 0 }))
 		o.put(t.fromBroker([]byte("no such session"), flags(flagRST|flagACK)))
 	}},
@@ -105,7 +114,10 @@ var tcpOddities = []oddity{
 			o.put(t.fromClient(nil, flags(flagSYN), syn))
 			o.wait(time.Second)
 		}
-		o.put(t.fromBroker(nil, flags(flagRST|flagACK), onlyOptions(), func(s *segment) { s.seq, s.ip.id = 0, 0 }))
+		o.put(t.fromBroker(nil, flags(flagRST|flagACK), onlyOptions(), func(s *segment) {
+			s.seq = 0
+			s.ip.id = 0
+		}))
 		for range 2 { // twice on the same ports
 			t.up.seq, t.down.seq = o.rng.Uint32(), o.rng.Uint32()
 			o.put(t.fromClient(nil, flags(flagSYN), syn))
@@ -119,29 +131,36 @@ var tcpOddities = []oddity{
 		o.put(t.fromClient(nil, flags(0x3f)), t.fromClient(nil, flags(0))) // the six classic flags, and then none
 	}},
 	{"keep-alive, zero window, window update", func(o *oddWriter) {
-		t, alarm := o.talk(brokerPort, false), o.alarms()
+		t := o.talk(brokerPort, false)
+		alarm := o.alarms()
 		t.exchange(1, alarm)
 		before := t.down.seq
 		o.put(t.fromBroker(nil, func(s *segment) { s.seq-- }))
-		t.down.seq, t.up.ack = before, before
+		t.down.seq = before
+		t.up.ack = before
 		o.put(t.fromClient(nil))
 		o.put(t.fromBroker([]byte{0}, func(s *segment) { s.seq-- })) // a keep-alive probe with one garbage byte
-		t.down.seq, t.up.ack = before, before
+		t.down.seq = before
+		t.up.ack = before
 		window := func(n uint16) tweak { return func(s *segment) { s.window = n } }
 		o.put(t.fromClient(nil, window(0)), t.fromClient(nil, window(1)), t.fromClient(nil, window(0xffff)))
 		t.exchange(1, alarm)
 	}},
 	{"sequence numbers and timestamps that wrap", func(o *oddWriter) {
-		t, alarm := o.talk(brokerPort, false), o.alarms()
-		t.down.seq, t.up.ack = 1<<32-200, 1<<32-200
-		t.up.seq, t.down.ack = 1<<32-2, 1<<32-2
+		t := o.talk(brokerPort, false)
+		alarm := o.alarms()
+		t.down.seq = 1<<32 - 200
+		t.up.ack = 1<<32 - 200
+		t.up.seq = 1<<32 - 2
+		t.down.ack = 1<<32 - 2
 		t.downTS = -uint32(o.t/time.Millisecond) - 100
 		t.up.ip.id, t.down.ip.id = 0xffff, 0xfffe
 		t.exchange(4, alarm)
 		o.put(t.fromClient(appendPubAck(nil, 4)), t.fromBroker(nil))
 	}},
 	{"TTL, ECN, reserved bits, random and constant identification", func(o *oddWriter) {
-		t, alarm := o.talk(brokerPort, false), o.alarms()
+		t := o.talk(brokerPort, false)
+		alarm := o.alarms()
 		for i := range 12 {
 			o.put(t.fromBroker(alarm(i), func(s *segment) {
 				s.ip.ttl -= byte(i / 3)
@@ -167,7 +186,8 @@ var tcpOddities = []oddity{
 		t.exchange(4, o.alarms())
 	}},
 	{"impossible TCP headers", func(o *oddWriter) {
-		t, alarm := o.talk(brokerPort, false), o.alarms()
+		t := o.talk(brokerPort, false)
+		alarm := o.alarms()
 		p := t.fromBroker(alarm(0))
 		p[32] = 0x40 // a header of 16 bytes
 		o.put(p)

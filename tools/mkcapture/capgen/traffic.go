@@ -38,7 +38,8 @@ func fanoutSkew(s *sim) {
 // fanOut publishes alarms to all connections. It returns the time by which the traffic will have ended,
 // unless the broker is overloaded.
 func (s *sim) fanOut(conns []*conn, start time.Duration) time.Duration {
-	qos, period := s.cfg.qos(), s.cfg.period()
+	qos := s.cfg.qos()
+	period := s.cfg.period()
 	order := s.rng.Perm(len(conns)) // A broker serves its subscribers in an arbitrary but fixed order.
 	body := newAlarm()
 	remaining := s.cfg.Messages
@@ -100,7 +101,8 @@ func control(s *sim) {
 		status  = `{"st":"ok","mode":"auto","e":0}`
 		command = `{"cmd":"keepalive","grp":"main"}`
 	)
-	qos, period := s.cfg.qos(), s.cfg.period()
+	qos := s.cfg.qos()
+	period := s.cfg.period()
 	unit := func(i int) string { return "unit/" + strconv.Itoa(i) }
 	conns, start := s.connectAll(func(i int) login {
 		return login{clientID: fmt.Sprintf("unit-%04d", i), topics: []string{unit(i) + "/cmd"}, qos: qos}

@@ -68,7 +68,10 @@ func startNATS() (*broker, error) { return startNATSWith(&nats.Options{}) }
 
 // startNATSWith starts nats-server with the given options, on a free loopback port.
 func startNATSWith(o *nats.Options) (*broker, error) {
-	o.Host, o.Port, o.NoSigs, o.NoLog = "127.0.0.1", nats.RANDOM_PORT, true, true
+	o.Host = "127.0.0.1"
+	o.Port = nats.RANDOM_PORT
+	o.NoSigs = true
+	o.NoLog = true
 	s, err := nats.NewServer(o)
 	if err != nil {
 		return nil, err

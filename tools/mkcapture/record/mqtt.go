@@ -132,7 +132,11 @@ func control(name string, n int, length time.Duration) Workload {
 // mixed returns a workload of 50 topics with different rates and payload sizes.
 // Each topic has 20 subscribers among 200 connections.
 func mixed(name string, length time.Duration) Workload {
-	const topics, each, clients = 50, 20, 200
+	const (
+		topics  = 50
+		each    = 20
+		clients = 200
+	)
 	topic := func(i int) string { return fmt.Sprintf("plant/%d/line/%d/state", i/10, i%10) }
 	return Workload{
 		Name: name, Protocol: "mqtt", Clients: clients, Length: length,

@@ -93,7 +93,8 @@ func (s *stage) settle() {
 		time.Sleep(look)
 		s.wait()
 		if n := s.rec.count(); n != last {
-			last, looks = n, 0
+			last = n
+			looks = 0
 		}
 	}
 }

@@ -32,7 +32,9 @@ func newAuthority() (*authority, error) {
 		return nil, fmt.Errorf("a key: %w", err)
 	}
 	about := a.about("plant authority")
-	about.IsCA, about.BasicConstraintsValid, about.KeyUsage = true, true, x509.KeyUsageCertSign
+	about.IsCA = true
+	about.BasicConstraintsValid = true
+	about.KeyUsage = x509.KeyUsageCertSign
 	der, err := x509.CreateCertificate(rand.Reader, about, about, &a.key.PublicKey, a.key)
 	if err != nil {
 		return nil, fmt.Errorf("a certificate: %w", err)

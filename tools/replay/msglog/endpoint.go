@@ -47,7 +47,8 @@ func (e *endpoint) segment(now time.Time, flags header.TCPFlags, payload []byte)
 	}
 	const headers = header.IPv4MinimumSize + header.TCPMinimumSize
 	packet := append(append(make([]byte, headers, headers+len(options)+len(payload)), options...), payload...)
-	ip, tcp := header.IPv4(packet), header.TCP(packet[header.IPv4MinimumSize:])
+	ip := header.IPv4(packet)
+	tcp := header.TCP(packet[header.IPv4MinimumSize:])
 	ip.Encode(&header.IPv4Fields{
 		TotalLength: uint16(len(packet)), ID: e.id, Flags: header.IPv4FlagDontFragment, TTL: ttl,
 		Protocol: uint8(header.TCPProtocolNumber), SrcAddr: e.addr, DstAddr: e.peer.addr,

@@ -114,7 +114,9 @@ func (r *Reader) Next() (Message, error) {
 		return Message{}, r.end()
 	}
 	rec := r.window[0]
-	r.window[0], r.window, r.held = logformat.Record{}, r.window[1:], r.held-size(rec)
+	r.window[0] = logformat.Record{}
+	r.window = r.window[1:]
+	r.held = r.held - size(rec)
 	at, err := r.sendTime(rec)
 	if err == nil && len(r.clients) == maxClients && !r.clients[rec.Client] {
 		err = fmt.Errorf("more than %d clients", maxClients)
@@ -153,7 +155,8 @@ func (r *Reader) fill() {
 		case rec.Retained:
 			r.retained++
 		default:
-			r.window, r.held = append(r.window, rec), r.held+size(rec)
+			r.window = append(r.window, rec)
+			r.held = r.held + size(rec)
 		}
 	}
 	if r.rate > 0 || len(r.window) == 0 {
@@ -163,7 +166,8 @@ func (r *Reader) fill() {
 		r.times.chooseReading(r.window)
 	}
 	if i := slices.IndexFunc(r.window, func(rec logformat.Record) bool { return r.times.of(rec) == logformat.NoReading }); i >= 0 {
-		r.window, r.err = r.window[:i], fmt.Errorf("line %d: the time has another form than the earlier ones; write dates as 2026-01-31", r.window[i].Line)
+		r.err = fmt.Errorf("line %d: the time has another form than the earlier ones; write dates as 2026-01-31", r.window[i].Line)
+		r.window = r.window[:i]
 	}
 	order := func(a, b logformat.Record) int { return cmp.Compare(r.times.of(a), r.times.of(b)) }
 	if slices.IsSortedFunc(r.window, order) {

@@ -145,7 +145,8 @@ func (s *Synthesiser) Connect(at time.Time, client string) {
 		return
 	}
 	s.advance(at)
-	n, c := len(s.conns), new(conn)
+	n := len(s.conns)
+	c := new(conn)
 	s.conns[client] = c
 	addr := [4]byte{10, byte(100 + n/250/256), byte(n / 250), byte(2 + n%250)}
 	c.client.endpoint = s.newEndpoint(addr, uint16(32768+s.random.IntN(28232)), &c.broker)
@@ -222,7 +223,9 @@ func (s *Synthesiser) schedule(t timer) {
 func (s *Synthesiser) advance(to time.Time) {
 	for len(s.timers) > 0 && !s.timers[0].at.After(to) {
 		t := s.timers[0]
-		s.now, s.timers, t.host.scheduled = t.at, s.timers[1:], false
+		s.now = t.at
+		s.timers = s.timers[1:]
+		t.host.scheduled = false
 		s.flush(t.conn, t.host)
 	}
 	if to.After(s.now) {

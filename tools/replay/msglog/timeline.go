@@ -53,7 +53,9 @@ func (t *timeline) chooseReading(records []logformat.Record) {
 			if at == logformat.NoReading {
 				break
 			}
-			valid[i], first, last = valid[i]+1, min(first, at), max(last, at)
+			valid[i] = valid[i] + 1
+			first = min(first, at)
+			last = max(last, at)
 		}
 		span[i] = last - first
 	}
@@ -73,7 +75,9 @@ func (t *timeline) advance(rec logformat.Record) (time.Time, error) {
 	at := t.of(rec)
 	t.count++
 	if t.count == 1 {
-		t.first, t.latest, t.burst = at, at, map[string]bool{}
+		t.first = at
+		t.latest = at
+		t.burst = map[string]bool{}
 		if rec.Stamp.Unitless && at < firstEpoch.Microseconds() {
 			t.assumption = `the times were read as seconds; for another unit, use a name such as "time_ms"`
 		}
@@ -86,7 +90,8 @@ func (t *timeline) advance(rec logformat.Record) (time.Time, error) {
 	case step > longGap && t.gapLine == 0:
 		t.gapLine = rec.Line
 	}
-	t.latest, t.fractions = max(t.latest, at), t.fractions || at%1e6 != 0
+	t.latest = max(t.latest, at)
+	t.fractions = t.fractions || at%1e6 != 0
 	t.burstOver = t.burstOver || rec.Marked || at-t.first > burstTime.Microseconds() || t.burst[rec.Topic] || len(t.burst) == mostBurst
 	if !t.burstOver {
 		t.burst[rec.Topic] = true

@@ -42,7 +42,9 @@ func LatencyTarget(plain float64) float64 { return 1.25*plain + 0.05 }
 // is compared at the highest quantile that has one. On other links the sample's p99 itself is used.
 func CompareP99(link Link, load Load, plain, sheaf Result) (lower, target float64) {
 	const standardErrors = 3
-	q, margin, n := 0.99, 0.0, float64(sheaf.Expected)
+	q := 0.99
+	margin := 0.0
+	n := float64(sheaf.Expected)
 	if load.Commands {
 		n /= float64(load.Devices) // The copies of a message share a frame, and thus its fate.
 	}

@@ -114,7 +114,8 @@ func (b *Book) Put(peer string, e Entry) {
 	if b.entries[peer] == e {
 		return
 	}
-	b.entries[peer], b.dirty = e, true
+	b.entries[peer] = e
+	b.dirty = true
 	if e == (Entry{}) {
 		delete(b.entries, peer)
 	}
@@ -164,7 +165,8 @@ func (b *Book) awaitPause(ctx context.Context) {
 // save replaces the file atomically if an entry has changed.
 func (b *Book) save(configured func(string) bool) error {
 	b.mu.Lock()
-	dirty, entries := b.dirty, maps.Clone(b.entries)
+	dirty := b.dirty
+	entries := maps.Clone(b.entries)
 	b.dirty = false
 	b.mu.Unlock()
 	if !dirty {

@@ -35,7 +35,8 @@ func NewEndpoint(hostPort string, last Entry) *Endpoint {
 	n, _ := strconv.ParseUint(port, 10, 16)
 	e := &Endpoint{host: host, port: uint16(n), lookups: make(chan struct{}, 1)}
 	if ip, err := netip.ParseAddr(host); err == nil {
-		e.host, e.addrs = "", []netip.AddrPort{e.address(ip)}
+		e.host = ""
+		e.addrs = []netip.AddrPort{e.address(ip)}
 	} else if last.Endpoint == hostPort && last.Remote.IsValid() {
 		e.addrs = []netip.AddrPort{last.Remote}
 	}

@@ -29,7 +29,8 @@ func (n *Networks) Add(peer string, a netip.Addr) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.byPeer == nil {
-		n.byPeer, n.peers = map[string][]netip.Prefix{}, map[netip.Prefix]int{}
+		n.byPeer = map[string][]netip.Prefix{}
+		n.peers = map[netip.Prefix]int{}
 	}
 	network := networkOf(a)
 	list := append(slices.DeleteFunc(n.remove(peer), func(o netip.Prefix) bool { return o == network }), network)
@@ -68,7 +69,8 @@ func (n *Networks) Classify(from netip.Addr, proven bool) *Entry {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if peers := n.peers[e.source.network]; peers > 0 {
-		e.pool, e.neighbours = knownNetwork, peers-1
+		e.pool = knownNetwork
+		e.neighbours = peers - 1
 	}
 	return e
 }

@@ -58,7 +58,8 @@ func (r *Refusals) LastUnknown() RefusedCall {
 
 // Add records a refused connection.
 func (r *Refusals) Add(from net.Addr, err error) {
-	addr, host := "unknown", ""
+	addr := "unknown"
+	host := ""
 	if from != nil {
 		addr = from.String()
 		host, _, _ = net.SplitHostPort(addr)
@@ -69,14 +70,20 @@ func (r *Refusals) Add(from net.Addr, err error) {
 	if k, ok := errors.AsType[UnknownKey](err); ok {
 		r.unknown = RefusedCall{time.Now(), host, identity.Fingerprint(k).String()}
 	}
-	wait, next := minLogInterval, minLogInterval
+	wait := minLogInterval
+	next := minLogInterval
 	if what == r.what {
-		wait, next = r.every, min(2*r.every, maxLogInterval)
+		wait = r.every
+		next = min(2*r.every, maxLogInterval)
 	}
-	silent, since := r.silent, time.Since(r.last)
+	silent := r.silent
+	since := time.Since(r.last)
 	due := r.last.IsZero() || since >= wait
 	if due {
-		r.silent, r.last, r.what, r.every = 0, time.Now(), what, next
+		r.silent = 0
+		r.last = time.Now()
+		r.what = what
+		r.every = next
 	} else {
 		r.silent++
 	}

@@ -13,7 +13,8 @@ const (
 	maxQueueDelay = 10 * time.Millisecond
 	// An overloaded listener still answers reserveBurst peers at once, and then reserveRate per second.
 	// A small fleet thus returns without refusals, and a large one returns even to a hub that is always busy.
-	reserveRate, reserveBurst = 10, 100
+	reserveRate  = 10
+	reserveBurst = 100
 )
 
 // A Shedder refuses the handshakes of peers while the process is short of CPU time. Otherwise the sites

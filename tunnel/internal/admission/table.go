@@ -66,7 +66,8 @@ const (
 	// evicted one stays until its deadline. A pool may therefore exceed its size
 	// by the factor overcommit, and a source by sourceOvercommit. New handshakes
 	// are refused only at these limits.
-	overcommit, sourceOvercommit = 2, 4
+	overcommit       = 2
+	sourceOvercommit = 4
 )
 
 // ErrBusy reports that a listener has no room or CPU time for a handshake.
@@ -240,7 +241,10 @@ func (t *Table) Hello(e *Entry, peer string) bool {
 	if e.pool == knownNetwork {
 		to = withTokenAndNetwork
 	}
-	e.pool, e.source, e.neighbours, e.evicted = to, source{peer: peer}, 0, false
+	e.pool = to
+	e.source = source{peer: peer}
+	e.neighbours = 0
+	e.evicted = false
 	t.place(e)
 	return true
 }

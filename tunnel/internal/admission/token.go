@@ -22,8 +22,9 @@ import (
 type Token [2 * nonceLen]byte
 
 const (
-	nonceLen, saltLen = 8, 4
-	numGroups         = 1024
+	nonceLen  = 8
+	saltLen   = 4
+	numGroups = 1024
 )
 
 // NewToken returns a fresh token with which the key f dials a listener.

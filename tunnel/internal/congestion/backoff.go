@@ -62,9 +62,11 @@ func (b *backoff) congested(now time.Time, r round, used float64) bool {
 	isHeavy := b.excess > lossMargin
 	b.repeated = isHeavy && b.policed
 	if isHeavy {
-		b.excess, b.policed = 0, true
+		b.excess = 0
+		b.policed = true
 		b.severe = b.severe || b.repeated && r.lost > max(3*r.bytes, lossMargin)
-		b.policedUntil, b.policedShare = now.Add(policerMemory), used*r.delivered()/3
+		b.policedUntil = now.Add(policerMemory)
+		b.policedShare = used * r.delivered() / 3
 		return true
 	}
 	return r.lost > 0 && (r.lostInQueue || b.policed && used > b.policedShare)
@@ -72,7 +74,8 @@ func (b *backoff) congested(now time.Time, r round, used float64) bool {
 
 // reduce returns the new window after congestion with used bytes in flight.
 func (b *backoff) reduce(now time.Time, r round, used float64) float64 {
-	b.reduced, b.peak = now, used*max(r.delivered(), 0.5)
+	b.reduced = now
+	b.peak = used * max(r.delivered(), 0.5)
 	b.from = max(b.peak*cubicBeta, used/2)
 	if b.repeated {
 		// Halving has not helped. A throttled SIM has a hundredth of its former rate.

@@ -22,7 +22,8 @@ type DatagramCount struct {
 
 // Add counts a datagram.
 func (t *DatagramCount) Add(f SentDatagram) {
-	t.packets, t.bytes = t.packets+1, t.bytes+f.size
+	t.packets = t.packets + 1
+	t.bytes = t.bytes + f.size
 	if f.sent.After(t.last) {
 		t.last = f.sent
 	}
@@ -70,9 +71,13 @@ func (e *Estimator) RecordDelivery(now time.Time, d Delivery) {
 	}
 	if f := d.Newest; d.RTT > 0 && !f.sent.Before(e.moved) {
 		e.sample(now, d.RTT)
-		e.returnQueue, e.returnAt = d.ReturnQueue, now
-		r, rtt := &e.window.round, e.forward(now, d.RTT)
-		r.paced, r.most, r.wait = true, max(r.most, rtt), d.ReturnQueue+e.path.ReceiptInterval()
+		e.returnQueue = d.ReturnQueue
+		e.returnAt = now
+		r := &e.window.round
+		rtt := e.forward(now, d.RTT)
+		r.paced = true
+		r.most = max(r.most, rtt)
+		r.wait = d.ReturnQueue + e.path.ReceiptInterval()
 		r.excess = max(r.excess, rtt-e.path.MinRTT)
 		newest := record{Packet: Packet{Size: f.size}, sent: f.sent, ahead: f.ahead, train: f.train}
 		e.rate.add(newest, int(e.delivered-f.delivered), now.Sub(f.sent))

@@ -104,7 +104,8 @@ func (e *Estimator) Outage(now time.Time) { e.outageEnd = now }
 // Moved reports that packets take another path from now on. The window and the rate start again, and
 // ignore the packets that were sent before. The other estimates follow the new samples.
 func (e *Estimator) Moved(now time.Time) {
-	e.moved, e.outageEnd = now, now
+	e.moved = now
+	e.outageEnd = now
 	e.rate = rateFilter{} // The old path's rate would let the window outgrow a slower one.
 	e.window.restart(now)
 	e.publishWindow()
@@ -188,7 +189,8 @@ func (e *Estimator) publishWindow() {
 	e.window.followEstimate(e.capacity)
 	p.Window = e.window.limit()
 	p.Pace = e.window.pace(*p)
-	p.Rate, p.Policed = e.capacity, e.window.isPoliced()
+	p.Rate = e.capacity
+	p.Policed = e.window.isPoliced()
 	if p.Policed {
 		// A policer passes single packets at the speed of the link, so the samples do not show its rate.
 		p.Rate = min(p.Rate, p.Pace)
@@ -245,9 +247,12 @@ func (e *Estimator) sample(now time.Time, rtt time.Duration) {
 	p := &e.path
 	switch recent := max(rtt, p.LatestRTT); {
 	case p.RTT == 0:
-		p.RTT, p.MinRTT, p.RTTVar = rtt, rtt, rtt/2
+		p.RTT = rtt
+		p.MinRTT = rtt
+		p.RTTVar = rtt / 2
 	case p.RTTVar > stallVariation*recent && p.InFlight <= quietFlight:
-		p.RTT, p.RTTVar = recent, recent/2
+		p.RTT = recent
+		p.RTTVar = recent / 2
 	default:
 		gain := time.Duration(8)
 		if now.Sub(e.sampled) > staleAfter*p.Timeout() {
@@ -256,7 +261,9 @@ func (e *Estimator) sample(now time.Time, rtt time.Duration) {
 		p.RTTVar += ((p.RTT - rtt).Abs() - p.RTTVar) / 4
 		p.RTT += (rtt - p.RTT) / gain
 	}
-	p.MinRTT, p.LatestRTT, e.sampled = min(p.MinRTT, rtt), rtt, now
+	p.MinRTT = min(p.MinRTT, rtt)
+	p.LatestRTT = rtt
+	e.sampled = now
 }
 
 // sampleLoss adds one packet to the loss average: 1 if it was lost and 0 if it arrived.

@@ -21,7 +21,8 @@ const (
 	minWindow = fullPacket / 8
 	// On a short path even that exceeds a throttled SIM's rate. The window may then fall to minRate, in bytes
 	// per second, but not below tinyWindow, from which policedGrowth still adds a byte.
-	minRate, tinyWindow = 1600, 16
+	minRate    = 1600
+	tinyWindow = 16
 	// maxWindow is as much as the history can hold.
 	maxWindow = maxPackets * fullPacket
 	// targetDelay is how long a standing queue at the bottleneck may be. It keeps the link
@@ -138,7 +139,8 @@ func (w *window) arrived(now time.Time, p record, rtt time.Duration) {
 		w.size = initialWindow
 	}
 	if w.base == 0 {
-		w.base, w.shortest = rtt, rtt
+		w.base = rtt
+		w.shortest = rtt
 	}
 	w.shortest = min(w.shortest, rtt)
 	if p.ahead <= smallPacket {
@@ -147,7 +149,9 @@ func (w *window) arrived(now time.Time, p record, rtt time.Duration) {
 	if r.samples == 0 || rtt < r.least {
 		r.least = rtt
 	}
-	r.samples, r.sum, r.peak = r.samples+1, r.sum+rtt, max(r.peak, p.ahead+p.Size)
+	r.samples = r.samples + 1
+	r.sum = r.sum + rtt
+	r.peak = max(r.peak, p.ahead+p.Size)
 	if !p.sent.Before(r.start) {
 		w.adjust(now, *r)
 		*r = round{start: now}
@@ -169,7 +173,8 @@ func (w *window) slowStart(acked, rate int) {
 		size = min(size, float64(rate)*w.base.Seconds())
 	}
 	if int(size) > w.size {
-		w.size, w.tested = int(size), true
+		w.size = int(size)
+		w.tested = true
 	}
 }
 
@@ -212,7 +217,8 @@ func (w *window) adjust(now time.Time, r round) {
 	w.hasQueue = w.selfClocked(r)
 	w.sinceDrain++
 	if w.draining && w.sinceDrain > drainRounds {
-		w.base, w.draining = r.least, false
+		w.base = r.least
+		w.draining = false
 		return
 	}
 	unused := r.peak < w.size/2 || !w.tested && r.peak < w.size
@@ -223,8 +229,10 @@ func (w *window) adjust(now time.Time, r round) {
 	used := float64(min(w.size, r.peak))
 	rate := float64(r.bytes) / max(now.Sub(r.start), mean).Seconds()
 	capacity := max(rate, w.lastRate)
-	w.rate, w.lastRate = w.rate+(rate-w.rate)/4, rate
-	w.tested, w.bestRate = true, max(w.bestRate, w.rate)
+	w.rate = w.rate + (rate-w.rate)/4
+	w.lastRate = rate
+	w.tested = true
+	w.bestRate = max(w.bestRate, w.rate)
 	target := w.target()
 	if w.shrunk { // This round's packets were sent before the reduction.
 		w.shrunk = false
@@ -261,7 +269,8 @@ func (w *window) adjust(now time.Time, r round) {
 	var size float64
 	if r.paced {
 		// The link was busy, so a transfer's delivery rate is its capacity.
-		size, w.gentle = capacity*(w.base+r.wait+target).Seconds(), gentleRounds
+		size = capacity * (w.base + r.wait + target).Seconds()
+		w.gentle = gentleRounds
 	} else {
 		scale := min(float64(w.base+target)/float64(delay), 2)
 		// A change shows only in the round after next, so full steps would oscillate. A large
@@ -271,7 +280,9 @@ func (w *window) adjust(now time.Time, r round) {
 	w.size = min(max(int(size)+fullPacket/4, fullPacket), ceiling)
 	starved := w.rate < w.bestRate*3/4 && delay > w.base+target
 	if starved && w.sinceDrain >= drainInterval || w.sinceDrain >= maxDrainInterval {
-		w.bestRate, w.draining, w.sinceDrain = w.bestRate/2, true, 0
+		w.bestRate = w.bestRate / 2
+		w.draining = true
+		w.sinceDrain = 0
 	}
 }
 
@@ -283,9 +294,12 @@ func (w *window) shrink(now time.Time, r round, used float64) {
 	}
 	w.size = max(int(w.backoff.reduce(now, r, used)), least)
 	bursty := r.paced && w.gentle == 0
-	w.caution, w.gentle, w.shrunk = cautionRounds, gentleRounds, true
+	w.caution = cautionRounds
+	w.gentle = gentleRounds
+	w.shrunk = true
 	if bursty { // Bursts overflow a buffer below the link's rate, so keep probing with even pacing.
-		w.backoff, w.gentle = backoff{}, searchRounds
+		w.backoff = backoff{}
+		w.gentle = searchRounds
 	}
 }
 

@@ -109,7 +109,8 @@ func (c *Channel) Expect(number uint64) { c.expected.Store(number) }
 
 // Seal returns the packet for a datagram. It is borrowed until the next call.
 func (c *Channel) Seal(g Datagram) (packet []byte, err error) {
-	first, s := firstBytes[c.class], &c.sealing
+	first := firstBytes[c.class]
+	s := &c.sealing
 	if g.Flags&flagRepeat != 0 {
 		s = &c.sealingRepeats
 	}
@@ -129,7 +130,8 @@ func (c *Channel) Open(packet []byte) (Datagram, error) {
 	if len(packet) < headerLen+TagLen || len(packet) > socket.MaxPayload {
 		return Datagram{}, ErrInvalid
 	}
-	s, isRepeat := &c.opening, packet[0]&flagRepeat != 0
+	s := &c.opening
+	isRepeat := packet[0]&flagRepeat != 0
 	expected := c.expected.Load()
 	lowest := expected
 	if isRepeat { // The repeat of a datagram that has arrived shows that its acknowledgement was lost.
@@ -144,7 +146,8 @@ func (c *Channel) Open(packet []byte) (Datagram, error) {
 	if err != nil {
 		return Datagram{}, ErrInvalid
 	}
-	c.plain, s.last = plain, number
+	c.plain = plain
+	s.last = number
 	if !isRepeat {
 		c.seen[number%Window] = number
 	}

@@ -32,7 +32,8 @@ func (f Fingerprint) String() string {
 	var s strings.Builder
 	var bits, n uint
 	for _, c := range b {
-		bits, n = bits<<8|uint(c), n+8
+		bits = bits<<8 | uint(c)
+		n = n + 8
 		for ; n >= 5; n -= 5 {
 			if k := s.Len(); k%(group+1) == group {
 				s.WriteByte('-')
@@ -66,7 +67,8 @@ func ParseFingerprint(s string) (Fingerprint, error) {
 		if chars > textChars {
 			continue
 		}
-		bits, n = bits<<5|uint(v), n+5
+		bits = bits<<5 | uint(v)
+		n = n + 5
 		if n >= 8 {
 			n -= 8
 			b = append(b, byte(bits>>n))

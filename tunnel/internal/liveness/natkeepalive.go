@@ -70,7 +70,8 @@ func (k *natKeepalive) step(lastSent time.Time) (ping bool) {
 }
 
 func (k *natKeepalive) test(p phase, interval time.Duration) {
-	k.phase, k.trial = p, interval
+	k.phase = p
+	k.trial = interval
 	delay := interval + interval/16 // The margin covers late timers and jitter.
 	k.do(Action{Op: TestBinding, Delay: delay, Timeout: delay + k.answerTime()})
 }
@@ -86,7 +87,8 @@ func (k *natKeepalive) tested(ok bool) {
 	case k.phase == warming:
 		k.rest()
 	case ok:
-		*k.interval, k.doubted = k.trial, false
+		*k.interval = k.trial
+		k.doubted = false
 		if k.trial < k.idleLimit() {
 			k.test(growing, min(k.trial+k.trial/k.divisor, k.idleLimit()))
 		} else {
@@ -96,14 +98,21 @@ func (k *natKeepalive) tested(ok bool) {
 		k.divisor = min(2*k.divisor, finestStep)
 		k.rest()
 	case *k.interval <= k.cfg.KeepAlive && !k.doubted:
-		k.phase, k.doubted = resting, true // Packet loss is more likely than such a short NAT timeout.
+		// Packet loss is more likely than such a short NAT timeout.
+		k.phase = resting
+		k.doubted = true
 	default:
-		k.phase, k.doubted, k.divisor = resting, false, 1
+		k.phase = resting
+		k.doubted = false
+		k.divisor = 1
 		k.shorten()
 	}
 }
 
-func (k *natKeepalive) rest() { k.phase, k.restUntil = resting, k.now.Add(restFactor*k.idleLimit()) }
+func (k *natKeepalive) rest() {
+	k.phase = resting
+	k.restUntil = k.now.Add(restFactor * k.idleLimit())
+}
 
 // interrupt discards the running test, whose echo an outage may have swallowed.
 func (k *natKeepalive) interrupt() { k.phase = resting }
@@ -119,7 +128,9 @@ func (k *natKeepalive) bindingLost() {
 		}
 		k.restart()
 	}
-	k.rebound, k.renewals, k.warmAt = true, 0, k.now.Add(warmUp+k.timeout())
+	k.rebound = true
+	k.renewals = 0
+	k.warmAt = k.now.Add(warmUp + k.timeout())
 }
 
 func (k *natKeepalive) shorten() {

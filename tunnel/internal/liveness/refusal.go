@@ -42,7 +42,9 @@ func (d *dialer) deferred(retryAfter time.Duration) {
 		r.backoff = retryAfter
 	}
 	r.quiet = d.now.Add(d.jitter(retryAfter * 5 / 4))
-	r.retry, r.queries.next, r.notified = r.quiet.Add(r.backoff-retryAfter), r.quiet, false
+	r.retry = r.quiet.Add(r.backoff - retryAfter)
+	r.queries.next = r.quiet
+	r.notified = false
 	d.stop()
 	d.do(Action{Op: Resolve})
 	d.peerGone = false
@@ -51,7 +53,8 @@ func (d *dialer) deferred(retryAfter time.Duration) {
 func (d *dialer) stepRefused() {
 	r := &d.refusal
 	if d.due(r.retry) {
-		r.retry, r.notified = time.Time{}, false
+		r.retry = time.Time{}
+		r.notified = false
 		d.stop()
 	} else if t := slices.Index(d.cfg.Datagram, true); t >= 0 && !r.notified && d.due(r.queries.next) {
 		d.do(Action{Op: QueryKey, Transport: Transport(t), Timeout: d.cfg.DialTimeout})
@@ -65,7 +68,9 @@ func (d *dialer) notified(t Transport) {
 			d.reached(t, d.now.Add(-d.path.RTT), nil)
 		}
 	} else if !r.notified && !d.now.Before(r.quiet) {
-		r.retry, r.notified, d.primary = time.Time{}, true, t
+		r.retry = time.Time{}
+		r.notified = true
+		d.primary = t
 		d.stop()
 	}
 }

@@ -61,5 +61,6 @@ func (d *dialer) cancelTurn() {
 			d.attempts[t].notBefore = time.Time{}
 		}
 	}
-	d.turn, d.busyWindow = time.Time{}, 0
+	d.turn = time.Time{}
+	d.busyWindow = 0
 }

@@ -65,7 +65,8 @@ func (w *watch) observe(c Conn) {
 		w.revived = c.Heard
 	}
 	if w.state != Up && !c.Awaiting.Equal(w.awaiting) {
-		w.state, w.demand = Up, time.Time{}
+		w.state = Up
+		w.demand = time.Time{}
 	}
 }
 
@@ -112,7 +113,8 @@ func (w *watch) stepUp(heard time.Time, expectsData bool) {
 	if !o.Awaiting.IsZero() {
 		// A ping is cheap, so a large variance must not delay it for long.
 		if w.due(o.Awaiting.Add(min(w.timeout(), w.path.RTT+w.transmitTime()+2*minTimeout) * 3 / 2)) {
-			w.state, w.awaiting = Suspect, o.Awaiting
+			w.state = Suspect
+			w.awaiting = o.Awaiting
 			w.pings.start(w.now, 0)
 			if !w.idlePing || o.Heard.After(w.pinged) {
 				w.demand = w.now // The outage has interrupted traffic.
@@ -169,7 +171,9 @@ func (w *watch) stepUnanswered(heard time.Time, isolated bool) {
 
 func (w *watch) ping() {
 	w.do(Action{Op: Ping, Conn: w.index})
-	w.pinged, w.arrivals, w.idlePing = w.now, 0, false
+	w.pinged = w.now
+	w.arrivals = 0
+	w.idlePing = false
 	if w.state != Up {
 		age := w.pings.age(w.now)
 		w.pings.advance(w.stepContext, max(w.searchInterval(age, w.dialed), w.fleetInterval(age)))
@@ -241,12 +245,14 @@ func (r *cadence) observe(data time.Time) bool {
 		*r = cadence{last: data, checked: r.checked}
 		return true
 	case r.gaps == 0:
-		r.mean, r.deviation = gap, gap/2
+		r.mean = gap
+		r.deviation = gap / 2
 	default:
 		r.deviation += ((gap - r.mean).Abs() - r.deviation) / 4
 		r.mean += (gap - r.mean) / 8
 	}
-	r.last, r.gaps = data, min(r.gaps+1, cadenceGaps)
+	r.last = data
+	r.gaps = min(r.gaps+1, cadenceGaps)
 	return true
 }
 

@@ -39,16 +39,19 @@ type gate struct {
 
 // timeout notes a change of quic-go's count of consecutive probe timeouts.
 func (g *gate) timeout(count uint32) {
-	g.probes, g.timeouts = 0, count
+	g.probes = 0
+	g.timeouts = count
 	if count > 0 {
-		g.probes, g.lone = probesPerTimeout, g.metrics.PacketsInFlight <= 1
+		g.probes = probesPerTimeout
+		g.lone = g.metrics.PacketsInFlight <= 1
 	}
 }
 
 // acked notes that an acknowledgement has removed some or all packets from
 // flight.
 func (g *gate) acked(all bool) {
-	g.suspended, g.passNext = false, false
+	g.suspended = false
+	g.passNext = false
 	if all {
 		g.holding = time.Time{}
 	}
@@ -81,7 +84,8 @@ func (g *gate) decide(now time.Time, path congestion.Path) {
 	}
 	g.passing = g.passNext || !g.suspended && now.Sub(g.holding) >= g.answerTime(path)
 	if g.passing {
-		g.passNext, g.holding = false, time.Time{}
+		g.passNext = false
+		g.holding = time.Time{}
 	}
 }
 

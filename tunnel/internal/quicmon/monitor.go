@@ -165,7 +165,8 @@ func (m *Monitor) Ping() (possible bool) {
 	m.mu.Lock()
 	possible = !m.blocked()
 	heard := m.heard.After(m.pinged)
-	m.pinged, m.pingQueued = time.Now(), m.pingQueued || possible
+	m.pinged = time.Now()
+	m.pingQueued = m.pingQueued || possible
 	m.mu.Unlock()
 	if !possible && heard {
 		m.Release()
@@ -181,7 +182,8 @@ func (m *Monitor) Release() {
 	now := time.Now()
 	due := m.gate.suspended && m.blocked() && now.Sub(m.released) > time.Duration(m.releases)*m.estimator.Path().Timeout()
 	if due {
-		m.released, m.gate.passNext = now, true
+		m.released = now
+		m.gate.passNext = true
 		m.releases++
 	}
 	m.mu.Unlock()
@@ -284,7 +286,8 @@ func (m *Monitor) received(now time.Time, e *qlog.PacketReceived) Events {
 		if ack, ok := f.Frame.(*qlog.AckFrame); ok {
 			covers := func(n int64) bool { return ack.AcksPacket(qlog.PacketNumber(n)) }
 			if m.estimator.Acked(now, congestion.Ack{Space: spaceOf(e.Header), Largest: int64(ack.LargestAcked()), Delay: ack.DelayTime, Covers: covers}) {
-				events, m.releases = events|Acked, 0
+				events = events | Acked
+				m.releases = 0
 				m.gate.acked(m.estimator.Awaiting().IsZero())
 			}
 		}

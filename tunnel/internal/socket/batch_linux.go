@@ -23,7 +23,8 @@ func segmentControl(conn UDPConn) []byte {
 	}
 	b := make([]byte, unix.CmsgSpace(2))
 	h := (*unix.Cmsghdr)(unsafe.Pointer(&b[0]))
-	h.Level, h.Type = unix.IPPROTO_UDP, unix.UDP_SEGMENT
+	h.Level = unix.IPPROTO_UDP
+	h.Type = unix.UDP_SEGMENT
 	h.SetLen(unix.CmsgLen(2))
 	binary.NativeEndian.PutUint16(b[unix.CmsgLen(0):], MaxPayload)
 	return b

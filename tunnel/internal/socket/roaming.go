@@ -103,14 +103,16 @@ func (t *roamers) destination(to *net.UDPAddr) *net.UDPAddr {
 }
 
 func (r *Roamer) source(id connectionID, from *net.UDPAddr) *net.UDPAddr {
-	addr, current := AddrPort(from), AddrPort(r.current.Load())
+	addr := AddrPort(from)
+	current := AddrPort(r.current.Load())
 	r.fromCurrent = addr == current
 	if r.candidate != nil && addr != AddrPort(r.candidate) {
 		r.candidate = nil
 	}
 	isNewPort := addr.Addr() == current.Addr() && addr != current && addr.Port() != 0
 	if isNewPort && r.isQuiet() {
-		r.candidate, r.candidateID = new(*from), id
+		r.candidate = new(*from)
+		r.candidateID = id
 	}
 	r.queued++
 	switch {
@@ -214,7 +216,8 @@ func (r *Roamer) received(e *qlog.PacketReceived) (moved bool) {
 	}
 	r.table.redirects[r.known] = r.candidate
 	r.current.Store(r.candidate)
-	r.candidate, r.fromCurrent = nil, true
+	r.candidate = nil
+	r.fromCurrent = true
 	return true
 }
 
@@ -261,7 +264,10 @@ func (r *Roamer) migrated() {
 func (r *Roamer) reset() {
 	delete(r.table.redirects, r.known)
 	delete(r.table.redirects, r.standIn)
-	r.known, r.standIn, r.candidate, r.queued = nil, nil, nil, 0
+	r.known = nil
+	r.standIn = nil
+	r.candidate = nil
+	r.queued = 0
 }
 
 // Close removes the connection, which has ended, from the socket's tables.

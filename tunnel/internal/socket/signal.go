@@ -36,7 +36,10 @@ type Echo struct {
 // An EchoToken names a connection. Only its two ends can derive it.
 type EchoToken [4]byte
 
-const echoLen, echoUnit = 7, 500 * time.Millisecond
+const (
+	echoLen  = 7
+	echoUnit = 500 * time.Millisecond
+)
 
 // AppendEcho appends an EchoRequest or an EchoReply.
 func AppendEcho(dst []byte, signal byte, e Echo) []byte {

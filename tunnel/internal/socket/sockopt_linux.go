@@ -60,9 +60,11 @@ func pathMTU(to net.Addr) (mtu int) {
 	if err != nil {
 		return 0
 	}
-	level, option := unix.IPPROTO_IP, unix.IP_MTU
+	level := unix.IPPROTO_IP
+	option := unix.IP_MTU
 	if IP(conn.RemoteAddr()).Is6() {
-		level, option = unix.IPPROTO_IPV6, unix.IPV6_MTU
+		level = unix.IPPROTO_IPV6
+		option = unix.IPV6_MTU
 	}
 	raw.Control(func(fd uintptr) {
 		if n, err := unix.GetsockoptInt(int(fd), level, option); err == nil {

@@ -197,9 +197,11 @@ func (c *TCP) updateUsage() {
 	if c.closed {
 		return
 	}
-	now, was := c.counters(), c.counted
+	now := c.counters()
+	was := c.counted
 	c.counted = now
-	header, resent := c.header(), grown(now.Resent, was.Resent)
+	header := c.header()
+	resent := grown(now.Resent, was.Resent)
 	segments := [2]uint64{grown(now.Sent, was.Sent), grown(now.Received, was.Received)}
 	data := [2]uint64{grown(now.DataSent, was.DataSent), grown(now.DataReceived, was.DataReceived)}
 	payload := [2]uint64{now.BytesSent - was.BytesSent, now.BytesReceived - was.BytesReceived}
@@ -213,7 +215,8 @@ func (c *TCP) updateUsage() {
 		}
 		options := tcpSACK * min(sacks[d], segments[d])
 		v := Volume{Packets: segments[d], Bytes: header*segments[d] + payload[d] + options}
-		v.Kinds[Acknowledgements], v.Kinds[Keepalives] = header*acks+options, header*(bare-acks)
+		v.Kinds[Acknowledgements] = header*acks + options
+		v.Kinds[Keepalives] = header * (bare - acks)
 		if d == Sent {
 			v.Kinds[Retransmissions] = header*min(resent, data[d]) + now.BytesResent - was.BytesResent
 		}

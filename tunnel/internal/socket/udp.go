@@ -20,7 +20,8 @@ const (
 	MaxPayload = linksize.UDPPayload
 
 	// Every QUIC packet has one of these bits set in its first byte (RFC 9000 section 17).
-	longHeader, fixedBit = 0x80, 0x40
+	longHeader = 0x80
+	fixedBit   = 0x40
 
 	// maxRepeated is the largest payload that is sent twice. Bulk packets are larger.
 	maxRepeated = MaxPayload / 2
@@ -101,7 +102,8 @@ func (u *UDP) ReadBatch(ms []ipv4.Message, flags int) (int, error) {
 		for i := range n {
 			m := &ms[i]
 			if b := m.Buffers[0][:m.N]; u.received(b, m.OOB[:m.NN], m.Addr) {
-				m.Addr, deliver = u.source(b, m.Addr), true
+				m.Addr = u.source(b, m.Addr)
+				deliver = true
 			}
 		}
 		if deliver {

@@ -29,7 +29,8 @@ func (f *buffer) write(offset int64, b []byte) {
 			f.pages[i] = freePages.Get().(*page)
 		}
 		n := copy(f.pages[i][offset%pageSize:], b)
-		offset, b = offset+int64(n), b[n:]
+		offset = offset + int64(n)
+		b = b[n:]
 	}
 }
 
@@ -38,7 +39,8 @@ func (f *buffer) appendSpan(dst []byte, s span) []byte {
 	for s.from < s.to {
 		b := f.pages[s.from/pageSize-f.first][s.from%pageSize:]
 		b = b[:min(len(b), s.len())]
-		dst, s.from = append(dst, b...), s.from+int64(len(b))
+		dst = append(dst, b...)
+		s.from = s.from + int64(len(b))
 	}
 	return dst
 }

@@ -15,8 +15,10 @@ var ErrProtocol = errors.New("invalid record on the lane's stream")
 const (
 	// A datagram starts with firstType, plus receiptBit if it is a receipt, plus the lane's class.
 	// The lowest three bytes of its number follow.
-	firstType, receiptBit, classBit = 0x28, 2, 1
-	headerLen                       = 4
+	firstType  = 0x28
+	receiptBit = 2
+	classBit   = 1
+	headerLen  = 4
 	// overhead is what a datagram adds to its payload.
 	overhead = headerLen + datagram.TagLen
 	maxChunk = socket.MaxPayload - overhead
@@ -60,8 +62,9 @@ type record struct {
 }
 
 const (
-	placedRecord, longRecord = 0, 255
-	maxRecordHeader          = 1 + 2*binary.MaxVarintLen64
+	placedRecord    = 0
+	longRecord      = 255
+	maxRecordHeader = 1 + 2*binary.MaxVarintLen64
 )
 
 // appendRecord appends a header. The cursor is the end of the last record that
@@ -83,11 +86,14 @@ func appendRecord(dst []byte, r record, cursor int64) []byte {
 // the header is incomplete.
 func parseRecord(b []byte, cursor int64) (r record, n int, err error) {
 	in := fields{rest: b[1:]}
-	from, length := cursor, int64(b[0])
+	from := cursor
+	length := int64(b[0])
 	switch b[0] {
 	case placedRecord:
-		from, length = in.next(), in.next()
-		length, r.repair = length>>1, length&1 != 0
+		from = in.next()
+		length = in.next()
+		r.repair = length&1 != 0
+		length = length >> 1
 	case longRecord:
 		length = in.next()
 	}
@@ -110,7 +116,8 @@ type fields struct {
 func (f *fields) next() int64 {
 	v, n := binary.Uvarint(f.rest)
 	if n <= 0 || v > maxOffset {
-		f.short, f.invalid = f.short || n == 0, f.invalid || n != 0
+		f.short = f.short || n == 0
+		f.invalid = f.invalid || n != 0
 		return 0
 	}
 	f.rest = f.rest[n:]
@@ -164,7 +171,9 @@ func parseReceipt(b []byte, held []span) (r receipt, ok bool) {
 		return r, false
 	}
 	in := fields{rest: b[2:]}
-	delay, read, back := in.next(), in.next(), in.next()
+	delay := in.next()
+	read := in.next()
+	back := in.next()
 	r = receipt{
 		read: read, probed: delay&1 != 0, clock: binary.BigEndian.Uint16(b),
 		delay: time.Duration(min(delay>>1, int64(time.Hour/delayUnit))) * delayUnit, held: held[:0],

@@ -38,13 +38,15 @@ const (
 // place chooses a byte that has not been a marker yet, in the last chunk that is in flight. It reports
 // whether there is one.
 func (m *marker) place(chunks []chunk) bool {
-	m.state, m.missing = noMarker, true
+	m.state = noMarker
+	m.missing = true
 	for i := range slices.Backward(chunks) {
 		if chunks[i].state != inFlight {
 			continue
 		}
 		if offset, ok := chunks[i].takeSpareByte(); ok {
-			m.state, m.offset = markerDue, offset
+			m.state = markerDue
+			m.offset = offset
 			break
 		}
 	}
@@ -75,12 +77,16 @@ func (m *marker) answeredBy(r receipt) (_ congestion.SentDatagram, ok bool) {
 	if m.state != markerSent || r.newest != m.offset {
 		return m.datagram, false
 	}
-	m.state, m.missing = noMarker, false
+	m.state = noMarker
+	m.missing = false
 	m.answers++
 	return m.datagram, true
 }
 
-func (m *marker) chunkArrived() { m.answers, m.missing = 0, false }
+func (m *marker) chunkArrived() {
+	m.answers = 0
+	m.missing = false
+}
 
 // suspectsPolicer reports whether a policer explains a timeout, so that the chunks may yet pass.
 func (m *marker) suspectsPolicer(p congestion.Path) bool {

@@ -9,7 +9,8 @@ import (
 const (
 	// quietTime is how long a transfer may stand still before the reader gets a notice. It is half of a lane's
 	// default stall time. A lane waits for at least twice quietTrips round trips.
-	quietTime, quietTrips = time.Second, 4
+	quietTime  = time.Second
+	quietTrips = 4
 	// A chunk of more than largeChunk bytes doubles quietTime, because it sets Path.Receiving at the reader.
 	largeChunk = maxChunk * 3 / 4
 )

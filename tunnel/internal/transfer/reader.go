@@ -35,7 +35,8 @@ type reader struct {
 }
 
 func (r *reader) init(cfg *Config) {
-	r.cfg, r.began = cfg, time.Now()
+	r.cfg = cfg
+	r.began = time.Now()
 	r.cipher = datagram.NewCipher(cfg.Session, receiptLabel, receiptPhaseBits, cfg.Initiator)
 }
 
@@ -130,7 +131,8 @@ func (r *reader) schedule() {
 func (r *reader) answer() {
 	r.mu.Lock()
 	now := time.Now()
-	r.scheduled, r.answered = false, now
+	r.scheduled = false
+	r.answered = now
 	r.receipts++
 	packet := appendHeader(make([]byte, 0, 64), firstType|receiptBit|r.cfg.Class, r.receipts)
 	packet = appendReceipt(packet, r.in.receipt(now, uint16(now.Sub(r.began)/clockUnit)))

@@ -35,7 +35,8 @@ func (r *receiver) add(offset int64, b []byte, limit int64, spans int) (fresh bo
 		return false, nil
 	}
 	i := sort.Search(len(r.held), func(i int) bool { return r.held[i].to >= s.from })
-	merged, k := s, i
+	merged := s
+	k := i
 	for ; k < len(r.held) && r.held[k].from <= s.to; k++ {
 		merged = span{min(merged.from, r.held[k].from), max(merged.to, r.held[k].to)}
 	}
@@ -60,7 +61,9 @@ func (r *receiver) add(offset int64, b []byte, limit int64, spans int) (fresh bo
 func (r *receiver) addChunk(now time.Time, offset int64, b []byte) bool {
 	fresh, _ := r.add(offset, b, creditLimit(r.read), maxSpans/2) // A chunk that is refused counts as lost.
 	if fresh {
-		r.owed, r.newest, r.newestAt = true, offset, now
+		r.owed = true
+		r.newest = offset
+		r.newestAt = now
 	}
 	return fresh
 }
@@ -76,7 +79,9 @@ func (r *receiver) addRecords(b []byte) error {
 			if n == 0 {
 				return err
 			}
-			r.record, r.header, b = next, r.header[:0], b[n-had:]
+			r.record = next
+			r.header = r.header[:0]
+			b = b[n-had:]
 			if !next.repair {
 				r.cursor = next.to
 			}
@@ -85,9 +90,11 @@ func (r *receiver) addRecords(b []byte) error {
 		if _, err := r.add(r.record.from, b[:n], creditLimit(r.firstGap()), maxSpans); err != nil {
 			return err
 		}
-		r.record.from, b = r.record.from+int64(n), b[n:]
+		r.record.from = r.record.from + int64(n)
+		b = b[n:]
 		if r.record.repair && r.record.len() == 0 {
-			r.owed, r.probed = true, true
+			r.owed = true
+			r.probed = true
 		}
 	}
 	return nil
@@ -127,6 +134,8 @@ func (r *receiver) receipt(now time.Time, clock uint16) receipt {
 	if !r.newestAt.IsZero() {
 		next.delay = now.Sub(r.newestAt)
 	}
-	r.owed, r.probed, r.announced = false, false, r.read
+	r.owed = false
+	r.probed = false
+	r.announced = r.read
 	return next
 }

@@ -134,7 +134,8 @@ func (s *sender) addChunks(now time.Time, b []byte) {
 	s.chunks = slices.Grow(s.chunks, len(b)/maxChunk+1)
 	for end := s.written + int64(len(b)); s.written < end; s.waiting++ {
 		next := span{s.written, min(s.written+maxChunk, end)}
-		s.chunks, s.written = append(s.chunks, chunk{span: next}), next.to
+		s.chunks = append(s.chunks, chunk{span: next})
+		s.written = next.to
 	}
 }
 
@@ -198,17 +199,23 @@ func (s *sender) receive(now time.Time, r receipt, p congestion.Path) {
 			d.Arrived.Add(c.datagram)
 			// An answer that comes too soon is for an earlier copy of the chunk.
 			if rtt := now.Sub(c.datagram.Sent()) - r.delay; c.from == r.newest && rtt >= p.MinRTT/2 {
-				d.Newest, d.RTT = c.datagram, max(rtt, time.Microsecond)
+				d.Newest = c.datagram
+				d.RTT = max(rtt, time.Microsecond)
 			}
 		}
 		s.settle(c)
-		s.progress, s.probed, s.probes, s.pause = now, time.Time{}, 0, 0
+		s.progress = now
+		s.probed = time.Time{}
+		s.probes = 0
+		s.pause = 0
 		s.marker.chunkArrived()
 		s.notice.postpone(now, c.len())
 	}
 	if sent, ok := s.marker.answeredBy(r); ok {
-		d.Newest, d.RTT = sent, max(now.Sub(sent.Sent())-r.delay, time.Microsecond)
-		s.progress, s.probed = now, time.Time{}
+		d.Newest = sent
+		d.RTT = max(now.Sub(sent.Sent())-r.delay, time.Microsecond)
+		s.progress = now
+		s.probed = time.Time{}
 	}
 
 	var overtaken time.Time // Chunks that were sent before this time are lost.
@@ -217,7 +224,9 @@ func (s *sender) receive(now time.Time, r receipt, p congestion.Path) {
 		overtaken = d.Newest.Sent().Add(-reordering)
 	}
 	if r.probed && s.probeSent.After(overtaken) {
-		overtaken, s.progress, s.probed = s.probeSent, now, time.Time{}
+		overtaken = s.probeSent
+		s.progress = now
+		s.probed = time.Time{}
 	}
 	reported := int64(maxOffset)
 	if len(r.held) == maxReported { // The receipt had no room for the rest.
@@ -226,7 +235,8 @@ func (s *sender) receive(now time.Time, r receipt, p congestion.Path) {
 	s.lose(&d, overtaken, reported)
 	s.trim()
 	if d.RTT > 0 {
-		s.overtaker, s.lossAt = d.Newest.Sent(), time.Time{}
+		s.overtaker = d.Newest.Sent()
+		s.lossAt = time.Time{}
 		// At the end of a transfer, no later chunk reveals the last losses (RFC 9002 section 6.1.2).
 		if reported == maxOffset && slices.ContainsFunc(s.chunks, func(c chunk) bool { return c.wasSentBefore(s.overtaker) }) {
 			s.lossAt = now.Add(reordering + p.ReceiptInterval())
@@ -262,7 +272,9 @@ func (s *sender) lose(d *congestion.Delivery, before time.Time, below int64) {
 			d.Lost.Add(c.datagram)
 			s.lostUntil = max(s.lostUntil, c.to)
 			s.inFlight -= c.len()
-			c.state, s.waiting, s.next = waiting, s.waiting+1, min(s.next, i)
+			c.state = waiting
+			s.waiting = s.waiting + 1
+			s.next = min(s.next, i)
 		}
 	}
 }
@@ -281,7 +293,9 @@ func (s *sender) settle(c *chunk) {
 func (s *sender) trim() {
 	n := slices.IndexFunc(s.chunks, func(c chunk) bool { return c.state != settled })
 	if n < 0 {
-		s.chunks, s.next, s.lossAt = nil, 0, time.Time{}
+		s.chunks = nil
+		s.next = 0
+		s.lossAt = time.Time{}
 		s.data.release(s.written, true)
 		return
 	}
@@ -334,11 +348,13 @@ func (s *sender) expire(now time.Time) {
 	s.probes++
 	if s.probes > maxProbes {
 		s.pause = min(max(2*s.pause, minPause), maxPause)
-		s.paused, s.probes = now.Add(s.pause), 0
+		s.paused = now.Add(s.pause)
+		s.probes = 0
 		s.repair(now, len(s.chunks))
 		return
 	}
-	s.probed, s.probeSent = now, now
+	s.probed = now
+	s.probeSent = now
 	s.repair(now, 1)
 }
 
@@ -370,7 +386,10 @@ func (s *sender) abandon(now time.Time) {
 			d.Abandoned.Add(c.datagram)
 		}
 	}
-	s.chunks, s.waiting, s.inFlight, s.records = nil, 0, 0, nil
+	s.chunks = nil
+	s.waiting = 0
+	s.inFlight = 0
+	s.records = nil
 	s.trim()
 	s.path.RecordDelivery(now, d)
 }
@@ -393,7 +412,9 @@ const (
 
 func (p *returnPath) queue(now time.Time, clock uint16) time.Duration {
 	here, there := now.Sub(p.at), time.Duration(int16(clock-p.clock))*clockUnit
-	p.at, p.clock, p.delay = now, clock, max(p.delay+here-there-here/driftDivisor, 0)
+	p.at = now
+	p.clock = clock
+	p.delay = max(p.delay+here-there-here/driftDivisor, 0)
 	if here > maxReceiptGap {
 		p.delay = 0
 	}

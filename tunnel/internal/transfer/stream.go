@@ -68,7 +68,8 @@ const (
 	chunkLabel   = "EXPORTER-sheaf-chunk"
 	receiptLabel = "EXPORTER-sheaf-receipt"
 	// A key seals 256 MiB of chunks, or 65,536 receipts (RFC 9001 section 6.6).
-	chunkPhaseBits, receiptPhaseBits = 28, 16
+	chunkPhaseBits   = 28
+	receiptPhaseBits = 16
 	// maxReceiptStep is how far a receipt's number may be ahead of the last. It keeps the numbers within
 	// the two keys that a cipher holds, so that forged ones cannot make it derive others.
 	maxReceiptStep = 1 << receiptPhaseBits
@@ -106,7 +107,8 @@ func (s *Stream) Receive(packet []byte) Kind {
 		return Invalid
 	}
 	r, ok := parseReceipt(s.plain, s.held)
-	s.held, s.lastReceipt = r.held, number
+	s.held = r.held
+	s.lastReceipt = number
 	if !ok {
 		return Invalid
 	}

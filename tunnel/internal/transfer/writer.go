@@ -47,7 +47,9 @@ type writer struct {
 }
 
 func (w *writer) init(cfg *Config) {
-	w.cfg, w.changed, w.out = cfg, make(chan struct{}, 1), sender{path: cfg.Path, headers: cfg.Headers}
+	w.cfg = cfg
+	w.changed = make(chan struct{}, 1)
+	w.out = sender{path: cfg.Path, headers: cfg.Headers}
 	w.cipher = datagram.NewCipher(cfg.Session, chunkLabel, chunkPhaseBits, cfg.Initiator)
 }
 
@@ -289,7 +291,8 @@ func (w *writer) isRepairing() bool {
 func (w *writer) close(finish func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.err, w.finish = net.ErrClosed, finish
+	w.err = net.ErrClosed
+	w.finish = finish
 	_ = w.cfg.Stream.SetWriteDeadline(time.Now()) // This unblocks Write.
 	w.out.repair(time.Now(), len(w.out.chunks))
 	w.offerRecords()
@@ -306,7 +309,8 @@ func (w *writer) abort() {
 // fail drops everything. The caller holds mu.
 func (w *writer) fail(err error) {
 	w.out.abandon(time.Now())
-	w.err, w.finish = err, nil
+	w.err = err
+	w.finish = nil
 	w.schedule()
 	w.wake()
 }

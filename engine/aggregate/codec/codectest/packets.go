@@ -81,18 +81,22 @@ func (s Segment) With(options ...byte) []byte {
 
 // FixIP recomputes the checksum of an IPv4 header.
 func FixIP(b []byte) {
-	b[10], b[11] = 0, 0
+	b[10] = 0
+	b[11] = 0
 	binary.BigEndian.PutUint16(b[10:], ^Sum(b[:b[0]&15*4]))
 }
 
 // FixSum recomputes the TCP checksum of a packet that has no IPv6 extension headers.
 func FixSum(b []byte) {
-	addresses, t := b[8:40], b[40:]
+	addresses := b[8:40]
+	t := b[40:]
 	if b[0]>>4 == 4 {
 		n := b[0] & 15 * 4
-		addresses, t = b[12:20], b[n:]
+		addresses = b[12:20]
+		t = b[n:]
 	}
-	t[16], t[17] = 0, 0
+	t[16] = 0
+	t[17] = 0
 	pseudo := append([]byte(nil), addresses...)
 	pseudo = binary.BigEndian.AppendUint32(pseudo, uint32(len(t)))
 	pseudo = append(pseudo, 0, 6)
@@ -125,7 +129,8 @@ func UDP() []byte {
 	b[9] = 17
 	binary.BigEndian.PutUint16(b[2:], uint16(len(b)))
 	binary.BigEndian.PutUint16(b[24:], uint16(len(b)-20))
-	b[26], b[27] = 0, 0
+	b[26] = 0
+	b[27] = 0
 	FixIP(b)
 	return b
 }
@@ -133,7 +138,9 @@ func UDP() []byte {
 // ICMP returns an echo request.
 func ICMP() []byte {
 	b := UDP()
-	b[9], b[20], b[21] = 1, 8, 0
+	b[9] = 1
+	b[20] = 8
+	b[21] = 0
 	FixIP(b)
 	return b
 }
@@ -141,7 +148,8 @@ func ICMP() []byte {
 // Fragment returns a fragment of a datagram.
 func Fragment() []byte {
 	b := UDP()
-	b[6], b[7] = 0x20, 3
+	b[6] = 0x20
+	b[7] = 3
 	FixIP(b)
 	return b
 }

@@ -32,7 +32,9 @@ func Worked() []Sending {
 				Payload: []byte{0x40, 2, 0, byte(id)},
 			}
 			acks.Packets = append(acks.Packets, up.Packet())
-			s.Seq, s.Ack, s.ID = up.Ack, up.Seq+4, s.ID+1
+			s.Seq = up.Ack
+			s.Ack = up.Seq + 4
+			s.ID = s.ID + 1
 			s.TSval, s.TSecr = s.TSval+50, up.TSval
 		}
 		all = append(all, messages, acks)

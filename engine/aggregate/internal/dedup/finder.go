@@ -47,11 +47,13 @@ func (f *Finder) Held() int {
 // Long returns the long copies of body, borrowed until the next call. It is fast enough for
 // every byte of a bulk transfer.
 func (f *Finder) Long(h *History, body []byte) []Copy {
-	f.long, f.dense = f.long[:0], false
+	f.long = f.long[:0]
+	f.dense = false
 	f.bodyAnchors = appendAnchors(f.bodyAnchors[:0], body)
 	done := 0
 	if c := resume(h, body); c.Len >= max(min(minLong, len(body)), minCopy) {
-		f.long, done = append(f.long, c), c.Len
+		f.long = append(f.long, c)
+		done = c.Len
 	}
 	if len(f.anchors) == 0 {
 		return f.long
@@ -59,7 +61,8 @@ func (f *Finder) Long(h *History, body []byte) []Copy {
 	for _, a := range f.bodyAnchors {
 		if old := slot(f.anchors, a.hash); int(a.pos) >= done && old.hash == a.hash {
 			if c := h.extend(body, done, int(a.pos), h.position(old.pos)); c.Len >= minLong {
-				f.long, done = append(f.long, c), c.end()
+				f.long = append(f.long, c)
+				done = c.end()
 			}
 		}
 	}
@@ -83,12 +86,14 @@ func resume(h *History, body []byte) (best Copy) {
 // All adds short copies to those that Long has just found in body. It tries every position, which is worthwhile
 // for messages that resemble recent ones. The result is borrowed until the next call.
 func (f *Finder) All(h *History, body []byte) []Copy {
-	f.all, f.dense = f.all[:0], true
+	f.all = f.all[:0]
+	f.dense = true
 	f.words = grown(f.words, min(h.capacity()/bytesPerWord, maxWords))
 	var last Copy
 	for _, c := range f.long {
 		f.searchGap(h, body[:c.At], last)
-		f.all, last = append(f.all, c), c
+		f.all = append(f.all, c)
+		last = c
 	}
 	f.searchGap(h, body, last)
 	return f.all
@@ -114,7 +119,9 @@ func (f *Finder) searchGap(h *History, body []byte, last Copy) {
 			at++
 			continue
 		}
-		f.all, last, at = append(f.all, best), best, best.end()
+		f.all = append(f.all, best)
+		last = best
+		at = best.end()
 	}
 }
 

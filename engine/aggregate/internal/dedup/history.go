@@ -90,7 +90,8 @@ func (h *History) Code(c *model.Coder, body []byte, copies []Copy) (copied bool,
 		if c.Reading() {
 			h.read(body[next.At:next.end()], next.From)
 		}
-		last, copied = next, true
+		last = next
+		copied = true
 	}
 	if copied {
 		copy(h.cursors[1:], h.cursors[:cursor])

@@ -80,7 +80,8 @@ func (m *Model) mixByte(coder *model.Coder, c *cursor, p *prediction, v byte) by
 	m.begin(&x, c, p, v)
 	high := m.mixNibble(coder, p, &x, textTree, 0, v>>4)
 	if n := &c.number; high == '0'>>4 && n.expectsDigit() && n.trend.count > 0 {
-		x.curve, x.top = n.trend.curve(-n.rest, powersOfTen[n.place]), 10
+		x.curve = n.trend.curve(-n.rest, powersOfTen[n.place])
+		x.top = 10
 		x.curveWeight = min(uint32(n.trend.count)/3, 3)<<2 | p.margin&3
 	}
 	return high<<4 | m.mixNibble(coder, p, &x, balancedTree, leaf+high, v&15)
@@ -106,7 +107,8 @@ func (c *cursor) bias(p *prediction, source int) uint32 {
 // textContexts returns the contexts of a byte of text or of a header.
 func (c *cursor) textContexts(w *window, p *prediction) Contexts {
 	topic := uint32(p.bytes[fromTopic])
-	place, value := hash(c.field, c.offset), hash(c.name+c.ordinal, c.token)
+	place := hash(c.field, c.offset)
+	value := hash(c.name+c.ordinal, c.token)
 	slack := uint32(min(max(c.slack(w), -2), 2) + 2)
 	left := min(c.end-w.end, 40)
 	contexts := Contexts{
@@ -118,7 +120,8 @@ func (c *cursor) textContexts(w *window, p *prediction) Contexts {
 		uint32(c.recent) & 0xffffff,
 	}
 	if c.inLengthPrefix() {
-		contexts[2], contexts[3] = hash(place, c.end-w.end), hash(place, c.length)
+		contexts[2] = hash(place, c.end-w.end)
+		contexts[3] = hash(place, c.length)
 		contexts[5] = hash(place, c.length>>7)
 	}
 	return contexts
@@ -126,7 +129,8 @@ func (c *cursor) textContexts(w *window, p *prediction) Contexts {
 
 // binaryContexts returns the contexts of a binary byte at a place in its topic.
 func (c *cursor) binaryContexts(w *window, p *prediction, place uint32) Contexts {
-	topic, s := uint32(p.bytes[fromTopic]), c.sources[fromTopic]
+	topic := uint32(p.bytes[fromTopic])
+	s := c.sources[fromTopic]
 	// The next two bytes of the topic's previous message identify a field even if it has moved. In a little-endian
 	// number they also give its magnitude.
 	ahead := uint32(w.at(s.at+1)) | uint32(w.at(s.at+2))<<8
@@ -149,7 +153,8 @@ func (m *Model) mixBinary(coder *model.Coder, c *cursor, p *prediction, v byte) 
 		noisyError = 11 << 8
 		noisyCount = 8
 	)
-	topic, field := uint32(p.bytes[fromTopic]), uint32(p.bytes[fromField])
+	topic := uint32(p.bytes[fromTopic])
+	field := uint32(p.bytes[fromField])
 	shared := hash(c.field, c.offset)
 	place := hash(shared, c.topic)
 	t := m.trend(place, shared)
@@ -162,7 +167,9 @@ func (m *Model) mixBinary(coder *model.Coder, c *cursor, p *prediction, v byte) 
 		m.begin(&x, c, p, v)
 		if t.count > 0 && t.errors[t.best] < maxError {
 			centre := int64(uint16(f[t.best] + byteUnit/2))
-			x.curve, x.top, x.centre = t.curve(-centre, byteUnit), 256, int32(centre/byteUnit)
+			x.curve = t.curve(-centre, byteUnit)
+			x.top = 256
+			x.centre = int32(centre / byteUnit)
 			x.curveWeight = 16 | min(uint32(t.count)/3, 3)<<2 | uint32(min(max(t.errors[t.best]>>9-2, 0), 3))
 			x.weights += 8 * bit(!p.rejected)
 		}
@@ -193,11 +200,13 @@ func (m *Model) mixNibble(coder *model.Coder, p *prediction, x *byteMix, t *tree
 	var votes [numSources]*[16]int8
 	var biases [numSources]*int32
 	for i, b := range p.bytes {
-		votes[i], biases[i] = t.votes(b, prefix), &m.sourceBias[i][x.biases[i]|isLow]
+		votes[i] = t.votes(b, prefix)
+		biases[i] = &m.sourceBias[i][x.biases[i]|isLow]
 	}
 
 	// The values that remain possible are those from first to first+width.
-	first, width := int32(prefix&15)<<4*int32(bit(x.top == 256)), int32(256>>(4*isLow))
+	first := int32(prefix&15) << 4 * int32(bit(x.top == 256))
+	width := int32(256 >> (4 * isLow))
 	var lower, middle, upper int64
 	if x.top != 0 {
 		lower, upper = x.below(first), x.below(first+width)
@@ -206,7 +215,9 @@ func (m *Model) mixNibble(coder *model.Coder, p *prediction, x *byteMix, t *tree
 
 	node := uint8(1)
 	for node < leaf {
-		topic, field, match := int32(votes[fromTopic][node]), int32(votes[fromField][node]), int32(votes[fromMatch][node])
+		topic := int32(votes[fromTopic][node])
+		field := int32(votes[fromField][node])
+		match := int32(votes[fromMatch][node])
 		logit := (topic**biases[fromTopic] + field**biases[fromField] + match**biases[fromMatch]) >> 8
 		slope := int32(0)
 		width >>= 1
@@ -223,7 +234,8 @@ func (m *Model) mixNibble(coder *model.Coder, p *prediction, x *byteMix, t *tree
 		*biases[fromField] += field * step
 		*biases[fromMatch] += match * step
 		if y == 1 {
-			first, lower = first+width, middle
+			first = first + width
+			lower = middle
 		} else {
 			upper = middle
 		}

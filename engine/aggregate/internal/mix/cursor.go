@@ -15,7 +15,10 @@ const (
 	numSources
 )
 
-func (s *source) advance(hit bool) { s.at, s.hits = s.at+1, s.hits<<1|bit(hit) }
+func (s *source) advance(hit bool) {
+	s.at = s.at + 1
+	s.hits = s.hits<<1 | bit(hit)
+}
 
 // run returns how many predictions in a row were correct, up to 32.
 func (s *source) run() uint32 { return uint32(bits.TrailingZeros32(^s.hits)) }
@@ -103,13 +106,21 @@ func (c *cursor) beginHeader(base, next *Topic, elapsed int32) {
 }
 
 func (c *cursor) beginPayload(w *window, base, next, last *Topic) {
-	c.mode, c.name, c.path, c.ordinal, c.field, c.previous = inText, 0, 0, 0, 0, 0
-	c.end, c.baseEnd = next.start+next.length, base.start+base.length
+	c.mode = inText
+	c.name = 0
+	c.path = 0
+	c.ordinal = 0
+	c.field = 0
+	c.previous = 0
+	c.end = next.start + next.length
+	c.baseEnd = base.start + base.length
 	c.sources[fromTopic] = source{at: base.start + base.header, hits: 0xff}
 	c.sources[fromField] = source{at: last.start + last.header}
-	c.number, c.recent = number{}, 0
+	c.number = number{}
+	c.recent = 0
 	if next.format != Text {
-		c.mode, c.field = inBinary, hash(next.length-next.header, 2)
+		c.mode = inBinary
+		c.field = hash(next.length-next.header, 2)
 		// A message of the same length probably has the same layout.
 		if at, ok := w.mark(hash(c.field, c.topic)); ok && c.growth != 0 {
 			c.sources[fromField].at = at
@@ -119,7 +130,10 @@ func (c *cursor) beginPayload(w *window, base, next, last *Topic) {
 }
 
 func (c *cursor) beginToken() {
-	c.token, c.offset, c.classes, c.diverged = 0, 0, 0, false
+	c.token = 0
+	c.offset = 0
+	c.classes = 0
+	c.diverged = false
 }
 
 // slack returns how many more bytes remain in this message than in the topic's previous one.
@@ -167,12 +181,14 @@ func (c *cursor) advanceBinary(w *window, b, old byte) {
 	// unless other fields have changed theirs too.
 	slack := c.slack(w)
 	if at := s.at - uint32(slack); slack != 0 && s.hits&3 == 0 && w.at(at-1) == b {
-		s.at, s.hits = at, s.hits|1
+		s.at = at
+		s.hits = s.hits | 1
 		return
 	}
 	for _, shift := range [...]int32{-slack, 1, -1, 2, -2, 3, -3, 4, -4} {
 		if at := s.at + uint32(shift); w.matchLength(at, binaryMatch) == binaryMatch {
-			s.at, s.hits = at, s.hits|3
+			s.at = at
+			s.hits = s.hits | 3
 			return
 		}
 	}
@@ -180,13 +196,16 @@ func (c *cursor) advanceBinary(w *window, b, old byte) {
 
 // advanceText moves past the text byte b, where the topic's previous message had old.
 func (m *Model) advanceText(c *cursor, b, old byte) {
-	w, kind := &m.window, classOf[b]
+	w := &m.window
+	kind := classOf[b]
 	if kind >= delimiter && c.endsToken(b, old) {
 		m.learnToken(c)
 		c.endToken(w, b, old)
 		return
 	}
-	c.token, c.offset, c.classes = extendToken(c.token, b), c.offset+1, c.classes|kind
+	c.token = extendToken(c.token, b)
+	c.offset = c.offset + 1
+	c.classes = c.classes | kind
 	if b == old {
 		return
 	}
@@ -230,7 +249,9 @@ func (c *cursor) endToken(w *window, b, old byte) {
 	named := c.isName(b)
 	c.ordinal++
 	if named {
-		c.name, c.path, c.ordinal = c.token, hash(c.name, c.token), 0
+		c.path = hash(c.name, c.token)
+		c.name = c.token
+		c.ordinal = 0
 	} else if c.diverged {
 		c.previous = c.token
 	}
@@ -245,7 +266,8 @@ func (c *cursor) endToken(w *window, b, old byte) {
 	}
 	if named {
 		if own, ok := w.mark(hash(c.field, c.topic)); ok {
-			at, found = own, true
+			at = own
+			found = true
 		}
 		if found && (c.diverged || b != old) {
 			topic.at = at

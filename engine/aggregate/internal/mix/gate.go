@@ -166,7 +166,8 @@ func (m *Model) codeByte(coder *model.Coder, c *cursor, v byte) byte {
 // confirmOrMix codes a byte with one decision if a reliable source predicts it, and with the mixer otherwise.
 func (m *Model) confirmOrMix(coder *model.Coder, c *cursor, g *gate, p *prediction, v byte) byte {
 	best := g.best()
-	guess, reliable := p.bytes[best], uint8(reliableByte)
+	guess := p.bytes[best]
+	reliable := uint8(reliableByte)
 	agreement := bit(guess == p.bytes[fromTopic])<<2 | bit(guess == p.bytes[fromField])<<1 | bit(guess == p.bytes[fromMatch])
 	if best == fromTopic && p.margin == 0 {
 		reliable = reliableDigit

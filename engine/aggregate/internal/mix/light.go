@@ -13,7 +13,8 @@ type lightMixer struct {
 func (l *lightMixer) init() {
 	for i := range l.weights {
 		for k := range 8 {
-			l.weights[i][0][k], l.weights[i][1][k] = 1<<15, 1<<15
+			l.weights[i][0][k] = 1 << 15
+			l.weights[i][1][k] = 1 << 15
 		}
 	}
 }
@@ -37,23 +38,33 @@ func (m *Model) mixLight(coder *model.Coder, c *cursor, p *prediction, first, se
 	}
 	first, second = hash(first, 2), hash(second, 4)
 	p.loaded += m.mixer.prefetch([]uint32{first, second}, 0) + m.mixer.prefetch([]uint32{first, second}, leaf+v>>4)
-	topicAt, matchAt := c.bias(p, fromTopic), c.bias(p, fromMatch)
+	topicAt := c.bias(p, fromTopic)
+	matchAt := c.bias(p, fromMatch)
 	t := encodedTree
 	if c.mode == inBinary {
 		t = balancedTree
 	}
-	out, prefix := byte(0), byte(0)
+	out := byte(0)
+	prefix := byte(0)
 	for isLow := range uint32(2) {
 		a, b := m.mixer.bucket(first^uint32(prefix)<<1), m.mixer.bucket(second^uint32(prefix)<<1)
-		topicVotes, matchVotes := t.votes(p.bytes[fromTopic], prefix), t.votes(p.bytes[fromMatch], prefix)
-		topicBias, matchBias := &m.light.topicBias[topicAt|isLow], &m.light.matchBias[matchAt|isLow]
-		weights, sides := (*[4][2][8]int32)(m.light.weights[uint32(c.mode)<<3|isLow<<2:]), &t.sides[v>>4]
+		topicVotes := t.votes(p.bytes[fromTopic], prefix)
+		matchVotes := t.votes(p.bytes[fromMatch], prefix)
+		topicBias := &m.light.topicBias[topicAt|isLow]
+		matchBias := &m.light.matchBias[matchAt|isLow]
+		weights := (*[4][2][8]int32)(m.light.weights[uint32(c.mode)<<3|isLow<<2:])
+		sides := &t.sides[v>>4]
 		node := uint8(1)
 		for node < leaf {
-			topic, match, ca, cb := int32(topicVotes[node]), int32(matchVotes[node]), a[node], b[node]
+			topic := int32(topicVotes[node])
+			match := int32(matchVotes[node])
+			ca := a[node]
+			cb := b[node]
 			w := &weights[topic&1<<1|match&1]
-			wa, wb := &w[0][confidence[ca&15]&7], &w[1][confidence[cb&15]&7]
-			sa, sb := int32(stretchTable[ca>>4]), int32(stretchTable[cb>>4])
+			wa := &w[0][confidence[ca&15]&7]
+			wb := &w[1][confidence[cb&15]&7]
+			sa := int32(stretchTable[ca>>4])
+			sb := int32(stretchTable[cb>>4])
 			prob := squash((topic**topicBias+match**matchBias)>>8 + int32((int64(*wa)*int64(sa)+int64(*wb)*int64(sb))>>16))
 			y := int32(coder.Decide(uint16(prob), int(bit(sides[node] > 0))))
 			step := (y<<16 - prob) * baseRate >> 6
@@ -64,7 +75,10 @@ func (m *Model) mixLight(coder *model.Coder, c *cursor, p *prediction, first, se
 			a[node], b[node] = ca.updated(y), cb.updated(y)
 			node = t.children[node][y&1]
 		}
-		out, prefix, v, t = out<<4|(node-leaf), node, v<<4, balancedTree
+		out = out<<4 | (node - leaf)
+		prefix = node
+		v = v << 4
+		t = balancedTree
 	}
 	return out
 }

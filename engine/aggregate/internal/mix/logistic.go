@@ -28,7 +28,8 @@ func init() {
 	odds := uint64(1 << 32)
 	for x := range maxLogit + 1 {
 		p := 1 << 48 / (1<<32 + odds)
-		squashTable[maxLogit+x], squashTable[maxLogit-x] = uint16(p), uint16(1<<16-p)
+		squashTable[maxLogit+x] = uint16(p)
+		squashTable[maxLogit-x] = uint16(1<<16 - p)
 		odds = odds * step >> 32
 	}
 }

@@ -31,7 +31,8 @@ const (
 
 // Fork returns a new topic whose first message is predicted from the newest one of t.
 func (t Topic) Fork(isSameSender bool) Topic {
-	t.id, t.relation = 0, relation(bit(isSameSender))
+	t.id = 0
+	t.relation = relation(bit(isSameSender))
 	return t
 }
 
@@ -57,7 +58,8 @@ const MaxSuspended = 8
 
 // Detect returns Text or Binary, whichever suits a payload.
 func Detect(payload []byte) Format {
-	sample, odd := payload[:min(len(payload), 128)], 0
+	sample := payload[:min(len(payload), 128)]
+	odd := 0
 	for i := 0; i < len(sample); {
 		r, n := utf8.DecodeRune(payload[i:])
 		odd += int(bit(r < ' ' && r != '\t' && r != '\n' && r != '\r' || r == utf8.RuneError))
@@ -107,7 +109,9 @@ func (m *Model) Code(c *model.Coder, buf []byte, msg *Message) ([]byte, error) {
 		base.id = hash(m.topics, 0)
 	}
 	if n := uint32(len(msg.Base)); n != base.length {
-		base.length, base.header, base.inWindow = n, min(base.header, n), false
+		base.length = n
+		base.header = min(base.header, n)
+		base.inWindow = false
 	}
 	next, err := m.codeShape(c, msg)
 	if err != nil {
@@ -178,7 +182,8 @@ func (m *Model) codeHeader(c *model.Coder, cur *cursor, header, base []byte) {
 func (m *Model) codeShape(c *model.Coder, msg *Message) (Topic, error) {
 	base := msg.Topic
 	kind := uint32(base.relation) | uint32(base.format)<<2
-	format, header := uint32(base.format), base.header
+	format := uint32(base.format)
+	header := base.header
 	if !c.Bool(&m.sameShape[base.relation], msg.Format == base.format && uint32(msg.Header) == header) {
 		contexts := Contexts{0, kind, base.id, hash(kind, header), uint32(m.last.format), m.last.length}
 		format = m.Number(c, forFormat, &contexts, format, uint32(msg.Format))

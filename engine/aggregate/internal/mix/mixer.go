@@ -94,8 +94,10 @@ func (m *mixer) prefetch(hashes []uint32, near byte) (sum uint32) {
 // claim returns the bucket of a hash that was not found in its first candidate. A new context replaces the less
 // used of the two.
 func (m *mixer) claim(h uint32) *bucket {
-	at, check := h&uint32(len(m.buckets)-1), counter(h>>16)
-	b, other := &m.buckets[at], &m.buckets[at^1]
+	at := h & uint32(len(m.buckets)-1)
+	check := counter(h >> 16)
+	b := &m.buckets[at]
+	other := &m.buckets[at^1]
 	if other[0] == check || other[1]&15 < b[1]&15 {
 		b, other = other, b
 	}
@@ -121,7 +123,12 @@ func (m *mixer) bucket(h uint32) *bucket {
 // The loops over the contexts are unrolled because most of the model's time is spent here.
 func (m *mixer) code(c *model.Coder, s *selection, w *weights, node uint32, logit int32, y uint32) (uint32, int32) {
 	node &= 15
-	c0, c1, c2, c3, c4, c5 := s[0][node], s[1][node], s[2][node], s[3][node], s[4][node], s[5][node]
+	c0 := s[0][node]
+	c1 := s[1][node]
+	c2 := s[2][node]
+	c3 := s[3][node]
+	c4 := s[4][node]
+	c5 := s[5][node]
 	sum := w.term(0, c0) + w.term(1, c1) + w.term(2, c2) + w.term(3, c3) + w.term(4, c4) + w.term(5, c5)
 	p := squash(logit + int32(sum>>16))
 	v := int32(c.Decide(uint16(p), int(y)))

@@ -82,7 +82,10 @@ func newPart[T any](m *Model) *T {
 }
 
 // These are the initial weights of the mixers, in units of 2^-16.
-const byteWeight, numberWeight = 1 << 14, 5 << 12
+const (
+	byteWeight   = 1 << 14
+	numberWeight = 5 << 12
+)
 
 // weightsAt returns *w, which it allocates with an initial weight on first use.
 func (m *Model) weightsAt(w **weights, initial int32) *weights {
@@ -106,10 +109,12 @@ func (m *Model) resize(c *model.Coder, target int) {
 	if m.messages%shrinkPeriod == 0 {
 		if size > initialSize && c.Bool(&m.shrinks, target < size/4*3) {
 			// The next growth takes more work, so that a peer cannot keep the allocator busy.
-			size, m.mixer.vacant = size/2, size/8
+			m.mixer.vacant = size / 8
+			size = size / 2
 		}
 	} else if m.mixer.vacant == 0 && size < m.limit && c.Bool(&m.grows, target >= 2*size) {
-		size, m.mixer.vacant = 2*size, len(m.mixer.buckets)/2
+		size = 2 * size
+		m.mixer.vacant = len(m.mixer.buckets) / 2
 	}
 	if size != m.size {
 		m.allocate(size)
@@ -154,10 +159,12 @@ func (m *Model) Number(c *model.Coder, purpose Purpose, contexts *Contexts, gues
 	if m.codeGuess(c, purpose, *contexts, guess, v == guess) {
 		return guess
 	}
-	w, prefix := m.weightsAt(&m.numberWeights[purpose][1], numberWeight), uint32(purpose+1)<<24
+	w := m.weightsAt(&m.numberWeights[purpose][1], numberWeight)
+	prefix := uint32(purpose+1) << 24
 	// The number of octal digits follows in unary, and then the digits.
 	m.mixer.find(&s, *contexts, prefix|1)
-	digits, want := uint32(1), uint32(bits.Len32(v)+2)/3
+	digits := uint32(1)
+	want := uint32(bits.Len32(v)+2) / 3
 	for ; digits < 6; digits++ {
 		if y, _ := m.mixer.code(c, &s, w, digits, 0, bit(want > digits)); y == 0 {
 			break

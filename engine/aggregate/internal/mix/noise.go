@@ -35,7 +35,9 @@ func (m *Model) codeNoise(coder *model.Coder, c *cursor, b []byte) (n int, err e
 		return 0, err
 	}
 	m.window.append(b[:n])
-	c.offset, c.recent, c.carry = c.offset+uint32(n), 0, 0
+	c.offset = c.offset + uint32(n)
+	c.recent = 0
+	c.carry = 0
 	for i := range c.sources {
 		c.sources[i] = source{at: c.sources[i].at + uint32(n), hits: 1}
 	}

@@ -26,13 +26,15 @@ type decimal struct {
 func (w *window) decimal(at uint32) (d decimal) {
 	at += bit(w.at(at) == '-')
 	for ; d.digits < maxDigits && at != w.end && w.at(at)-'0' < 10; at++ {
-		d.value, d.digits = 10*d.value+int64(w.at(at)-'0'), d.digits+1
+		d.value = 10*d.value + int64(w.at(at)-'0')
+		d.digits = d.digits + 1
 	}
 	d.point = min(fractionDigits, maxDigits-d.digits)
 	d.last = d.point
 	if w.at(at) == '.' && at != w.end {
 		for at++; d.last > 0 && at != w.end && w.at(at)-'0' < 10; at++ {
-			d.value, d.last = 10*d.value+int64(w.at(at)-'0'), d.last-1
+			d.value = 10*d.value + int64(w.at(at)-'0')
+			d.last = d.last - 1
 		}
 	}
 	d.value *= powersOfTen[d.last]
@@ -54,14 +56,18 @@ type number struct {
 
 // beginNumber starts forecasting a decimal number, because the topic's previous message has one at the cursor.
 func (m *Model) beginNumber(c *cursor) {
-	n, w := &c.number, &m.window
+	n := &c.number
+	w := &m.window
 	n.old = w.decimal(c.sources[fromTopic].at)
 	n.shared = hash(c.field, c.offset-bit(byte(c.recent) == '-')+bit(c.relation == otherSender)<<16)
 	n.key = hash(n.shared, c.topic)
 	n.trend = *m.trend(n.key, n.shared)
 	v := n.old.value
 	n.forecasts = forecasts{v, v + n.trend.step, v + n.trend.toMean, v + c.cause(n.old), w.decimal(c.sources[fromField].at).value}
-	n.active, n.inFraction, n.start, n.place = true, false, w.end, n.old.point+n.old.digits-1
+	n.active = true
+	n.inFraction = false
+	n.start = w.end
+	n.place = n.old.point + n.old.digits - 1
 	n.rest = n.forecast()
 }
 
@@ -111,7 +117,8 @@ func (m *Model) advanceNumber(n *number, b byte) {
 			n.place--
 		}
 	case b == '.' && !n.inFraction:
-		n.inFraction, n.place = true, n.old.point-1
+		n.inFraction = true
+		n.place = n.old.point - 1
 		n.rest = n.forecast() - m.window.decimal(n.start).value
 	default:
 		m.endNumber(n)

@@ -40,7 +40,8 @@ func (m *Model) codeToken(coder *model.Coder, c *cursor, b []byte) int {
 
 // skipToken moves the cursor past a confirmed token and its delimiter.
 func (m *Model) skipToken(c *cursor, token []byte) {
-	w, n := &m.window, uint32(len(token))
+	w := &m.window
+	n := uint32(len(token))
 	for i := range c.sources {
 		s := &c.sources[i]
 		s.hits <<= n
@@ -52,11 +53,17 @@ func (m *Model) skipToken(c *cursor, token []byte) {
 	w.append(token)
 	var sum uint32
 	var classes class
-	recent, last := c.recent, token[n-1]
+	recent := c.recent
+	last := token[n-1]
 	for _, b := range token[:n-1] {
-		sum, classes, recent = extendToken(sum, b), classes|classOf[b], recent<<8|uint64(b)
+		sum = extendToken(sum, b)
+		classes = classes | classOf[b]
+		recent = recent<<8 | uint64(b)
 	}
-	c.token, c.classes, c.recent, c.offset = sum, classes, recent<<8|uint64(last), n-1
+	c.token = sum
+	c.classes = classes
+	c.recent = recent<<8 | uint64(last)
+	c.offset = n - 1
 	c.diverged = c.sources[fromTopic].hits&1 == 0
 	c.followMatch(w)
 	m.advanceText(c, last, w.at(c.sources[fromTopic].at-1))

@@ -60,14 +60,16 @@ func (m *Model) share(t *trend, shared uint32) {
 // logarithm.
 func (t *trend) update(misses *forecasts, floor int64) {
 	rate := int32(1<<12) / int32(t.count+1)
-	t.count, t.best = min(t.count+1, trendMemory), 0
+	t.count = min(t.count+1, trendMemory)
+	t.best = 0
 	for i, miss := range misses {
 		t.errors[i] += int16((log2(uint64(max(miss, -miss)+floor)|1) - int32(t.errors[i])) * rate >> 12)
 		if t.errors[i] < t.errors[t.best] {
 			t.best = uint8(i)
 		}
 	}
-	t.step, t.toMean = misses[byPrevious], misses[byMean]>>2-misses[byMean]
+	t.step = misses[byPrevious]
+	t.toMean = misses[byMean]>>2 - misses[byMean]
 }
 
 // A curve is a bell-shaped distribution over the values of a digit or a byte.
@@ -89,7 +91,8 @@ var tailTable = func() (t [514]uint32) {
 func (t *trend) curve(origin, step int64) curve {
 	// This approximates a division by the typical error, 2^(e/256).
 	e := int32(max(t.errors[t.best], 0))
-	shift, factor := e>>8, int64(512-e&255)*144
+	shift := e >> 8
+	factor := int64(512-e&255) * 144
 	scale := func(x int64) int64 {
 		if shift > 12 {
 			return min(max(x>>(shift-12), -1<<40), 1<<40) * factor >> 12

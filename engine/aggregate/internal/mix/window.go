@@ -26,7 +26,8 @@ func (w *window) push(b byte) {
 func (w *window) append(b []byte) {
 	for len(b) > 0 {
 		n := copy(w.bytes[w.end&uint32(len(w.bytes)-1):], b)
-		w.end, b = w.end+uint32(n), b[n:]
+		w.end = w.end + uint32(n)
+		b = b[n:]
 	}
 }
 
@@ -43,7 +44,8 @@ func (w *window) prefetch(key uint32) uint32 { return w.index[key&uint32(len(w.i
 
 // matchLength returns how many bytes before a position equal the newest ones, up to limit.
 func (w *window) matchLength(position, limit uint32) uint32 {
-	n, mask := uint32(0), uint32(len(w.bytes)-1)
+	n := uint32(0)
+	mask := uint32(len(w.bytes) - 1)
 	if a, b := position&mask, w.end&mask; a >= 8 && b >= 8 { // Most matches end within one word.
 		differ := binary.LittleEndian.Uint64(w.bytes[a-8:]) ^ binary.LittleEndian.Uint64(w.bytes[b-8:])
 		n = min(uint32(bits.LeadingZeros64(differ))/8, limit)

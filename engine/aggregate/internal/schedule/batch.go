@@ -87,7 +87,9 @@ func (b *batcher) nextBurst() time.Duration {
 // flushed begins the next frame. If the last one had messages, it records how well that was compressed.
 func (b *batcher) flushed(content, coded int) {
 	if b.limit.set {
-		b.content, b.coded = b.content/2+int64(content), b.coded/2+int64(coded)
+		b.content = b.content/2 + int64(content)
+		b.coded = b.coded/2 + int64(coded)
 	}
-	b.limit, b.due = deadline{}, deadline{}
+	b.limit = deadline{}
+	b.due = deadline{}
 }

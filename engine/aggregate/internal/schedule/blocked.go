@@ -118,12 +118,16 @@ type blockDetector struct {
 }
 
 // received records a frame from the peer.
-func (d *blockDetector) received() { d.responded, d.responses = true, d.responses+1 }
+func (d *blockDetector) received() {
+	d.responded = true
+	d.responses = d.responses + 1
+}
 
 // tick records the arrival of any packet.
 func (d *blockDetector) tick(now time.Duration) {
 	if d.responded {
-		d.responded, d.responseAt = false, now
+		d.responded = false
+		d.responseAt = now
 	}
 }
 
@@ -133,7 +137,8 @@ func (d *blockDetector) add(now time.Duration, s *sender, messages int) {
 	case s.exempt(now):
 		e.count(now, messages)
 		if e.backlog() {
-			s.backoff, s.retry = 0, 0
+			s.backoff = 0
+			s.retry = 0
 		}
 	case now < e.expires && (now-s.last-e.pause).Abs() <= timerJitter && d.responses > s.responses+1:
 		// The flow runs on a timer. It got a response early, and its pause did not depend on the batch.
@@ -146,7 +151,9 @@ func (d *blockDetector) add(now time.Duration, s *sender, messages int) {
 		}
 	}
 	if s.sentAt != 0 || s.messages == 0 {
-		s.messages, s.first, s.sentAt = 0, now, 0
+		s.messages = 0
+		s.first = now
+		s.sentAt = 0
 		d.pending = append(d.pending, s)
 	}
 	s.messages += messages
@@ -157,7 +164,8 @@ func (d *blockDetector) add(now time.Duration, s *sender, messages int) {
 func (d *blockDetector) resume(now time.Duration, s *sender) {
 	s.batched = float32(s.batched*0.75) + float32(s.messages)
 	s.batchedTime = float32(s.batchedTime*0.75) + float32(now-s.first)
-	silence, roundTrip := s.sentAt-s.last, now-s.sentAt
+	silence := s.sentAt - s.last
+	roundTrip := now - s.sentAt
 	if silence < burstWindow && s.last-s.first < burstWindow {
 		return // The frame was not held, so it shows nothing.
 	}
@@ -185,14 +193,17 @@ func (d *blockDetector) resume(now time.Duration, s *sender) {
 // flushed records that the current frame has been sent.
 func (d *blockDetector) flushed(now time.Duration) {
 	for _, s := range d.pending {
-		s.sentAt, s.responses = now, d.responses
+		s.sentAt = now
+		s.responses = d.responses
 		// A sender that coalesces its backlog into few segments releases more than it sent before.
 		e := &s.exemption
-		e.flight, e.measured = max(e.flight, s.messages), true
+		e.flight = max(e.flight, s.messages)
+		e.measured = true
 	}
 	clear(d.pending)
 	d.pending = d.pending[:0]
 	if now >= d.windowEnd {
-		d.windows, d.windowEnd = d.windows+1, now+d.window
+		d.windows = d.windows + 1
+		d.windowEnd = now + d.window
 	}
 }

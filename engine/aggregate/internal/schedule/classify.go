@@ -48,7 +48,8 @@ const (
 func (s *Scheduler) classify(now time.Duration, p *Packet, f *Flow, old bool) rule {
 	switch {
 	case p.ICMP, p.Flags&(parsers.FlagSYN|parsers.FlagFIN|parsers.FlagRST) != 0:
-		f.payloadAt, f.slack = now, 0
+		f.payloadAt = now
+		f.slack = 0
 		return rule{class: parsers.ClassUrgent, needsAck: true}
 	case p.Len > 0:
 		return s.message(now, p, f, old)
@@ -80,7 +81,8 @@ func (s *Scheduler) message(now time.Duration, p *Packet, f *Flow, old bool) rul
 	case parsers.ClassPing, parsers.ClassPong, parsers.ClassHeartbeat, parsers.ClassEcho:
 		return s.keepalive(now, p, f, old)
 	}
-	f.payloadAt, f.slack = now, 0
+	f.payloadAt = now
+	f.slack = 0
 	if class == parsers.ClassData && !old {
 		s.batch.add(now)
 	}
@@ -103,7 +105,10 @@ func (s *Scheduler) keepalive(now time.Duration, p *Packet, f *Flow, old bool) r
 	class := p.Classes.mostUrgent()
 	ping := class == parsers.ClassPing || class == parsers.ClassHeartbeat
 	if !old {
-		f.payloadAt, f.slack, f.keepaliveAck, f.pinged = now, s.slack(now, f.payloadAt), p.Ack, ping
+		f.slack = s.slack(now, f.payloadAt)
+		f.payloadAt = now
+		f.keepaliveAck = p.Ack
+		f.pinged = ping
 		f.lonePing = false
 		if ping && f.slack > 0 {
 			gap, _ := s.pingGaps.observe(now, s.cfg.PingWait, f.pingGap[:], 0)
@@ -168,7 +173,8 @@ func (s *Scheduler) pureAck(now time.Duration, p *Packet, f *Flow, old bool) rul
 		return rule{class: parsers.ClassPing, limit: min(s.cfg.PingWait, slack)}
 	}
 	if f.pinged && p.Ack.InWindow(f.keepaliveAck+1, maxPong) {
-		f.keepaliveAck, f.pinged = p.Ack, false
+		f.keepaliveAck = p.Ack
+		f.pinged = false
 	}
 	if p.Ack == f.keepaliveAck && now-f.payloadAt < followUpSlacks*f.slack {
 		return s.followUp(f)
@@ -190,7 +196,8 @@ func (s *Scheduler) acknowledgement(now time.Duration, busy bool, f *Flow) rule 
 		if share := gap / steadyDivisor; s.cfg.Metered || (gap-f.ackGap).Abs() <= share {
 			f.ackLimit = min(share, s.cfg.AckWait)
 		}
-		f.ackAt, f.ackGap = now, gap
+		f.ackAt = now
+		f.ackGap = gap
 	}
 	f.acks++
 	if busy || f.acks >= busyAcks {

@@ -26,7 +26,8 @@ func (f *Flow) Replied() {
 func (s *sender) inExchange(now time.Duration, p *Packet) bool {
 	isData := p.Classes&(1<<parsers.ClassData) != 0
 	if isData && (s.replied || s.feedAt == 0) {
-		s.replied, s.feedAt = false, now+feedAfter
+		s.replied = false
+		s.feedAt = now + feedAfter
 	}
 	return now < s.feedAt
 }

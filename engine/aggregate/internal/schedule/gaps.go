@@ -38,16 +38,21 @@ const (
 func (g *gapPredictor) observe(now, wait time.Duration, h []gapRecord, topic uint16) (gap time.Duration, learned bool) {
 	if g.open != nil {
 		last := min(now-g.lastAt, time.Hour)
-		g.open.micros, g.open.known = uint32(last.Microseconds()), true
+		g.open.micros = uint32(last.Microseconds())
+		g.open.known = true
 		g.mean += (min(last, maxGapWaits*wait) - g.mean) / meanSamples
 	}
-	best, replaced := h[0], len(h)-1
+	best := h[0]
+	replaced := len(h) - 1
 	if i := slices.IndexFunc(h, func(r gapRecord) bool { return r.known && r.topic == topic }); i >= 0 {
-		best, replaced, learned = h[i], i, true
+		best = h[i]
+		replaced = i
+		learned = true
 	}
 	copy(h[1:], h[:replaced])
 	h[0] = gapRecord{topic: topic}
-	g.open, g.lastAt = &h[0], now
+	g.open = &h[0]
+	g.lastAt = now
 	if best.known {
 		return time.Duration(best.micros) * time.Microsecond, learned
 	}

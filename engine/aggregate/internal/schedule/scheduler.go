@@ -80,7 +80,9 @@ func New(c Config) *Scheduler {
 
 // Configure changes the limits between two frames.
 func (s *Scheduler) Configure(c Config) {
-	s.cfg, s.batch, s.blocks.window = c, newBatcher(c.Window), c.Window
+	s.cfg = c
+	s.batch = newBatcher(c.Window)
+	s.blocks.window = c.Window
 	s.cfg.Window = min(c.Window, burstWindow)
 }
 
@@ -137,7 +139,9 @@ func (g *Group) isHalf() bool     { return g.known() && 2*g.members >= g.expecte
 func (s *Scheduler) Add(now time.Duration, p *Packet, f *Flow, g *Group) {
 	s.blocks.tick(now)
 	if f.frame != s.frames {
-		f.frame, f.acks, f.frameAck = s.frames, 0, f.lastAck
+		f.frame = s.frames
+		f.acks = 0
+		f.frameAck = f.lastAck
 	}
 	if s.batch.enabled() && p.Len > 0 && f.sender == nil {
 		f.sender = new(sender)
@@ -152,7 +156,8 @@ func (s *Scheduler) Add(now time.Duration, p *Packet, f *Flow, g *Group) {
 		s.unblock(now, p, f)
 	}
 	if g.members == 0 {
-		g.payload, g.expected = p.Len > 0, p.Expected
+		g.payload = p.Len > 0
+		g.expected = p.Expected
 	}
 	s.add(now, r, g)
 	switch {
@@ -293,7 +298,8 @@ func (s *Scheduler) NeedsAck() bool { return s.frame.needsAck }
 
 // Deadline returns when the frame is due, and why. It reports false if no packet is pending.
 func (s *Scheduler) Deadline() (at time.Duration, why Reason, ok bool) {
-	fr, batching := &s.frame, s.Batching()
+	fr := &s.frame
+	batching := s.Batching()
 	switch {
 	case fr.packets == 0:
 		return 0, 0, false
@@ -307,7 +313,8 @@ func (s *Scheduler) Deadline() (at time.Duration, why Reason, ok bool) {
 	at = math.MaxInt64
 	by := func(due time.Duration, reason Reason) {
 		if due < at {
-			at, why = due, reason
+			at = due
+			why = reason
 		}
 	}
 	if fr.urgent.set {
@@ -375,5 +382,6 @@ func (s *Scheduler) spaceUrgentFrames(now time.Duration) {
 	if s.frame.urgent.at < s.nextUrgent+s.cfg.Window {
 		next = max(next, min(2*s.urgentInterval, s.cfg.Window/urgentDivisor))
 	}
-	s.urgentInterval, s.nextUrgent = next, now+next
+	s.urgentInterval = next
+	s.nextUrgent = now + next
 }

@@ -98,7 +98,8 @@ func (c *Conn) use(from int, material []byte) {
 	if err != nil {
 		panic(err) // The material always matches the suite.
 	}
-	c.sides[from].keys, c.sides[from].number = keys, 0
+	c.sides[from].keys = keys
+	c.sides[from].number = 0
 }
 
 // These are the record content types (RFC 8446 section 5.1).
@@ -214,7 +215,8 @@ func (c *Conn) Update(from int) {
 	if err != nil {
 		panic(err) // Only TLS 1.2 keys fail.
 	}
-	c.sides[from].keys, c.sides[from].number = next, 0
+	c.sides[from].keys = next
+	c.sides[from].number = 0
 }
 
 // material returns the TLS 1.2 key material of both directions.

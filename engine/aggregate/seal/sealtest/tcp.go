@@ -85,7 +85,8 @@ func (c *Conn) Disturb(all []Segment, n int) []Segment {
 			all = insert(all, i, s)
 		case 6:
 			flags := [...]uint8{parsers.FlagSYN, parsers.FlagFIN | parsers.FlagACK, parsers.FlagRST}
-			s.Flags, s.Payload = flags[c.choose(len(flags))], nil
+			s.Flags = flags[c.choose(len(flags))]
+			s.Payload = nil
 			all = insert(all, i, s)
 		case 7: // SYN, FIN or RST on a segment with payload
 			flags := [...]uint8{parsers.FlagSYN, parsers.FlagFIN | parsers.FlagACK, parsers.FlagRST}
@@ -93,7 +94,8 @@ func (c *Conn) Disturb(all []Segment, n int) []Segment {
 		case 8: // truncated at both ends
 			from := c.choose(len(s.Payload) + 1)
 			to := from + c.choose(len(s.Payload)-from+1)
-			all[i].Seq, all[i].Payload = s.Seq+uint32(from), s.Payload[from:to]
+			all[i].Seq = s.Seq + uint32(from)
+			all[i].Payload = s.Payload[from:to]
 		}
 	}
 	return all
@@ -110,7 +112,8 @@ func (c *Conn) recut(all []Segment, i int) Segment {
 		}
 	}
 	from := c.choose(len(s.Payload) + 1)
-	s.Seq, s.Payload = s.Seq+uint32(from), s.Payload[from:]
+	s.Seq = s.Seq + uint32(from)
+	s.Payload = s.Payload[from:]
 	return s
 }
 

@@ -200,7 +200,9 @@ func (h *Hub) targetFor(e *entry, server, to netip.AddrPort) (*target, error) {
 	if err := h.openStack(); err != nil {
 		return nil, err
 	}
-	t.isRelayed, t.standIn, t.hasKeys = true, e.standIn, hasKeys || e.standIn != nil
+	t.isRelayed = true
+	t.hasKeys = hasKeys || e.standIn != nil
+	t.standIn = e.standIn
 	return t, nil
 }
 

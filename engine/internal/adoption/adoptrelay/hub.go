@@ -89,7 +89,8 @@ func (h *Hub) Configure(cfg *config.Config) {
 	}
 	h.current = cfg
 	for _, e := range h.entries {
-		h.isStale, e.isCut = h.update(e) || h.isStale, false
+		h.isStale = h.update(e) || h.isStale
+		e.isCut = false
 		if e.hasStandIn() {
 			e.standIn.Poll()
 			e.standIn.Retry()
@@ -240,7 +241,8 @@ func (h *Hub) refresh(ctx context.Context, isDue func(host string) bool, listene
 func (h *Hub) updateAll() (changed bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	changed, h.isStale = h.isStale, false
+	changed = h.isStale
+	h.isStale = false
 	for _, e := range h.entries {
 		changed = h.update(e) || changed
 	}
@@ -264,7 +266,8 @@ func (h *Hub) Run(ctx context.Context, listener Listener) {
 		}
 		isDue = h.names.IsNew
 		if h.await(ctx, polls, lookups, &rechecks) {
-			lookups, isDue = nil, func(string) bool { return true }
+			lookups = nil
+			isDue = func(string) bool { return true }
 		}
 	}
 }
@@ -326,7 +329,8 @@ func (h *Hub) Report(s *status.Gateway) {
 			var tls status.TLSServer
 			tls, out.UsesCopy = e.standIn.Status()
 			e.standIn.Report(&out)
-			s.TLSServers, out.TLS = append(s.TLSServers, tls), true
+			s.TLSServers = append(s.TLSServers, tls)
+			out.TLS = true
 		}
 		s.Adopted = append(s.Adopted, out)
 	}

@@ -51,12 +51,15 @@ func (o *outcomes) count(server netip.AddrPort, err error) (first error) {
 		if !o.isFull() {
 			first = limit
 		}
-		o.limit, o.limitAt = limit, time.Now()
+		o.limit = limit
+		o.limitAt = time.Now()
 	case err != nil:
 		if o.failure == nil {
 			first = err
 		}
-		o.failure, o.failedAt, o.when = err, server, time.Now()
+		o.failure = err
+		o.failedAt = server
+		o.when = time.Now()
 	case server == o.failedAt:
 		o.failure = nil
 		fallthrough

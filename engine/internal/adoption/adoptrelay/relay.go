@@ -76,7 +76,8 @@ func (h *Hub) Divert(packets [][]byte) [][]byte {
 	if h == nil || h.relay.stack.Load() == nil {
 		return packets
 	}
-	stack, others := h.relay.stack.Load(), packets[:0]
+	stack := h.relay.stack.Load()
+	others := packets[:0]
 	var header ip.Header
 	for i, p := range packets {
 		if header.Parse(p) == nil && h.takes(stack, &header) {

@@ -43,7 +43,11 @@ func judgeAMQP(request, response []byte) reply {
 
 // judgeAMQP09Frame reads the frame of AMQP 0-9-1 at the start of b.
 func judgeAMQP09Frame(b []byte) (_ reply, length int, _ error) {
-	const accessRefused, notAllowed = 403, 530 // The code 530 denies the user access to a virtual host.
+	// The code 530 denies the user access to a virtual host.
+	const (
+		accessRefused = 403
+		notAllowed    = 530
+	)
 	frame, length, err := amqp.Parse(b)
 	field, hasCode := frame.Field("reply-code")
 	switch {
@@ -61,7 +65,10 @@ func judgeAMQP09Frame(b []byte) (_ reply, length int, _ error) {
 // judgeAMQP10Frame reads the frame of AMQP 1.0 at the start of b. A server that refuses a connection also sends an open
 // frame first, so only a begin frame shows an acceptance.
 func judgeAMQP10Frame(b []byte) (_ reply, length int, _ error) {
-	const saslOK, saslAuth = "\x00", "\x01"
+	const (
+		saslOK   = "\x00"
+		saslAuth = "\x01"
+	)
 	frame, length, err := amqp10.Parse(b)
 	field, _ := frame.Field("code")
 	switch code := string(field.Bytes(b)); {

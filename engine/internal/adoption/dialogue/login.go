@@ -15,7 +15,10 @@ const (
 
 // maxLogin and maxReply limit the bytes that are kept. A request that reaches maxLogin is assumed to contain more than a
 // login, and a response that reaches maxReply counts as an acceptance.
-const maxLogin, maxReply = 2 << 10, 8 << 10
+const (
+	maxLogin = 2 << 10
+	maxReply = 8 << 10
+)
 
 // A login holds the plaintext of a connection until the server has decided. Its bytes are owned.
 type login struct {
@@ -64,7 +67,10 @@ func (l *login) isWholeSession() bool {
 }
 
 // release drops the bytes.
-func (l *login) release() { l.request, l.response = nil, nil }
+func (l *login) release() {
+	l.request = nil
+	l.response = nil
+}
 
 func appendUpTo(dst, b []byte, limit int) []byte {
 	return append(dst, b[:min(len(b), limit-len(dst))]...)

@@ -36,7 +36,12 @@ func identifyMQTT(request []byte) ways.Program {
 
 // judgeMQTT reads the reason code of a CONNACK (MQTT 5.0 section 3.2). Any other answer counts as an acceptance.
 func judgeMQTT(response []byte) reply {
-	const badPassword3, notAuthorized3, badPassword5, notAuthorized5 = 4, 5, 0x86, 0x87
+	const (
+		badPassword3   = 4
+		notAuthorized3 = 5
+		badPassword5   = 0x86
+		notAuthorized5 = 0x87
+	)
 	if response[0] != byte(mqtt.CONNACK)<<4 {
 		return replyAccepts
 	}

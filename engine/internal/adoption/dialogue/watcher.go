@@ -45,12 +45,14 @@ func (w *Watcher) follow(event func(d *dialogue, now time.Duration)) {
 		return
 	}
 	w.mu.Lock()
-	d, now := &w.dialogue, time.Since(w.began)
+	d := &w.dialogue
+	now := time.Since(w.began)
 	event(d, now)
 	if d.stage == answered && w.timer == nil {
 		w.timer = time.AfterFunc(d.deadline()-now, func() { w.Conclude(ways.Used) })
 	}
-	isNews, outcome := d.stage == judged && !w.isDone.Swap(true), d.outcome
+	isNews := d.stage == judged && !w.isDone.Swap(true)
+	outcome := d.outcome
 	if isNews {
 		w.stopTimer()
 	}

@@ -75,7 +75,11 @@ func Classify(b []byte) Kind {
 // scanClientHello accepts the handshake records of a client's first flight. Early data has another type (RFC 8446
 // section 4.2.10).
 func scanClientHello(b []byte) (length int) {
-	const typeOffset, clientHello = 5, 1 // RFC 8446 sections 5.1 and 4.
+	// RFC 8446 sections 5.1 and 4.
+	const (
+		typeOffset  = 5
+		clientHello = 1
+	)
 	if len(b) > typeOffset && b[typeOffset] != clientHello {
 		return 0
 	}
@@ -94,7 +98,11 @@ func scanClientHello(b []byte) (length int) {
 
 // scanMQTTConnect leaves the fields to the broker, so that a CONNECT with a quirk is still recognised.
 func scanMQTTConnect(b []byte) int {
-	const maxLengthBytes, continues = 4, 0x80 // MQTT 5.0 section 1.5.5.
+	// MQTT 5.0 section 1.5.5.
+	const (
+		maxLengthBytes = 4
+		continues      = 0x80
+	)
 	if mqtt.Name(b[0]>>4) != mqtt.CONNECT || b[0]&0x0f != 0 {
 		return 0
 	}
@@ -133,7 +141,8 @@ func scanWebSocketUpgrade(b []byte) (length int) {
 	}
 	isUpgrade := false
 	for line := range bytes.Lines(b) {
-		isFirst, text := length == 0, strings.ToLower(strings.TrimSpace(string(line)))
+		isFirst := length == 0
+		text := strings.ToLower(strings.TrimSpace(string(line)))
 		length += len(line)
 		protocols, isUpgradeField := strings.CutPrefix(text, "upgrade:")
 		switch {

@@ -163,7 +163,8 @@ func (n *name) addresses() []netip.Addr {
 func (t *Table) Keep(hosts []string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	kept, stored := map[string]*name{}, map[string][]netip.Addr{}
+	kept := map[string]*name{}
+	stored := map[string][]netip.Addr{}
 	for _, host := range hosts {
 		n := t.names[host]
 		if n == nil {

@@ -43,7 +43,8 @@ func (a *attempt) configFor(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	q := &a.question
 	q.Offer = OfferOf(hello)
 	chain, expected := a.conn.server.expectation(&q.Offer)
-	a.chain, q.Protocol = chain, expected.protocol
+	a.chain = chain
+	q.Protocol = expected.protocol
 	if a.conn.CanImitate() {
 		q.Profile = &expected.profile
 	} else { // An older hub does not report the broker's profile.
@@ -63,7 +64,8 @@ func (a *attempt) configFor(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	}
 	cfg := a.config()
 	expected.profile.Apply(cfg, hello, expected.authorities)
-	cfg.Certificates, cfg.DynamicRecordSizingDisabled = []tls.Certificate{certificate}, true
+	cfg.Certificates = []tls.Certificate{certificate}
+	cfg.DynamicRecordSizingDisabled = true
 	expected.profile.UseTickets(cfg, a.chain.tickets, func(clientcert.ID) bool { return true }) // The hub checks the reported certificate.
 	cfg.VerifyConnection = func(state tls.ConnectionState) error {
 		a.isResumed = state.DidResume

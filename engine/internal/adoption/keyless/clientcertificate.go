@@ -23,7 +23,8 @@ type Authorities [][]byte
 func AuthoritiesOf(request *tls.CertificateRequestInfo) (names Authorities) {
 	size := 0
 	for _, name := range request.AcceptableCAs {
-		names, size = append(names, slices.Clone(name)), size+2+len(name)
+		names = append(names, slices.Clone(name))
+		size = size + 2 + len(name)
 	}
 	if size > maxAuthorities {
 		return nil

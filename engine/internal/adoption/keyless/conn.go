@@ -207,7 +207,8 @@ func (c *Conn) begin(first byte) {
 	isWorthAsking := first == tlshello.ContentType && !c.server.isRefused()
 	if isWorthAsking {
 		if release, ok := c.server.cfg.Reserve(); ok {
-			c.release, c.transport = release, new(transport)
+			c.release = release
+			c.transport = new(transport)
 			c.resume, c.stop = iter.Pull(c.handshake)
 			return
 		}
@@ -234,7 +235,8 @@ func (c *Conn) consume() error {
 	switch {
 	case c.current() == passing:
 		flight := c.flight
-		c.flight, c.transport = nil, nil
+		c.flight = nil
+		c.transport = nil
 		c.releaseMemory()
 		return c.Stream.Send(flight)
 	case c.err == io.EOF: // RFC 8446 section 6.1 ignores what follows a close_notify.
@@ -278,7 +280,8 @@ func (c *Conn) awaitDevice(a *attempt, yield func(struct{}) bool) error {
 		if err := a.approve(); err != nil {
 			return err
 		}
-		c.limit, c.flight = c.recordLimit(), nil
+		c.limit = c.recordLimit()
+		c.flight = nil
 		c.timeout = time.AfterFunc(handshakeTimeout, c.expire)
 		c.enter(handshaking)
 	}

@@ -139,9 +139,11 @@ func ParseQuestion(b []byte) (*Question, error) {
 	if chosen > 0 {
 		q.Protocol = q.Protocols[chosen-1]
 	}
-	q.ServerName, q.HasTLS13 = string(serverName), flags&flagTLS13 != 0
+	q.ServerName = string(serverName)
+	q.HasTLS13 = flags&flagTLS13 != 0
 	if flags&flagProfile != 0 {
-		q.Profile, q.WantsStaple = profileOf(flags), flags&flagStaple != 0
+		q.Profile = profileOf(flags)
+		q.WantsStaple = flags&flagStaple != 0
 	}
 	if flags&flagAsks != 0 && !s.CopyBytes(q.Profile.Authorities[:]) {
 		return nil, ErrMalformed
@@ -216,7 +218,8 @@ func ParseAnswer(b []byte) (*Answer, error) {
 	if len(b) == 0 {
 		return &Answer{Verdict: Refused}, nil
 	}
-	a, rest := &Answer{Verdict: Verdict(b[0])}, cryptobyte.String(b[1:])
+	a := &Answer{Verdict: Verdict(b[0])}
+	rest := cryptobyte.String(b[1:])
 	switch a.Verdict {
 	case Declined:
 		return a, nil

@@ -99,7 +99,10 @@ func cutVerifyPrefix(message []byte) (rest []byte, found bool) {
 // form of a certificate to be signed. The key of a self-signed broker is a CA's key too, so the site could otherwise
 // obtain a certificate.
 func isKeyExchange(message []byte) bool {
-	const randoms, namedCurve = 2 * 32, 3
+	const (
+		randoms    = 2 * 32
+		namedCurve = 3
+	)
 	var (
 		curveType uint8
 		id        uint16

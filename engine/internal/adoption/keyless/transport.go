@@ -87,7 +87,8 @@ func (t *transport) take(b []byte) int {
 	if t.taken < len(t.records) {
 		return n
 	}
-	t.records, t.taken = t.records[:0], 0
+	t.records = t.records[:0]
+	t.taken = 0
 	if cap(t.records) > maxIdleBuffer {
 		t.records = nil
 	}

@@ -70,7 +70,8 @@ func (l *leg) readReply(stream netstack.Stream, clock func() time.Duration) {
 	defer func() { l.repliedAt = clock() }()
 	b := make([]byte, replySize)
 	n, err := read(stream, b)
-	l.reply, l.err = b[:n], err
+	l.reply = b[:n]
+	l.err = err
 }
 
 // read waits for bytes or an error.

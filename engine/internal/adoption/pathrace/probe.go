@@ -25,8 +25,10 @@ const (
 func (s *Server) startProbe(client netip.AddrPort) {
 	s.endProbe()
 	ctx, cancel := context.WithCancel(context.Background())
-	outage, c := s.history.since, s.history.conditions(s.link)
-	s.probedOutage, s.stopProbe = outage, cancel
+	outage := s.history.since
+	c := s.history.conditions(s.link)
+	s.probedOutage = outage
+	s.stopProbe = cancel
 	s.probes.Go(func() {
 		if s.probe(ctx, client, c) {
 			s.noteProbe(outage)

@@ -68,7 +68,8 @@ func (e *serverEnd) TryRead(b []byte) (int, error) {
 		n := copy(b, l.reply)
 		l.reply = l.reply[n:]
 		if len(l.reply) == 0 {
-			l.reply, e.isPastReply = nil, true
+			l.reply = nil
+			e.isPastReply = true
 		}
 		return n, nil
 	}
@@ -136,7 +137,10 @@ func (e *serverEnd) hold(b []byte) bool {
 func (e *serverEnd) CloseWrite() error {
 	c := e.conn
 	c.hasClientEnded.Store(true)
-	isHeld := c.post(c.input, func(now time.Duration) { c.race.client, c.race.closedAt = clientClosed, now })
+	isHeld := c.post(c.input, func(now time.Duration) {
+		c.race.client = clientClosed
+		c.race.closedAt = now
+	})
 	if isHeld {
 		return nil
 	}

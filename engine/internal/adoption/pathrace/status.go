@@ -66,7 +66,8 @@ func (s *Server) turnedAway(now time.Duration) map[netip.Addr]time.Duration {
 func (s *Server) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now, h := s.now(), &s.history
+	now := s.now()
+	h := &s.history
 	failures, avoidUntil := h.ledger.PathFailures()
 	t := Status{Down: h.down, IsBypassed: h.isBypassed, Cause: h.cause, Since: max(h.since, h.failedAt), Retry: avoidUntil}
 	turnedAway := s.turnedAway(now)

@@ -16,7 +16,8 @@ import (
 // entry is evicted.
 const (
 	// maxChain limits the size of one chain, and maxBytes limits the total size of all chains.
-	maxChain, maxBytes = 16 << 10, 4 << 20
+	maxChain = 16 << 10
+	maxBytes = 4 << 20
 	// A chain counts as at least minCost bytes, which limits the number of chains.
 	minCost    = 1 << 10
 	maxClients = 4096
@@ -104,8 +105,11 @@ func (s *Site) lock() {
 
 // reset forgets everything. The caller holds mu.
 func (s *Site) reset() {
-	s.chains, s.clients, s.awaited = map[clientcert.ID]*proof{}, map[Client]*knownClient{}, map[clientcert.ID]*claim{}
-	s.bytes, s.hasChanges = 0, false
+	s.chains = map[clientcert.ID]*proof{}
+	s.clients = map[Client]*knownClient{}
+	s.awaited = map[clientcert.ID]*claim{}
+	s.bytes = 0
+	s.hasChanges = false
 }
 
 // end makes the site forget its proofs, and accept no further ones.
@@ -152,7 +156,8 @@ func (s *Site) Prove(c Client, chain [][]byte) error {
 
 // add keeps a chain, and reports whether it is new. The caller holds mu.
 func (s *Site) add(chain [][]byte) (isNew bool, err error) {
-	id, cost := clientcert.IDOf(chain), costOf(chain)
+	id := clientcert.IDOf(chain)
+	cost := costOf(chain)
 	switch {
 	case len(chain) == 0, s.chains[id] != nil:
 		return false, nil
@@ -168,7 +173,9 @@ func (s *Site) add(chain [][]byte) (isNew bool, err error) {
 	for _, der := range chain {
 		p.chain = append(p.chain, slices.Clone(der))
 	}
-	s.chains[id], s.bytes, s.hasChanges = p, s.bytes+cost, true
+	s.chains[id] = p
+	s.bytes = s.bytes + cost
+	s.hasChanges = true
 	return true, nil
 }
 
@@ -185,7 +192,8 @@ func (s *Site) findOrAdd(c Client) *knownClient {
 		if len(s.clients) == maxClients {
 			delete(s.clients, oldestIn(s.clients))
 		}
-		s.clients[c], s.hasChanges = &knownClient{usage: s.use()}, true
+		s.clients[c] = &knownClient{usage: s.use()}
+		s.hasChanges = true
 	}
 	return s.clients[c]
 }
@@ -202,7 +210,8 @@ func (s *Site) Await(c Client, id clientcert.ID) {
 	if s.awaited[id] == nil && len(s.awaited) == maxAwaited {
 		delete(s.awaited, oldestIn(s.awaited))
 	}
-	now, wait := time.Now(), minAwait
+	now := time.Now()
+	wait := minAwait
 	if last := s.awaited[id]; last != nil {
 		wait = min(max(awaitFactor*now.Sub(last.at), minAwait), maxAwait)
 	}
@@ -228,7 +237,8 @@ func (s *Site) Dismiss(id clientcert.ID) {
 func (s *Site) Expects(c Client) bool {
 	s.lock()
 	defer s.mu.Unlock()
-	known, now := s.clients[c], time.Now()
+	known := s.clients[c]
+	now := time.Now()
 	if known == nil || now.Before(known.settlesAt) {
 		return false
 	}

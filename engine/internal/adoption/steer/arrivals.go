@@ -24,7 +24,8 @@ const (
 	// Packets count as dropped once minDrops polls have found that some were sent, and none has arrived since.
 	minDrops = 2
 	// A watch is polled every alertInterval for alertTime after it began or found a drop, and every pollInterval otherwise.
-	alertInterval, alertTime = time.Second, 30 * time.Second
+	alertInterval = time.Second
+	alertTime     = 30 * time.Second
 	// maxWatchedDevices bounds the watches of single devices for each server. A further device takes the place of one
 	// that has been silent for idleTimeout.
 	maxWatchedDevices = 32
@@ -67,7 +68,8 @@ func (s *server) noteArrival(now time.Duration, client netip.Addr, isReset bool)
 		if !w.prefix.Contains(client) || s.guests.Has(client) {
 			continue
 		}
-		w.hasArrived, w.arrivedAt = true, now
+		w.hasArrived = true
+		w.arrivedAt = now
 		if isReset && w.resetAt == 0 {
 			w.resetAt = now
 		}
@@ -180,7 +182,8 @@ func (s *Site) confirmArrival(v *server, client netip.Addr) {
 		switch {
 		case w.state == watchPassed:
 		case s.cfg.IsOwn(client):
-			w.state, w.drops = watchPolling, 0
+			w.state = watchPolling
+			w.drops = 0
 		case !w.isDevice && w.prefix.Contains(client):
 			s.endWatch(v, w)
 		}
@@ -198,18 +201,21 @@ func (s *Site) endWatch(v *server, w *watch) {
 func (s *Site) poll(now time.Duration, v *server, w *watch) (isLost bool) {
 	forwarded, err := s.cfg.Forwards.LastForwarded(w.prefix, v.address)
 	v.mu.Lock()
-	hasArrived, resetAt := w.hasArrived, w.resetAt
+	hasArrived := w.hasArrived
+	resetAt := w.resetAt
 	w.hasArrived = false
 	v.mu.Unlock()
 	switch {
 	case errors.Is(err, errors.ErrUnsupported):
 		isLost = !w.isDevice && resetAt != 0 && now-resetAt >= reconnectTime && s.cfg.IsFirewallUnread()
 	case hasArrived:
-		w.state, w.drops = watchPolling, 0
+		w.state = watchPolling
+		w.drops = 0
 	case w.state == watchAsking:
 		isLost = true
 	case forwarded != 0 && forwarded != w.forwarded:
-		w.drops, w.alertUntil = w.drops+1, now+alertTime
+		w.drops = w.drops + 1
+		w.alertUntil = now + alertTime
 		v.overridesAt = now // The cause may be a new policy rule instead of the firewall.
 	}
 	if err == nil {

@@ -59,7 +59,8 @@ func (s *server) failingContainers(isOwn func(netip.Addr) bool) (networks []neti
 	defer s.mu.Unlock()
 	unmasked := slices.IndexFunc(s.plan.Containers, func(p netip.Prefix) bool { return p.Contains(s.refused) })
 	stuck := s.stuck
-	s.refused, s.stuck = netip.Addr{}, netip.Addr{}
+	s.refused = netip.Addr{}
+	s.stuck = netip.Addr{}
 	switch {
 	case len(s.plan.Containers) == 0:
 	case unmasked >= 0:

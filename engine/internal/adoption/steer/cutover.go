@@ -38,7 +38,8 @@ func (s *Site) followPlan(now time.Duration, v *server, rtt time.Duration) (dead
 			return deadline
 		}
 	}
-	v.lull, v.isNew = lullWait{}, false
+	v.lull = lullWait{}
+	v.isNew = false
 	switch carries := v.phase.carries(); {
 	case wanted && (!carries || v.plan.TLS != v.applied.TLS || !slices.Equal(v.plan.Sources, v.applied.Sources)):
 		s.enterTunnel(now, v)
@@ -61,11 +62,13 @@ func (s *Site) followPhase(now time.Duration, v *server) (deadline time.Duration
 		v.due = now + roundTime
 	case v.phase == phaseEntering:
 		s.steer(v, false)
-		v.stale, v.due = nil, now
+		v.stale = nil
+		v.due = now
 		v.enter(phaseTunnel, nil)
 		return never
 	default:
-		v.stale, v.applied = nil, Plan{}
+		v.stale = nil
+		v.applied = Plan{}
 		s.steer(v, false)
 		s.untrackAttempts(v)
 		v.enter(phaseDirect, nil)
@@ -103,7 +106,8 @@ func (s *Site) leaveTunnel(now time.Duration, v *server, unknown bool) {
 	v.changed = now
 	v.enter(phaseLeaving, v.applied.subnets())
 	incomplete := s.reset(v, Plan{})
-	v.stale, v.rounds = nil, 0
+	v.stale = nil
+	v.rounds = 0
 	if unknown || incomplete {
 		s.findStale(now, v, v.applied.mayHaveSteered)
 	}
@@ -145,7 +149,9 @@ func (s *Site) untrackAttempts(v *server) {
 
 // findStale schedules prompts for the kernel's connections that match, and that the rules would now select.
 func (s *Site) findStale(now time.Duration, v *server, matches func(hostconns.Conn) bool) {
-	v.stale, v.rounds, v.due = nil, 0, now
+	v.stale = nil
+	v.rounds = 0
+	v.due = now
 	hasOwn := false
 	for _, c := range s.connectionsTo(v.address) {
 		client := c.Client.Addr()
@@ -159,7 +165,8 @@ func (s *Site) findStale(now time.Duration, v *server, matches func(hostconns.Co
 		if mayHaveNAT && s.cfg.Conns.Untranslate(c) == nil {
 			c.Translated = netip.AddrPort{}
 		}
-		v.stale, v.rounds = append(v.stale, c), promptRounds
+		v.stale = append(v.stale, c)
+		v.rounds = promptRounds
 	}
 	if hasOwn { // The answers to the prompts come from the host's other addresses, which the rules normally ignore.
 		s.steer(v, true)

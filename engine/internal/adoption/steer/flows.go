@@ -16,7 +16,9 @@ const (
 	maxFlows = 8192
 	// A full table evicts the connections that have been idle for idleTimeout, or for endedTimeout if the client has closed
 	// them or never completed its handshake. The table is searched at most once per sweepInterval.
-	idleTimeout, endedTimeout, sweepInterval = time.Hour, 10 * time.Second, time.Second
+	idleTimeout   = time.Hour
+	endedTimeout  = 10 * time.Second
+	sweepInterval = time.Second
 )
 
 // A flow holds what a client's segments show about its connection.
@@ -68,7 +70,8 @@ func (t *flowTable) open(now time.Duration, client netip.AddrPort, segment heade
 // determines where the connection ends, because the gateway may have accepted one SYN and forwarded its retransmission.
 func (t *flowTable) answer(client netip.AddrPort, isOwn bool) {
 	if f, known := t.flows[client]; known && !f.answered && !f.established {
-		f.answered, f.terminated = true, isOwn
+		f.answered = true
+		f.terminated = isOwn
 		t.flows[client] = f
 	}
 }
@@ -99,7 +102,8 @@ func (t *flowTable) update(now time.Duration, client netip.AddrPort, segment hea
 	}
 	next := seqnum.Value(segment.SequenceNumber()).Add(seqnum.Size(len(segment) - int(segment.DataOffset())))
 	if flags.Contains(header.TCPFlagFin) {
-		next, f.closed = next.Add(1), true
+		next = next.Add(1)
+		f.closed = true
 	}
 	if f.next.LessThan(next) { // A retransmission must not lower f.next.
 		f.next = next
@@ -111,7 +115,8 @@ func (t *flowTable) update(now time.Duration, client netip.AddrPort, segment hea
 	if !f.established || f.acked.LessThan(acked) {
 		f.acked = acked
 	}
-	f.established, f.seen = true, now
+	f.established = true
+	f.seen = now
 	t.flows[client] = f
 	return true
 }

@@ -66,7 +66,8 @@ func (s *Site) checkHandshakes(now time.Duration, v *server) (deadline time.Dura
 	}
 	source, keepalives := v.stuckSource()
 	if source != v.suspect {
-		v.suspect, v.suspectedAt = source, now
+		v.suspect = source
+		v.suspectedAt = now
 		for _, packet := range keepalives {
 			s.cfg.ToClient(packet)
 		}

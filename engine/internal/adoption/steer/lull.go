@@ -12,7 +12,8 @@ import (
 
 const (
 	// A connection has finished its handshakes after handshakeTime and handshakeTrips round trips.
-	handshakeTime, handshakeTrips = 1500 * time.Millisecond, 6
+	handshakeTime  = 1500 * time.Millisecond
+	handshakeTrips = 6
 	// maxLullWait bounds the wait at a site whose devices connect all the time.
 	maxLullWait = 15 * time.Second
 )
@@ -47,7 +48,8 @@ func (s *Site) awaitLull(now time.Duration, v *server, rtt time.Duration) (deadl
 			w.newestAt = now
 		}
 	}
-	w.clients, w.listAt = clients, min(w.newestAt+handshakeTime+handshakeTrips*rtt, w.began+maxLullWait)
+	w.clients = clients
+	w.listAt = min(w.newestAt+handshakeTime+handshakeTrips*rtt, w.began+maxLullWait)
 	if len(clients) == 0 || now >= w.listAt {
 		return 0
 	}

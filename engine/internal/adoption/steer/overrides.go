@@ -19,7 +19,8 @@ import (
 func (s *Site) checkOverrides(now time.Duration, v *server) (deadline time.Duration) {
 	switch {
 	case s.cfg.Overrides == nil || !v.phase.carries():
-		v.overridden, v.overridesAt = nil, 0
+		v.overridden = nil
+		v.overridesAt = 0
 		return never
 	case now < v.overridesAt:
 		return v.overridesAt

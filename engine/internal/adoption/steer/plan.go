@@ -60,7 +60,8 @@ type Survey struct {
 // may give the endpoint only as a host name.
 func (s Survey) plans(remote netip.AddrPort) []Plan {
 	s.Endpoints = append(slices.Clip(s.Endpoints), remote)
-	plans, rules := slices.Clone(s.Servers), 0
+	plans := slices.Clone(s.Servers)
+	rules := 0
 	for i := range plans {
 		p := &plans[i]
 		s.complete(p)
@@ -76,7 +77,10 @@ func (s Survey) plans(remote netip.AddrPort) []Plan {
 	return plans
 }
 
-func (p *Plan) decline(why string) { p.Why, p.Problem = why, true }
+func (p *Plan) decline(why string) {
+	p.Why = why
+	p.Problem = true
+}
 
 func (s *Survey) complete(p *Plan) {
 	a := p.Server.Addr()
@@ -85,7 +89,8 @@ func (s *Survey) complete(p *Plan) {
 	case slices.Contains(s.Addresses, a):
 		p.decline("it is the site's own address")
 	case isHub:
-		p.Routed, p.Why = true, "it is in the hub's subnets"
+		p.Routed = true
+		p.Why = "it is in the hub's subnets"
 	case peer != "":
 		p.decline(fmt.Sprintf("it is in the subnets of peer %q", peer))
 	case slices.Contains(s.Endpoints, p.Server):

@@ -31,7 +31,8 @@ func (s *Site) Route(now time.Duration, h *ip.Header) Verdict {
 		return Unrelated
 	}
 	src, dst := h.Ports()
-	v, segment := s.server(netip.AddrPortFrom(h.Dst(), dst)), header.TCP(h.Payload())
+	v := s.server(netip.AddrPortFrom(h.Dst(), dst))
+	segment := header.TCP(h.Payload())
 	if v == nil || len(segment) < header.TCPMinimumSize || int(segment.DataOffset()) > len(segment) {
 		return Unrelated
 	}

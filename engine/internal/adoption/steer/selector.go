@@ -12,8 +12,9 @@ const (
 	// A fall-back resets connections that would survive a short outage, so the tunnel must have been down for outageGrace.
 	// While a device is trying to connect, connectGrace applies instead. Both are extended by graceTrips round trips, which
 	// is the time that starting a new epoch takes.
-	outageGrace, connectGrace = 10 * time.Second, 2 * time.Second
-	graceTrips                = 4
+	outageGrace  = 10 * time.Second
+	connectGrace = 2 * time.Second
+	graceTrips   = 4
 
 	// pingDelay is how long the hub may be silent after a device's SYN before the site pings it. The keepalives of a metered
 	// link would take minutes to show that the hub is gone.
@@ -23,7 +24,8 @@ const (
 
 	// A server counts as unreachable from the hub if attempts have failed for unprovenLimit. A server that has accepted a
 	// connection through the tunnel gets provenLimit, because it is probably just restarting.
-	unprovenLimit, provenLimit = 2 * time.Second, 30 * time.Second
+	unprovenLimit = 2 * time.Second
+	provenLimit   = 30 * time.Second
 	// An attempt may take answerTime plus graceTrips round trips to succeed.
 	answerTime = 2 * time.Second
 
@@ -95,7 +97,8 @@ func (s *selector) step(now time.Duration, o observation) decision {
 		s.nextHoldDown = minHoldDown
 	}
 	if s.up == o.down {
-		s.up, s.since = !o.down, now
+		s.up = !o.down
+		s.since = now
 	}
 	if !s.tunnel {
 		d := s.awaitStability(now, o)
@@ -139,8 +142,11 @@ func (s *selector) awaitStability(now time.Duration, o observation) decision {
 }
 
 func (s *selector) takeTunnel(now time.Duration) {
-	s.tunnel, s.entered = true, now
-	s.waiting, s.failing, s.retried = 0, 0, 0
+	s.tunnel = true
+	s.entered = now
+	s.waiting = 0
+	s.failing = 0
+	s.retried = 0
 }
 
 // watchHub pings a hub that stays silent after a device's SYN.
@@ -166,7 +172,8 @@ func (s *selector) watchHub(now time.Duration, o observation) decision {
 func (s *selector) nextFailure(now time.Duration, o observation) (cause, time.Duration) {
 	trips := graceTrips * o.rtt
 	if !s.up || o.served >= s.failing { // An outage explains the failed attempts.
-		s.failing, s.retried = 0, 0
+		s.failing = 0
+		s.retried = 0
 	}
 	// A frame that was already on its way does not answer a device's attempt.
 	isConnecting := s.waiting != 0 || o.tried > max(o.served, s.since-outageGrace)
@@ -200,7 +207,9 @@ func (s *selector) fallBack(now time.Duration, why cause, o observation) {
 	if s.up && o.served-s.entered >= stableTime {
 		s.nextHoldDown = minHoldDown
 	}
-	s.tunnel, s.cause, s.since = false, why, now
+	s.tunnel = false
+	s.cause = why
+	s.since = now
 	s.holdDown = max(s.nextHoldDown, minHoldDown)
 	if why != causeShutdown {
 		s.nextHoldDown = min(2*s.holdDown, maxHoldDown)

@@ -123,7 +123,8 @@ func (s *server) admitSYN(now time.Duration, client netip.AddrPort, segment head
 	mayPass := selected && s.phase.carries() || s.carriesAlone(client.Addr())
 	if !mayPass || s.isClosing {
 		if !selected && s.phase == phaseTunnel {
-			s.foreign, s.foreignAt = client.Addr(), now
+			s.foreign = client.Addr()
+			s.foreignAt = now
 		}
 		if !selected && s.phase.carries() {
 			s.refused = client.Addr()
@@ -158,7 +159,8 @@ func (s *server) admit(now time.Duration, client netip.AddrPort, segment header.
 	defer s.mu.Unlock()
 	flags := segment.Flags()
 	before, known := s.flows.flows[client]
-	isReset, isAck := flags.Contains(header.TCPFlagRst), flags.Contains(header.TCPFlagAck)
+	isReset := flags.Contains(header.TCPFlagRst)
+	isAck := flags.Contains(header.TCPFlagAck)
 	mayPass := s.selects(client.Addr()) && (isReset || s.phase.carries()) || s.carriesAlone(client.Addr())
 	// A client's reset may belong to a connection from before the gateway's start. It must reach the server, which would
 	// otherwise keep retransmitting.
@@ -249,7 +251,9 @@ func (s *server) enter(p phase, sources []netip.Prefix) {
 		s.sources = sources
 	}
 	if p == phaseDirect {
-		s.flows, s.foreign, s.repeats = flowTable{}, netip.Addr{}, nil
+		s.flows = flowTable{}
+		s.foreign = netip.Addr{}
+		s.repeats = nil
 	}
 }
 
@@ -287,7 +291,8 @@ func (s *server) connections(matches func(client netip.Addr, f flow) bool) (flow
 func (s *server) observe(o *observation) (foreign netip.Addr) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	o.tried, o.served = s.tried, max(o.served, s.flows.served)
+	o.tried = s.tried
+	o.served = max(o.served, s.flows.served)
 	return s.foreignSource()
 }
 

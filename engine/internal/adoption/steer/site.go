@@ -105,11 +105,14 @@ func (s *Site) replan() {
 	survey.Dropped = func(network netip.Prefix, server netip.AddrPort) error {
 		return cmp.Or(s.whySuspended(network, server), s.survey.Dropped(network, server))
 	}
-	now, plans, servers := s.now(), survey.plans(s.remote), map[netip.AddrPort]*server{}
+	now := s.now()
+	plans := survey.plans(s.remote)
+	servers := map[netip.AddrPort]*server{}
 	for address, v := range *s.servers.Load() {
 		servers[address] = v
 		if v.retired == 0 && !slices.ContainsFunc(plans, func(p Plan) bool { return p.Server == address }) {
-			v.plan, v.retired = Plan{}, now
+			v.plan = Plan{}
+			v.retired = now
 		}
 	}
 	for _, p := range plans {
@@ -123,7 +126,8 @@ func (s *Site) replan() {
 			s.cfg.Log.Warn("cannot adopt a server, so connections to it keep their direct path", "server", p.Server, "why", p.Why)
 		}
 		v.isNew = v.isNew || s.ctx != nil && v.plan.Server != p.Server
-		v.plan, v.retired = p, 0
+		v.plan = p
+		v.retired = 0
 		if len(p.Sources) > 0 {
 			v.hasHadSources.Store(true)
 		}
@@ -154,7 +158,9 @@ func (s *Site) Reconnect() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, v := range *s.servers.Load() {
-		v.selector.holdDown, v.selector.nextHoldDown, v.suspended = 0, 0, nil
+		v.selector.holdDown = 0
+		v.selector.nextHoldDown = 0
+		v.suspended = nil
 		if v.races != nil {
 			v.races.Reconnect()
 		}
@@ -228,7 +234,8 @@ func (s *Site) step() (deadline time.Duration) {
 		s.replan()
 	}
 	now := s.now()
-	s.down, deadline = link.Down, s.replanAt
+	s.down = link.Down
+	deadline = s.replanAt
 	if s.stopped {
 		deadline = never
 	}
@@ -320,7 +327,8 @@ func (s *Site) observe(v *server, link *Link) observation {
 		case a.Result == monitor.Connected:
 			o.served = max(o.served, a.At)
 		case failures[a.Result] != "" && a.At > o.failed:
-			o.failed, v.failure = a.At, failures[a.Result]
+			o.failed = a.At
+			v.failure = failures[a.Result]
 		}
 	}
 	if foreign := v.observe(&o); foreign.IsValid() {
@@ -338,7 +346,8 @@ func (s *Site) observe(v *server, link *Link) observation {
 func (s *Site) countDirect(now time.Duration, v *server) (deadline time.Duration) {
 	isLeftOut := v.plan.Problem || len(v.overridden) > 0 || len(v.plan.Sources) > 0 && v.phase == phaseDirect
 	if !isLeftOut || s.stopped {
-		v.directDevices, v.countAt = 0, 0
+		v.directDevices = 0
+		v.countAt = 0
 		return never
 	}
 	if now >= v.countAt {
@@ -349,7 +358,8 @@ func (s *Site) countDirect(now time.Duration, v *server) (deadline time.Duration
 			isUnsteered := isDevice && !contains(v.applied.Sources, client)
 			return !isUnsteered && !s.isFrom(v.overridden, c)
 		}
-		v.directDevices, v.countAt = len(slices.DeleteFunc(s.connectionsTo(v.address), isOther)), now+countInterval
+		v.directDevices = len(slices.DeleteFunc(s.connectionsTo(v.address), isOther))
+		v.countAt = now + countInterval
 	}
 	return v.countAt
 }

@@ -47,7 +47,8 @@ func (s *Site) status() (all []status.Steering) {
 		}
 		v.addOverrides(&t)
 		if v.directDevices > 0 {
-			t.Direct, t.DirectWhy = v.directDevices, t.Why
+			t.Direct = v.directDevices
+			t.DirectWhy = t.Why
 		}
 		if v.races != nil && v.selector.tunnel {
 			addRaces(&t, v.races.Status(), start)
@@ -68,9 +69,11 @@ func lockedOut(races *pathrace.Server) (all []status.LockedOutDevice) {
 
 // addRaces adds to a server's status the paths of the connections that end in the gateway. The site's clock began at start.
 func addRaces(t *status.Steering, races pathrace.Status, start time.Time) {
-	why, directWhy := races.Cause.String(), races.DirectWhy
+	why := races.Cause.String()
+	directWhy := races.DirectWhy
 	if races.Down {
-		why, directWhy = whyDown, whyDown
+		why = whyDown
+		directWhy = whyDown
 	}
 	if races.Direct > 0 {
 		t.Direct += races.Direct
@@ -82,9 +85,12 @@ func addRaces(t *status.Steering, races pathrace.Status, start time.Time) {
 	if t.Problem { // The subnets that are left out need the operator too.
 		why += ", and " + t.Why
 	}
-	t.Tunnel, t.Why, t.Since = false, why, start.Add(races.Since)
+	t.Tunnel = false
+	t.Why = why
+	t.Since = start.Add(races.Since)
 	if races.IsFailing {
-		t.Problem, t.Return = true, start.Add(races.Retry)
+		t.Problem = true
+		t.Return = start.Add(races.Retry)
 	}
 }
 
@@ -132,7 +138,8 @@ type summary struct {
 // publishSummary updates the results of Problem and Direct. The caller holds mu.
 func (s *Site) publishSummary() {
 	var next summary
-	all, most := s.status(), 0
+	all := s.status()
+	most := 0
 	for _, t := range all {
 		next.direct += t.Direct
 		if t.Direct > most {

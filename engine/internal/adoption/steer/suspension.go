@@ -13,7 +13,8 @@ import (
 const (
 	// Before a subnet is suspended, up to maxKeepalives of its other connections get a TCP keepalive, and have
 	// keepaliveTimeout to answer.
-	maxKeepalives, keepaliveTimeout = 16, 1500 * time.Millisecond
+	maxKeepalives    = 16
+	keepaliveTimeout = 1500 * time.Millisecond
 	// If no connection answers, the subnet is suspended for minSuspension. That time doubles with each suspension, up to
 	// maxSuspension, because each new try resets the devices.
 	minSuspension, maxSuspension = time.Hour, 24 * time.Hour

@@ -14,7 +14,10 @@ import (
 
 // The gateway is probed every probeInterval, and is stuck once a probe has not returned for stuckTicks intervals. The
 // watchdog counts ticks instead of measuring time, so that a freeze of the whole process does not count.
-const probeInterval, stuckTicks = 2 * time.Second, 4
+const (
+	probeInterval = 2 * time.Second
+	stuckTicks    = 4
+)
 
 var errStuck = errors.New("the site's gateway has been stuck")
 
@@ -47,7 +50,8 @@ func (s *Site) runWatchdog(done <-chan struct{}) {
 		case <-done:
 			return
 		case <-returned:
-			returned, missed = nil, 0
+			returned = nil
+			missed = 0
 			if s.health.change(stuck, recovering) {
 				s.cfg.Log.Info("the gateway is no longer stuck")
 				s.Wake()
@@ -117,7 +121,8 @@ func (s *Site) setRules(server netip.AddrPort, sources []netip.Prefix, allOwn bo
 	s.rulesMu.Lock()
 	defer s.rulesMu.Unlock()
 	if s.whyStuck() != nil {
-		sources, allOwn = nil, false
+		sources = nil
+		allOwn = false
 	}
 	return s.cfg.Rules.Steer(server, s.cfg.Guests.omit(sources), allOwn)
 }

@@ -27,7 +27,10 @@ func (c *clientCA) setFiles(files brokercert.Files) (isNew bool) {
 	if files == c.files {
 		return false
 	}
-	c.files, c.pair, c.authority, c.reads = files, nil, nil, readFaults{}
+	c.files = files
+	c.pair = nil
+	c.authority = nil
+	c.reads = readFaults{}
 	return true
 }
 
@@ -53,7 +56,8 @@ func (c *clientCA) use(pair *brokercert.Pair) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", c.files.Certificate, err)
 	}
-	c.pair, c.authority = pair, authority
+	c.pair = pair
+	c.authority = authority
 	return nil
 }
 

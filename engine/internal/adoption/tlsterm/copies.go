@@ -36,7 +36,8 @@ type request struct {
 
 // addTo returns a profile with this request added.
 func (r request) addTo(profile keyless.Profile) keyless.Profile {
-	profile.AsksForCertificate, profile.Authorities = r.isMade, r.authorities.ID()
+	profile.AsksForCertificate = r.isMade
+	profile.Authorities = r.authorities.ID()
 	return profile
 }
 
@@ -132,7 +133,8 @@ func (c *deviceConn) certificateForBroker() (*tls.Certificate, error) {
 
 // copyPresented returns the copy of the device's certificate, which is empty if the device has presented none.
 func (c *deviceConn) copyPresented() (*tls.Certificate, error) {
-	p, site := c.presentation, c.device.Proofs
+	p := c.presentation
+	site := c.device.Proofs
 	switch {
 	case p.Report == keyless.Report{} && c.authority == nil:
 		return new(tls.Certificate), nil

@@ -9,7 +9,10 @@ import (
 
 // Each call of [StandIn.EndDetours] resets at most maxResets connections in total, and at most maxSiteResets for each
 // site. Every reset causes a new handshake, and a site may be a small router.
-const maxResets, maxSiteResets = 200, 8
+const (
+	maxResets     = 200
+	maxSiteResets = 8
+)
 
 // minLifetime is the age below which a connection is never reset. A meter's short connection ends by itself within this
 // time, and a reset would only lose a reading or publish a will.
@@ -117,7 +120,8 @@ func (s *detours) hurry(site *Site) (n int) {
 		if d.site != site {
 			continue
 		}
-		d.testedAt, d.isForced = time.Time{}, d.policy == awaitsBroker
+		d.testedAt = time.Time{}
+		d.isForced = d.policy == awaitsBroker
 		if d.isForced || d.isOver() {
 			n++
 		}

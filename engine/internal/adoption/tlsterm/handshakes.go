@@ -127,7 +127,8 @@ func failure(err error) string {
 func (s *handshakes) report(out status.TLSServer) status.TLSServer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out.Failed, out.Stats = maps.Clone(s.failed), s.stats()
+	out.Failed = maps.Clone(s.failed)
+	out.Stats = s.stats()
 	if out.Stats.Opened <= s.openedBefore || time.Since(s.lastFailure.At) < status.Recent {
 		out.Failure = s.lastFailure
 	}

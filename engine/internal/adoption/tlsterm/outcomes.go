@@ -58,5 +58,7 @@ func (o *outcomes) count(byReason *map[string]uint64, why error) {
 func (o *outcomes) report(out *status.AdoptedServer) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	out.TLSAtSites, out.TLSAtHub, out.TLSEncrypted = o.atSites, maps.Clone(o.atHub), maps.Clone(o.encrypted)
+	out.TLSAtSites = o.atSites
+	out.TLSAtHub = maps.Clone(o.atHub)
+	out.TLSEncrypted = maps.Clone(o.encrypted)
 }

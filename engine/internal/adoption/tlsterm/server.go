@@ -29,7 +29,8 @@ func openServer(t *config.TLS, remote netip.AddrPort, g Gateway) (s *server, err
 	cfg := config.TLSCredentials(t)
 	cfg.Changed = s.logReload
 	if !s.atSite() { // At a site, no TLS record enters the tunnel, and no client belongs to a peer.
-		cfg.KeyLog, cfg.Owner = g.KeyLog(), g.Owner
+		cfg.KeyLog = g.KeyLog()
+		cfg.Owner = g.Owner
 	}
 	if s.credentials, err = credentials.Open(cfg); err != nil {
 		return nil, err

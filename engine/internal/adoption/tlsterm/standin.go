@@ -90,7 +90,10 @@ func (s *StandIn) SetFiles(files brokercert.Files) {
 	s.filesMu.Lock()
 	isNew := files != s.files
 	if isNew {
-		s.files, s.pair, s.pairs, s.reads = files, nil, nil, readFaults{}
+		s.files = files
+		s.pair = nil
+		s.pairs = nil
+		s.reads = readFaults{}
 	}
 	s.filesMu.Unlock()
 	if isNew {
@@ -140,7 +143,8 @@ func (s *StandIn) EndDetours() {
 
 // use makes a pair the current one. The caller holds filesMu.
 func (s *StandIn) use(pair *brokercert.Pair) {
-	s.pair, s.pairs = pair, append(s.pairs[max(0, len(s.pairs)+1-maxPairs):], pair)
+	s.pair = pair
+	s.pairs = append(s.pairs[max(0, len(s.pairs)+1-maxPairs):], pair)
 	s.present(pair.Certificate)
 	s.renew()
 	s.profiles.shortenPause()
@@ -213,7 +217,8 @@ func (s *StandIn) Status() (_ status.TLSServer, isCopy bool) {
 	out := status.TLSServer{Servers: []string{s.server}, To: s.server}
 	isCopy, caFault := s.ca.status()
 	if s.pair != nil {
-		out.Until, isCopy = s.pair.Leaf.NotAfter, isCopy || s.pair.IsCopy
+		out.Until = s.pair.Leaf.NotAfter
+		isCopy = isCopy || s.pair.IsCopy
 	}
 	if err := cmp.Or(s.reads.lasting, caFault, s.encryptedBecause()); err != nil {
 		out.Fault = err.Error()

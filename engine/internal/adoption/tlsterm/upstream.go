@@ -49,7 +49,8 @@ func newUpstream(addrs []netip.AddrPort, to string, client *credentials.Client, 
 	u.state = status.Upstream{Servers: addressStrings(addrs), To: to, TLS: client != nil, Failed: make(map[string]uint64)}
 	u.relay = netstack.Upstream{Address: to, Report: u.count}
 	if client != nil {
-		u.relay.TLS, u.relay.ForClient = u.tlsConfig, u.forClient
+		u.relay.TLS = u.tlsConfig
+		u.relay.ForClient = u.forClient
 	}
 	return u
 }
@@ -66,7 +67,9 @@ func (u *upstream) forClient(client, server netip.AddrPort) *netstack.Upstream {
 	}
 	if u.identities != "" && origin.Site != nil {
 		c := &siteClient{upstream: u, address: client, origin: origin}
-		relay.TLS, relay.Check, relay.Report = c.tlsConfig, c.check, c.report
+		relay.TLS = c.tlsConfig
+		relay.Check = c.check
+		relay.Report = c.report
 	}
 	return &relay
 }
@@ -102,7 +105,8 @@ func (u *upstream) count(err error) {
 		return
 	}
 	u.state.Failed[upstreamFailure(err)]++
-	u.state.LastError, u.state.LastFailure = err.Error(), time.Now()
+	u.state.LastError = err.Error()
+	u.state.LastFailure = time.Now()
 }
 
 // failedRejected means that the server has sent an alert.

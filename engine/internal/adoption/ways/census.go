@@ -34,7 +34,8 @@ func (v *addressEntry[Place]) isRecent(now time.Duration) bool {
 // Enter counts a connection until Leave is called.
 func (c *Census[Place]) Enter(client netip.Addr, place Place) {
 	if c.open == nil {
-		c.open, c.addresses = map[Place]int{}, map[netip.Addr]*addressEntry[Place]{}
+		c.open = map[Place]int{}
+		c.addresses = map[netip.Addr]*addressEntry[Place]{}
 	}
 	if c.addresses[client] == nil {
 		c.addresses[client] = new(addressEntry[Place])
@@ -55,7 +56,8 @@ func (c *Census[Place]) Leave(now time.Duration, client netip.Addr, place Place,
 	}
 	v := c.addresses[client]
 	v.open--
-	v.place, v.leftAt = place, 0
+	v.place = place
+	v.leftAt = 0
 	if mayReturn && len(c.addresses) <= MaxDevices {
 		v.leftAt = now
 	}

@@ -7,7 +7,9 @@ import "time"
 const (
 	// These are the indexes of a calendar's months. The third month is never shown. It becomes the
 	// previous one again if a wrong clock or a wrong billing day has ended a month too soon.
-	Current, Previous, Kept = 0, 1, 3
+	Current  = 0
+	Previous = 1
+	Kept     = 3
 	// MaxDoubt is the longest time for which a clock that shows an earlier month is disbelieved.
 	MaxDoubt = 24 * time.Hour
 )
@@ -78,7 +80,8 @@ func (c *Calendar) Advance(day Day, now time.Time, elapsed time.Duration, counts
 	case !start.Equal(m.Start) || !end.Equal(m.End): // The billing day has changed.
 		c.realign(day, now, counts)
 	default:
-		m.Running, c.Behind = m.Running+elapsed, 0
+		m.Running = m.Running + elapsed
+		c.Behind = 0
 		return false
 	}
 	c.Behind = 0

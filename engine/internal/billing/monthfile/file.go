@@ -80,7 +80,8 @@ func (f *File) Saved() Record { return f.saved }
 
 // IsDue reports whether the totals should be written now. After a failed write, they still are.
 func (f *File) IsDue(t Totals, now time.Time) bool {
-	is, was := t.Current, f.saved.Current
+	is := t.Current
+	was := f.saved.Current
 	urgent := is.Name != was.Name || is.Bytes > was.Bytes+is.Bytes/saveShare
 	return f.saved.Serial < 2 || t != f.saved.Totals && (urgent || now.Sub(f.savedAt) >= saveEvery)
 }
@@ -95,7 +96,8 @@ func (f *File) Write(t Totals, bills json.RawMessage, now time.Time) error {
 		if err := durable.Sync(f.file); err != nil {
 			return err
 		}
-		f.saved, f.savedAt = r, now
+		f.saved = r
+		f.savedAt = now
 	}
 	return nil
 }

@@ -70,7 +70,8 @@ func (t *Totals) Calendar() calendar.Calendar {
 func (t *Totals) Advance(day calendar.Day, now time.Time, elapsed time.Duration) {
 	c := t.Calendar()
 	c.Advance(day, now, elapsed, t)
-	t.Current.Name, t.Behind = c.Months[calendar.Current].Name, c.Behind
+	t.Current.Name = c.Months[calendar.Current].Name
+	t.Behind = c.Behind
 	if t.Current.Name == "" { // The clock has never been set.
 		t.Current.Name = day.MonthOf(now)
 	}
@@ -78,7 +79,10 @@ func (t *Totals) Advance(day calendar.Day, now time.Time, elapsed time.Duration)
 }
 
 // EndMonth implements [calendar.Counts].
-func (t *Totals) EndMonth() { t.Previous, t.Current = t.Current, Month{} }
+func (t *Totals) EndMonth() {
+	t.Previous = t.Current
+	t.Current = Month{}
+}
 
 // ReopenMonth implements [calendar.Counts].
 func (t *Totals) ReopenMonth() {

@@ -28,7 +28,8 @@ func (f *flow) push(p *Packet) {
 
 func (f *flow) pop() *Packet {
 	p := f.head
-	f.head, p.next = p.next, nil
+	f.head = p.next
+	p.next = nil
 	if f.head == nil {
 		f.tail = nil
 	}
@@ -63,7 +64,9 @@ func (l *flowList) pushBack(f *flow) {
 	} else {
 		l.back.next = f
 	}
-	f.list, f.prev, l.back = l, l.back, f
+	f.list = l
+	f.prev = l.back
+	l.back = f
 	l.len++
 }
 
@@ -78,6 +81,8 @@ func (l *flowList) remove(f *flow) {
 	} else {
 		f.next.prev = f.prev
 	}
-	f.list, f.prev, f.next = nil, nil, nil
+	f.list = nil
+	f.prev = nil
+	f.next = nil
 	l.len--
 }

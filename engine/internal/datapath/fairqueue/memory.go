@@ -3,7 +3,10 @@ package fairqueue
 import "slices"
 
 // These are the sizes of a Packet and a flow in bytes, with their entries in the queue's tables.
-const packetBytes, flowBytes = 96, 96
+const (
+	packetBytes = 96
+	flowBytes   = 96
+)
 
 // Memory returns the bytes that queued, borrowed and free packets and their flows occupy. It takes
 // no lock.

@@ -25,7 +25,8 @@ type Packet struct {
 func (p *Packet) classify(seed maphash.Seed) {
 	var h ip.Header
 	_ = h.Parse(p.Data) // A malformed packet is classified by the fields that could be read.
-	p.hash, p.tcp = 0, nil
+	p.hash = 0
+	p.tcp = nil
 	if h.Version == 0 {
 		return
 	}
@@ -37,7 +38,8 @@ func (p *Packet) classify(seed maphash.Seed) {
 		key.srcPort, key.dstPort = h.Ports()
 		key.proto = uint16(h.Proto)
 	}
-	p.hash, p.tcp = maphash.Comparable(seed, key), segmentOf(&h)
+	p.hash = maphash.Comparable(seed, key)
+	p.tcp = segmentOf(&h)
 }
 
 // segmentOf returns the TCP segment in a packet, or nil if there is no complete one.

@@ -274,7 +274,9 @@ func (q *Queue) flowOf(p *Packet) *flow {
 			f = new(flow)
 			q.memory.Add(flowBytes)
 		}
-		f.key, f.deficit, q.flows[key] = key, quantum, f
+		f.key = key
+		f.deficit = quantum
+		q.flows[key] = f
 		q.sparse.pushBack(f)
 	}
 	return f
@@ -304,7 +306,9 @@ func (q *Queue) newPacket(now time.Duration, data []byte) (p *Packet) {
 		q.memory.Add(int64(cap(p.Data) - had))
 	}
 	q.serial++
-	p.At, p.Data, p.serial = now, append(p.Data[:0], data...), q.serial
+	p.At = now
+	p.Data = append(p.Data[:0], data...)
+	p.serial = q.serial
 	p.classify(q.seed)
 	return p
 }
@@ -317,7 +321,8 @@ func (q *Queue) pop(f *flow) *Packet {
 func (q *Queue) drop(p *Packet) {
 	var h ip.Header
 	_ = h.Parse(p.Data) // Only the addresses have to be valid.
-	q.droppedFrom, q.droppedAt = h.Src(), p.At
+	q.droppedFrom = h.Src()
+	q.droppedAt = p.At
 	q.dropped++
 	q.droppedBytes += uint64(len(p.Data))
 	q.free(p)

@@ -82,7 +82,8 @@ func (s *Socket) Watch(f func()) {
 	}
 	switch backlog := s.Unacknowledged(); {
 	case backlog != s.backlog:
-		s.backlog, s.interval = backlog, minSocketPoll
+		s.backlog = backlog
+		s.interval = minSocketPoll
 	case hasElapsed:
 		s.interval = min(2*s.interval, maxSocketPoll)
 	}

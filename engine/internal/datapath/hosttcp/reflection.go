@@ -70,7 +70,10 @@ func (r *Reflection) Reflector() *reflector.Reflector {
 
 // SetInterface supplies the TUN interface and its addresses.
 func (r *Reflection) SetInterface(tun Interface, addresses []netip.Prefix) {
-	r.change(func() { r.tun, r.addresses = tun, addresses })
+	r.change(func() {
+		r.tun = tun
+		r.addresses = addresses
+	})
 }
 
 // Configure makes the reflector serve the IP versions of a configuration's subnets.

@@ -23,7 +23,8 @@ const (
 	replyFlows    = 1 << 13 // Flows whose hashes collide share a bucket.
 
 	// Beyond that, each peer's flows get 10 a second, so one site cannot use up the errors of all.
-	reserveEvery, reserveBurst = 100 * time.Millisecond, 100
+	reserveEvery = 100 * time.Millisecond
+	reserveBurst = 100
 )
 
 // A Limiter decides which packets are answered. It is not safe for concurrent use.
@@ -42,7 +43,8 @@ func (l *Limiter) Allow(now time.Duration, h *ip.Header, reserve *limit.Bucket) 
 	// An error about a SYN-ACK makes the server forget the connection (RFC 5461 section 4), although
 	// the client may have received an earlier copy. Its next segment would then be reset.
 	// The same holds for a bare ACK, with which a server may answer a repeated SYN.
-	flags, tcp := layer4.TCPFlags(h), header.TCP(h.Payload())
+	flags := layer4.TCPFlags(h)
+	tcp := header.TCP(h.Payload())
 	if flags.Contains(header.TCPFlagSyn|header.TCPFlagAck) || flags == header.TCPFlagAck && len(tcp) == int(tcp.DataOffset()) {
 		return false
 	}

@@ -22,7 +22,10 @@ const worstByteTime = 500 * time.Nanosecond
 
 // After a frame that took longDecode, the readers pause for decodePause. On a single core, the gateway would otherwise
 // send nothing until it has decoded all frames that wait.
-const longDecode, decodePause = 10 * time.Millisecond, time.Millisecond
+const (
+	longDecode  = 10 * time.Millisecond
+	decodePause = time.Millisecond
+)
 
 // readStream decodes and delivers the stream's frames until the stream or ctx ends.
 func (e *epoch) readStream(ctx context.Context) error {

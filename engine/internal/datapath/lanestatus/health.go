@@ -48,7 +48,10 @@ type Health struct {
 func (h *Health) Begin(now, steady time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.running, h.began, h.steady, h.failures = true, now, steady, 0
+	h.running = true
+	h.began = now
+	h.steady = steady
+	h.failures = 0
 	h.epochs.Add(1)
 	h.downSince.Store(up)
 }

@@ -39,17 +39,21 @@ func (l Source) Snapshot(fault error) *Snapshot {
 	l.Totals(func(t Totals) { s.Add(&t) })
 	s.Status = l.status(&s.Sent, fault)
 	received, total := l.Counters.Topics.Snapshot()
-	s.Status.ReceivedEvents, s.Content[tunnel.Received] = l.events(received), total
+	s.Status.ReceivedEvents = l.events(received)
+	s.Content[tunnel.Received] = total
 	s.Content[tunnel.Sent] = topics.SentTotal(&s.Sent)
 	return s
 }
 
 // status describes the lane, given the totals of what it has sent.
 func (l Source) status(sent *aggregate.Stats, fault error) status.Lane {
-	s, waits := counterStatus(l.Class, sent), &l.Counters.waits
-	s.Epochs, s.Ends = l.Health.Epochs(), l.Health.history()
+	s := counterStatus(l.Class, sent)
+	waits := &l.Counters.waits
+	s.Epochs = l.Health.Epochs()
+	s.Ends = l.Health.history()
 	s.P50, s.P99 = min(waits.percentile(50), sent.Longest), min(waits.percentile(99), sent.Longest)
-	s.Dropped, s.DroppedBytes = l.Dropped, l.DroppedBytes
+	s.Dropped = l.Dropped
+	s.DroppedBytes = l.DroppedBytes
 	if err := l.Health.LastError(); err != nil {
 		s.Ended = err.Error()
 	}

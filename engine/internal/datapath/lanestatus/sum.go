@@ -41,6 +41,8 @@ func (s *Sum) Clone() Sum {
 // Snapshot presents the sum as a lane of the given class. It shares memory with s.
 func (s *Sum) Snapshot(class tunnel.Class) *Snapshot {
 	counters := counterStatus(class, &s.totals.Sent)
-	counters.Epochs, counters.Dropped, counters.Messages = s.epochs, s.dropped, s.messages
+	counters.Epochs = s.epochs
+	counters.Dropped = s.dropped
+	counters.Messages = s.messages
 	return &Snapshot{Totals: s.totals, Status: counters}
 }

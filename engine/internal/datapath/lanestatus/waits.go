@@ -10,7 +10,10 @@ import (
 // buckets per power of two microseconds. The last bucket, at 16 s, also counts longer waits.
 type waits [22 * waitSteps]atomic.Uint64
 
-const waitBits, waitSteps = 3, 1 << 3
+const (
+	waitBits  = 3
+	waitSteps = 1 << 3
+)
 
 func (w *waits) add(d time.Duration, packets int) {
 	us := uint64(max(d.Microseconds(), 0))

@@ -107,7 +107,10 @@ func (l *ProcessBudget) Expire(now time.Duration) {
 // shrunk returns the limits of a peer that has been shed the given number of times.
 func shrunk(l wire.Limits, times int) wire.Limits {
 	shrink := func(n, least uint32) uint32 { return max(n>>(2*times), min(n, least)) }
-	l.Flows, l.Templates = shrink(l.Flows, minEntries), shrink(l.Templates, minEntries)
-	l.Bodies, l.Model, l.History = shrink(l.Bodies, 4*wire.MinSize), shrink(l.Model, wire.MinSize), shrink(l.History, wire.MinSize)
+	l.Flows = shrink(l.Flows, minEntries)
+	l.Templates = shrink(l.Templates, minEntries)
+	l.Bodies = shrink(l.Bodies, 4*wire.MinSize)
+	l.Model = shrink(l.Model, wire.MinSize)
+	l.History = shrink(l.History, wire.MinSize)
 	return l
 }

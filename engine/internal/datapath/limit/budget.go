@@ -46,7 +46,8 @@ func Limits(budget int64, class tunnel.Class) wire.Limits {
 	scale := func(n, most uint32) uint32 {
 		return uint32(min(int64(n)*min(mib, 1<<20)/((DefaultBudget-fixedBudget)>>20), int64(most)))
 	}
-	l, wide := defaultLimits[class], wire.DefaultLimits
+	l := defaultLimits[class]
+	wide := wire.DefaultLimits
 	return wire.Limits{
 		Flows: scale(l.Flows, wire.MaxFlows), Templates: scale(l.Templates, wire.MaxTemplates), Bodies: scale(l.Bodies, maxBodies),
 		Packets: scale(l.Packets, wide.Packets), Bytes: scale(l.Bytes, wide.Bytes),
@@ -84,7 +85,8 @@ func (b *Budget) SetSize(bytes int64, sizes Sizes) {
 	b.process.mu.Lock()
 	defer b.process.mu.Unlock()
 	if size := cmp.Or(bytes, DefaultBudget); size != b.size || sizes != b.sizes {
-		b.size, b.sizes = size, sizes
+		b.size = size
+		b.sizes = sizes
 		b.cancel(errNewBudget)
 	}
 }

@@ -37,7 +37,11 @@ func (m *Meter) SetRate(r Rate) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if r != m.rate {
-		m.rate, m.packets, m.bytes, m.cpu, m.resume = r, 0, 0, 0, 0
+		m.rate = r
+		m.packets = 0
+		m.bytes = 0
+		m.cpu = 0
+		m.resume = 0
 	}
 }
 
@@ -61,7 +65,8 @@ func (m *Meter) burst(class tunnel.Class) time.Duration {
 func (m *Meter) Admit(now time.Duration, class tunnel.Class, packets [][]byte) int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	burst, perPacket := m.burst(class), time.Second/time.Duration(m.rate.Packets)
+	burst := m.burst(class)
+	perPacket := time.Second / time.Duration(m.rate.Packets)
 	for i, p := range packets {
 		if m.packets.deficit(now) >= burst || m.bytes.deficit(now) >= burst {
 			return i

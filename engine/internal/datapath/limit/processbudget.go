@@ -87,18 +87,21 @@ func (l *ProcessBudget) update(b *Budget) {
 	l.held += held - l.running[b]
 	l.peak = max(l.peak, l.held)
 	if l.running == nil {
-		l.running, l.idle = map[*Budget]int64{}, map[*Budget]time.Duration{}
+		l.running = map[*Budget]int64{}
+		l.idle = map[*Budget]time.Duration{}
 	}
 	l.running[b] = held
 	if held == 0 {
 		delete(l.running, b)
 	}
-	l.committed, l.lent = l.committed-b.committed, l.lent-b.loan()
+	l.lent = l.lent - b.loan()
+	l.committed = l.committed - b.committed
 	b.committed = held
 	if b.admitted {
 		b.committed = max(held+transportBytes, reservedBytes)
 	}
-	l.committed, l.lent = l.committed+b.committed, l.lent+b.loan()
+	l.lent = l.lent + b.loan()
+	l.committed = l.committed + b.committed
 	l.resizePool()
 	l.probation.update(b)
 	if !b.admitted || held > 0 {

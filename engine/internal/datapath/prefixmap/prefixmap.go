@@ -99,14 +99,19 @@ const (
 
 // These are byte offsets in the headers.
 const (
-	ipv4Checksum, ipv4Source = 10, 12
-	ipv6Source               = 8
-	icmpChecksum, icmpQuote  = 2, 8
-	udpChecksum              = 6
+	ipv4Checksum = 10
+	ipv4Source   = 12
+	ipv6Source   = 8
+	icmpChecksum = 2
+	icmpQuote    = 8
+	udpChecksum  = 6
 )
 
 // These protocols have their checksum where UDP has it.
-const dccp, udpLite = 33, 136
+const (
+	dccp    = 33
+	udpLite = 136
+)
 
 func translate(t *table, packet []byte, f field) {
 	var h ip.Header

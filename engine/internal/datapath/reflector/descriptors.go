@@ -34,7 +34,8 @@ func (r *Reflector) setStarved(isStarved bool) {
 	case r.isStarved && !isStarved:
 		r.cfg.Log.Info("the gateway has enough file descriptors again")
 	}
-	r.isStarved, r.countedAt = isStarved, time.Now()
+	r.isStarved = isStarved
+	r.countedAt = time.Now()
 }
 
 // turnAway resets the clients that wait for a listener without descriptors, so that they connect again at once.

@@ -20,7 +20,8 @@ const (
 	synInterval = 500 * time.Millisecond
 	// The listener counts as blocked after testSYNs of the reflector's own without any answer, and is then tested
 	// every retestInterval.
-	testSYNs, retestInterval = 6, 2 * time.Second
+	testSYNs       = 6
+	retestInterval = 2 * time.Second
 	// acceptPause follows an error of Accept, such as EMFILE.
 	acceptPause = 50 * time.Millisecond
 )

@@ -59,7 +59,8 @@ func follow(segment header.TCP, own, opposite *closing) {
 	flags := segment.Flags()
 	if flags.Contains(header.TCPFlagFin) {
 		payload := len(segment) - int(segment.DataOffset())
-		own.hasFIN, own.end = true, seqnum.Value(segment.SequenceNumber()).Add(seqnum.Size(payload+1))
+		own.hasFIN = true
+		own.end = seqnum.Value(segment.SequenceNumber()).Add(seqnum.Size(payload + 1))
 	}
 	if flags.Contains(header.TCPFlagAck) && opposite.hasFIN && seqnum.Value(segment.AckNumber()) == opposite.end {
 		opposite.isAcknowledged = true

@@ -21,7 +21,8 @@ import (
 const (
 	// The aliases use these ports in turn, which bounds the flows. They avoid the brokers' usual ports, which a
 	// redirect rule of an earlier release may still match.
-	firstAlias, aliases = 20000, 40000
+	firstAlias = 20000
+	aliases    = 40000
 	// orphanTime is how long a flow without a socket may be silent. It exceeds the kernel's longest pause between
 	// two retransmissions.
 	orphanTime = 3 * time.Minute
@@ -116,7 +117,8 @@ func (r *Reflector) add(f *flow) bool {
 		return false
 	}
 	for f.alias == 0 || r.byAlias[f.alias] != nil {
-		f.alias, r.next = firstAlias+r.next, (r.next+1)%aliases
+		f.alias = firstAlias + r.next
+		r.next = (r.next + 1) % aliases
 	}
 	r.byAlias[f.alias] = f
 	if f.side != nil {
@@ -163,7 +165,8 @@ func (r *Reflector) forget(f *flow) {
 func (r *Reflector) release(f *flow) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	f.state, f.lastSeen = flowReleased, time.Now()
+	f.state = flowReleased
+	f.lastSeen = time.Now()
 	if f.hasEnded() {
 		r.remove(f)
 	}
@@ -188,7 +191,8 @@ func (r *Reflector) Take(h *ip.Header) *Side {
 func (r *Reflector) turnOutward(h *ip.Header, socket netip.AddrPort, alias uint16, segment header.TCP) (_ *Side, isStray bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	f, flags := r.byAlias[alias], layer4.TCPFlags(h)
+	f := r.byAlias[alias]
+	flags := layer4.TCPFlags(h)
 	if f != nil && f.state == flowDialling && !f.socket.IsValid() && isSYN(flags) && socket.Addr() == f.family.Own {
 		f.socket = socket
 	}

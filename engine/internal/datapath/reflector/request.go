@@ -54,7 +54,8 @@ func (q *request) WhileWanted(ctx context.Context) (context.Context, context.Can
 
 // Accept implements [netstack.Request]. If there is no memory for the connection, it refuses the client.
 func (q *request) Accept() (netstack.Stream, error) {
-	f, r := q.flow, q.flow.side.reflector
+	f := q.flow
+	r := q.flow.side.reflector
 	release, ok := f.side.cfg.Sockets.Reserve()
 	if !ok {
 		q.Refuse(system.ECONNREFUSED)
@@ -111,7 +112,8 @@ func (q *request) isUnanswered() bool {
 
 // abort ends a handshake in the kernel. The client's next segment then gets a reset, and its next SYN a new request.
 func (q *request) abort() {
-	f, r := q.flow, q.flow.side.reflector
+	f := q.flow
+	r := q.flow.side.reflector
 	r.forget(f)
 	q.finish()
 	select {
@@ -133,7 +135,8 @@ func (q *request) finish() {
 
 // Refuse implements [netstack.Request]. It sends a reset, nothing, or an ICMP host unreachable as a router would.
 func (q *request) Refuse(reason error) {
-	f, r := q.flow, q.flow.side.reflector
+	f := q.flow
+	r := q.flow.side.reflector
 	var answer []byte
 	switch {
 	case q.wanted.Err() != nil, errors.Is(reason, netstack.ErrNoAnswer):

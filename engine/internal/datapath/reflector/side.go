@@ -88,7 +88,8 @@ func (s *Side) turnInward(h *ip.Header, k key, segment header.TCP) (isForKernel,
 	r := s.reflector
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	f, flags := s.flows[k], layer4.TCPFlags(h)
+	f := s.flows[k]
+	flags := layer4.TCPFlags(h)
 	switch {
 	case f == nil && isSYN(flags):
 		s.hold(k, h, segment)

@@ -152,7 +152,8 @@ func (a *admission) open(client, server netip.AddrPort, terminatesTLS bool) *con
 	if !p.link.Agreed {
 		return nil
 	}
-	now, key := p.now(), p.keyOf(client, server)
+	now := p.now()
+	key := p.keyOf(client, server)
 	defer p.update(now)
 	s, err := p.link.Session.Open(now, key, p.proxy.policy().Open())
 	if err != nil {

@@ -41,7 +41,8 @@ func (x *Proxy) Serve(r hosttcp.Request) {
 	}
 	// The stream of a trusted server is opened only after the client's handshake.
 	open := func() (c *conn) {
-		c, asked = asked, nil
+		c = asked
+		asked = nil
 		if c == nil {
 			c = p.clients.open(client, server, terminates)
 		}

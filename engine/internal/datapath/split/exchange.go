@@ -13,7 +13,10 @@ import (
 
 // exchangeVersion is the first wire version that has them (SPEC.md 16.8), and profileVersion the first in which they
 // describe more of the server than its chain and its protocol.
-const exchangeVersion, profileVersion = 11, 12
+const (
+	exchangeVersion = 11
+	profileVersion  = 12
+)
 
 // CanAsk reports whether the peer understands questions.
 func (c *conn) CanAsk() bool { return c.peerVersion() >= exchangeVersion }

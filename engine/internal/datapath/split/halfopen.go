@@ -51,7 +51,10 @@ func (t *halfOpenTable) remove(key stream.Key) {
 }
 
 // clear forgets the connections. Resets that have begun go on.
-func (t *halfOpenTable) clear() { t.keys, t.size = nil, 0 }
+func (t *halfOpenTable) clear() {
+	t.keys = nil
+	t.size = 0
+}
 
 // beginReset removes and returns a path's connections. If there are any, the caller must reset them and
 // call endReset. The channel is that of the path's reset, which an earlier caller may have begun, or nil.

@@ -97,7 +97,8 @@ func (c *conn) recordOutcome(r monitor.Result) {
 
 // recordAttempt reports the progress of the connection to the server. The caller holds mu.
 func (c *conn) recordAttempt(r monitor.Result) {
-	p, key := c.peer, c.stream.Key()
+	p := c.peer
+	key := c.stream.Key()
 	path := monitor.Path{Direction: tunnel.Sent, Client: key.Local.Addr(), Server: p.remoteOf(key)}
 	if c.side == keepalive.Broker {
 		path = monitor.Path{Direction: tunnel.Received, Client: p.remoteOf(key).Addr(), Server: key.Local}

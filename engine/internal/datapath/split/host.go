@@ -12,8 +12,9 @@ import (
 // The gateway answers a host's TCP keepalives, so it must send its own to the other host in their place. Those
 // stay on the local network.
 const (
-	keepaliveIdle, keepaliveInterval = 30 * time.Second, 5 * time.Second
-	keepaliveCount                   = 5
+	keepaliveIdle     = 30 * time.Second
+	keepaliveInterval = 5 * time.Second
+	keepaliveCount    = 5
 	// maxKeepaliveCount is the most unanswered keepalives that Linux allows.
 	maxKeepaliveCount = 127
 )
@@ -42,7 +43,8 @@ func (c *conn) configureKeepalive() {
 	}
 	config := net.KeepAliveConfig{Enable: true, Idle: keepaliveIdle, Interval: keepaliveInterval, Count: keepaliveCount}
 	if interval, maySleep := c.core.MaySleep(); maySleep {
-		config.Interval, config.Count = max(keepaliveIdle, 4*interval/maxKeepaliveCount), maxKeepaliveCount
+		config.Interval = max(keepaliveIdle, 4*interval/maxKeepaliveCount)
+		config.Count = maxKeepaliveCount
 	}
 	_ = c.host.SetKeepAliveConfig(config) // It fails only if the connection has ended.
 }
@@ -58,7 +60,8 @@ func (c *conn) readHost() (s conncore.HostState) {
 	s.Unacknowledged = c.host.Unacknowledged()
 	s.Retransmits, s.Ended = c.host.Health()
 	if s.Retransmits {
-		s.Segments, s.Silence = c.host.SegmentsReceived(), c.host.Silence()
+		s.Segments = c.host.SegmentsReceived()
+		s.Silence = c.host.Silence()
 	}
 	return s
 }

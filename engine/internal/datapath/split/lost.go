@@ -68,16 +68,19 @@ func (l *lostConns) next() (key stream.Key, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.queue) == 0 || l.proxy.hosts.Context().Err() != nil {
-		l.queue, l.isRunning = nil, false
+		l.queue = nil
+		l.isRunning = false
 		return stream.Key{}, false
 	}
-	key, l.queue = l.queue[0], l.queue[1:]
+	key = l.queue[0]
+	l.queue = l.queue[1:]
 	return key, true
 }
 
 // startReset waits for a free slot, and then resets a host's connection in the background.
 func (l *lostConns) startReset(from, host netip.AddrPort) {
-	x, key := l.proxy, stream.Key{Local: host, Remote: from}
+	x := l.proxy
+	key := stream.Key{Local: host, Remote: from}
 	x.resets.slots <- struct{}{}
 	started := x.hosts.Go(func() {
 		defer func() { <-x.resets.slots }()
@@ -99,7 +102,8 @@ func (l *lostConns) startReset(from, host netip.AddrPort) {
 // The background resets cannot ensure that order. They may still be queued, and after a failover the hosts' answers go to
 // the old hub until the routes have converged. The new connection's handshake proves that the routes have converged.
 func (l *lostConns) resetPredecessors(client netip.Addr, server netip.AddrPort) {
-	x, path := l.proxy, servers.Path{Client: client, Server: server}
+	x := l.proxy
+	path := servers.Path{Client: client, Server: server}
 	l.mu.Lock()
 	keys, done := l.halfOpen.beginReset(path)
 	l.mu.Unlock()

@@ -36,9 +36,11 @@ func (c *conn) chargeClient() {
 
 // counters returns the counts with the current estimate.
 func (p *Peer) counters() status.SplitCounters {
-	counts, avoided := p.counts, p.link.Tally.Bytes()
+	counts := p.counts
+	avoided := p.link.Tally.Bytes()
 	counts.AvoidedSent, counts.AvoidedReceived = avoided[tunnel.Sent], avoided[tunnel.Received]
-	counts.PingsAnswered, counts.PingsSent = p.link.Counts.PingsAnswered, p.link.Counts.PingsSent
+	counts.PingsAnswered = p.link.Counts.PingsAnswered
+	counts.PingsSent = p.link.Counts.PingsSent
 	counts.Expired = p.link.Counts.Expired
 	return counts
 }

@@ -172,7 +172,8 @@ func (x *Proxy) IsSecondAnswer(h *ip.Header) bool {
 func (x *Proxy) judgeSYN(now time.Duration, client, server netip.AddrPort, p *Peer) Verdict {
 	if t, ok := x.cfg.TLS[server]; ok {
 		// Without split mode the client's packets cross as they are, still encrypted.
-		server, p = t.To, x.cfg.Router.PeerOf(t.To)
+		server = t.To
+		p = x.cfg.Router.PeerOf(t.To)
 	} else if !x.covers(server) {
 		return Pass
 	}

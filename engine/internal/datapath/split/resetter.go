@@ -134,7 +134,8 @@ func (r *resetter) sendRound(a *resetAttempt) {
 	r.mu.Lock()
 	segment := a.reset
 	if segment == nil {
-		segment, a.denials = tcpsegment.AppendSYN(nil, a.key.Remote, a.key.Local, true), 0
+		segment = tcpsegment.AppendSYN(nil, a.key.Remote, a.key.Local, true)
+		a.denials = 0
 		a.cancelSYN()
 		if !a.isClient {
 			a.syn = time.AfterFunc(synDelay, func() { r.sendSYN(a) })

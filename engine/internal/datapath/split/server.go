@@ -28,9 +28,12 @@ const portsPoll = 10 * time.Millisecond
 // accept connects a stream that the peer has opened to its server, in a goroutine of its own. The
 // caller holds mu.
 func (p *Peer) accept(now time.Duration, s *stream.Stream) {
-	x, key := p.proxy, s.Key()
-	c, client := p.newConn(s, keepalive.Broker), p.remoteOf(key)
-	c.slot, c.takesQuestions = x.dials.join(key.Local, p), true
+	x := p.proxy
+	key := s.Key()
+	c := p.newConn(s, keepalive.Broker)
+	client := p.remoteOf(key)
+	c.slot = x.dials.join(key.Local, p)
+	c.takesQuestions = true
 	if p.portQueues == nil {
 		p.portQueues = make(map[stream.Key][]*conn)
 	}
@@ -114,7 +117,8 @@ func (c *conn) isNextForPorts() bool {
 
 // leavePortQueue lets the next stream between c's ports dial. The caller holds the peer's lock.
 func (c *conn) leavePortQueue() {
-	queues, key := c.peer.portQueues, c.stream.Key()
+	queues := c.peer.portQueues
+	key := c.stream.Key()
 	rest := slices.DeleteFunc(queues[key], func(other *conn) bool { return other == c })
 	if len(rest) == 0 {
 		delete(queues, key)

@@ -20,7 +20,8 @@ type statementExchange struct {
 
 // begin starts an epoch of the given wire version.
 func (e *statementExchange) begin(version uint8) {
-	e.isSupported, e.frame = version >= statementVersion, 0
+	e.isSupported = version >= statementVersion
+	e.frame = 0
 }
 
 // append appends a segment with this end's statement, if one is due.

@@ -147,7 +147,10 @@ func (s *Keys) Status() *status.Secrets {
 		return out
 	}
 	n := s.store.Stats()
-	out.Connections, out.Asked, out.Known, out.Evicted = n.Connections, n.Asked, n.Kept, n.Evicted
+	out.Connections = n.Connections
+	out.Asked = n.Asked
+	out.Known = n.Kept
+	out.Evicted = n.Evicted
 	out.Lines, out.Bad, out.FirstBadLine = n.Lines, n.Bad, s.store.FirstBadLine()
 	for _, f := range s.logs {
 		file := f.Status()

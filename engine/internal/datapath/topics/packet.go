@@ -42,12 +42,14 @@ func (p *packet) take(end int) (in int, out float64) {
 	out = p.common * float64(end) / float64(len(a.Payload))
 	if spans := len(a.Group.Spans); spans > 1 {
 		for ; p.next < spans; p.next++ {
-			n, cost := a.SpanLen(p.next), p.spanCost(p.next)
+			n := a.SpanLen(p.next)
+			cost := p.spanCost(p.next)
 			if p.start+n > end {
 				out += cost * float64(end-p.start) / float64(n)
 				break
 			}
-			p.start, p.before = p.start+n, p.before+cost
+			p.start = p.start + n
+			p.before = p.before + cost
 		}
 		out += p.before
 	}

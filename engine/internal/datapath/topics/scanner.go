@@ -64,7 +64,8 @@ func (s *Scanner) Held() int { return s.counter.Held() + s.flowsUse + codec.Held
 
 // Add counts a packet. Each byte of literals has cost literalCost bytes in its frame.
 func (s *Scanner) Add(a *codec.Arrival, literalCost float64) {
-	g, seg := a.Group, &a.Segment
+	g := a.Group
+	seg := &a.Segment
 	if a.Fresh || seg.Flags&parsers.FlagSYN != 0 {
 		s.forget(a.Flow)
 	}
@@ -97,7 +98,8 @@ func (s *Scanner) report(a *codec.Arrival, payload []byte, spans []parsers.Span,
 
 // scan counts the messages of a packet with payload.
 func (s *Scanner) scan(a *codec.Arrival) {
-	f, spans := s.flow(a.Flow), spanLists.Get().(*[]parsers.Span)
+	f := s.flow(a.Flow)
+	spans := spanLists.Get().(*[]parsers.Span)
 	s.end = len(a.Payload)
 	switch {
 	case splitmark.IsControl(a.Segment.Packet, a.Segment.Flags): // The payload belongs to no protocol or topic.
@@ -125,7 +127,8 @@ func (s *Scanner) scan(a *codec.Arrival) {
 		}
 		return
 	}
-	s.flowsUse, f.held = s.flowsUse+held-f.held, held
+	s.flowsUse = s.flowsUse + held - f.held
+	f.held = held
 	if s.flowsUse > maxFlowBytes-roomForFlow {
 		s.forget(a.Flow)
 	}
@@ -133,7 +136,8 @@ func (s *Scanner) scan(a *codec.Arrival) {
 
 // scanRange counts the messages in a part of the payload.
 func (s *Scanner) scanRange(a *codec.Arrival, f *flow, spans *[]parsers.Span, from, to int) {
-	seg, stream := &a.Segment, &f.outer
+	seg := &a.Segment
+	stream := &f.outer
 	if a.Group.Opened {
 		stream = &f.inner
 	}
@@ -152,7 +156,8 @@ func (s *Scanner) scanRange(a *codec.Arrival, f *flow, spans *[]parsers.Span, fr
 		default:
 			// A Stream skips the headers without reading them, so any bytes can stand for them.
 			s.part = *seg
-			s.part.Packet, s.part.Seq = seg.Packet[from:seg.HeaderLen+seg.TransportLen+end], seg.Seq+uint32(from)
+			s.part.Packet = seg.Packet[from : seg.HeaderLen+seg.TransportLen+end]
+			s.part.Seq = seg.Seq + uint32(from)
 			if from > 0 {
 				s.part.Flags = 0
 			}

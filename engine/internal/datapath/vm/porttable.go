@@ -282,7 +282,9 @@ func (t *portTable) status() []status.Port {
 			s.Vsock = &total.vsock
 		}
 		if nic, ok := nics[p.Name]; ok {
-			s.MAC, s.Addresses, s.Counters = nic.MAC, nic.Addresses, nic.Counters
+			s.MAC = nic.MAC
+			s.Addresses = nic.Addresses
+			s.Counters = nic.Counters
 			s.Refusal = nic.Refusal
 		}
 		s.RecentLosses = t.totals.recentLosses(p.Name, s.Losses())

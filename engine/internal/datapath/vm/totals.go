@@ -41,7 +41,10 @@ func (t *totals) recentLosses(name string, losses recent.Counts) (reasons []stri
 // keep adds the counters of a backend that has been closed.
 func (t *totals) keep(name string, s backendStatus) {
 	sum := t.with(name, s)
-	sum.Up, sum.Since, sum.Fault, sum.vsock.Streams = false, time.Time{}, "", 0
+	sum.Up = false
+	sum.Since = time.Time{}
+	sum.Fault = ""
+	sum.vsock.Streams = 0
 	t.byName[name] = sum
 	t.order = append(slices.DeleteFunc(t.order, func(n string) bool { return n == name }), name)
 	if len(t.order) > maxTotals {

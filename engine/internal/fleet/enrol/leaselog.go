@@ -143,7 +143,8 @@ func (l *leaseLog) refresh(now time.Time, peers reading, inEffect iter.Seq2[neti
 		}
 	}
 	for p, name := range inEffect {
-		names[name], prefixes[p] = tenure{}, tenure{Peer: name}
+		names[name] = tenure{}
+		prefixes[p] = tenure{Peer: name}
 	}
 	// A peer keeps what it had while its file is invalid, or while the whole directory is away.
 	undecided := func(name string) bool { return missing || files[name].guessed }
@@ -168,14 +169,16 @@ func (l *leaseLog) hold(inEffect iter.Seq2[netip.Prefix, string]) {
 func follow[K comparable](entries, held map[K]tenure, now time.Time, keep func(K, tenure) bool) (changed bool) {
 	for k, t := range held {
 		if before, known := entries[k]; !known || before != t {
-			entries[k], changed = t, true
+			entries[k] = t
+			changed = true
 		}
 	}
 	var released []K
 	for k, t := range entries {
 		if _, stays := held[k]; !stays && t.held() && !keep(k, t) {
 			t.Released = now.UTC().Truncate(time.Second)
-			entries[k], changed = t, true
+			entries[k] = t
+			changed = true
 		}
 		if !t.held() {
 			released = append(released, k)

@@ -187,7 +187,9 @@ func (c *siteConfig) renumbered(g *Grant) bool {
 
 // edit applies a valid grant. It removes no route, because the operator may have added it.
 func (c *siteConfig) edit(o *JoinOptions, g *Grant, key tunnel.Key) siteEdit {
-	e, t, hub := siteEdit{text: c.text, facts: c.facts}, o.dialled(), &c.cfg.Peers[c.hub]
+	e := siteEdit{text: c.text, facts: c.facts}
+	t := o.dialled()
+	hub := &c.cfg.Peers[c.hub]
 	if !c.repeated || o.Endpoint != "" {
 		e.set(configedit.PeerTable(c.hub), "endpoint", []string{hub.Endpoint}, t.Endpoint)
 	}

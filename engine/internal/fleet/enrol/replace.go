@@ -32,7 +32,8 @@ func InviteReplacement(cfg *config.Config, peers []config.Peer, name string, exp
 		return Token{}, err
 	}
 	named := func(p config.Peer) bool { return p.Name == name }
-	i, path := slices.IndexFunc(peers, named), tabledir.Path(cfg.PeersDir, name)
+	i := slices.IndexFunc(peers, named)
+	path := tabledir.Path(cfg.PeersDir, name)
 	switch info, _ := tabledir.Stat(path); {
 	case slices.ContainsFunc(cfg.Peers, named):
 		return Token{}, advice.Errorf(`%s is a [[peer]] table, which the gateway cannot edit: move its keys to %s and run "%s", or change its fingerprint by hand`, name, path, advice.Here("sheaf reload"))
@@ -52,17 +53,20 @@ func InviteReplacement(cfg *config.Config, peers []config.Peer, name string, exp
 // grantOf returns the grant with which a site matches a valid peer. The peer's addresses in the
 // pool are the site's own, and its other prefixes are the site's LANs.
 func (inv Invitation) grantOf(cfg *config.Config, p *config.Peer) (*Grant, error) {
-	a, pool := Assignment{Name: p.Name}, config.List(cfg.Enrol.Pool)
+	a := Assignment{Name: p.Name}
+	pool := config.List(cfg.Enrol.Pool)
 	access := setkeys.AccessOf(cfg, p.Site).At(p)
 	inv.Reach, inv.Routes, inv.Subnets = access.Reach(p.Reach), access.ExtendRoutes(inv.Routes), nil
 	for _, subnet := range slices.Sorted(maps.Keys(p.Map)) {
-		inv.Subnets, a.Mapped = append(inv.Subnets, parsedPrefix(subnet)), append(a.Mapped, parsedPrefix(p.Map[subnet]))
+		inv.Subnets = append(inv.Subnets, parsedPrefix(subnet))
+		a.Mapped = append(a.Mapped, parsedPrefix(p.Map[subnet]))
 	}
 	for _, allowed := range config.List(p.Allowed) {
 		if allowed.IsSingleIP() && contains(pool, allowed.Addr()) {
 			a.Addresses = append(a.Addresses, allowed.Addr())
 		} else if !slices.Contains(a.Mapped, allowed) {
-			inv.Subnets, a.Mapped = append(inv.Subnets, allowed), append(a.Mapped, allowed)
+			inv.Subnets = append(inv.Subnets, allowed)
+			a.Mapped = append(a.Mapped, allowed)
 		}
 	}
 	if len(p.Map) == 0 {

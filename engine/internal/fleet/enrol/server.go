@@ -154,7 +154,8 @@ func (s *Server) Watch(ctx context.Context) {
 			// The gateway applies a removal within a second, so a change is looked at twice.
 			if changed || time.Since(updated) >= leaseLogSweep {
 				err := s.withLock(ctx, s.updateLeaseLog) // It has logged the error.
-				seen, updated = info, time.Now()
+				seen = info
+				updated = time.Now()
 				if changed || err == errNoLock {
 					updated = time.Time{}
 				}

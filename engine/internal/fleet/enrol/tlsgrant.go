@@ -30,7 +30,10 @@ type NamedBroker struct {
 	ALPN []string `json:"alpn,omitempty"`
 }
 
-const mqttsPort, httpsPort = 8883, 443
+const (
+	mqttsPort = 8883
+	httpsPort = 443
+)
 
 // mqttProtocols are the ALPN names of MQTT. IANA has registered the second, which AWS uses for custom authorizers.
 var mqttProtocols = []string{"x-amzn-mqtt-ca", "mqtt"}
@@ -155,7 +158,10 @@ func (g *Grant) siteServers(backend netip.AddrPort) (all []siteServer) {
 
 // protocols returns the ALPN names that a site answers on a shared port. It leaves out those that a file could not hold.
 func (b *NamedBroker) protocols() []string {
-	const maxProtocols, maxLength = 16, 255
+	const (
+		maxProtocols = 16
+		maxLength    = 255
+	)
 	all := slices.Clone(mqttProtocols)
 	for _, name := range b.ALPN {
 		isPlain := name != "" && len(name) <= maxLength && strconv.QuoteToASCII(name) == `"`+name+`"`

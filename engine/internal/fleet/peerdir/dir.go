@@ -91,7 +91,9 @@ func (d *Dir) Reload(index *config.PeerIndex) {
 	for name, f := range d.files {
 		f.info = nil
 		if f.active.peer != nil && index.Add(f.active.peer) != nil {
-			f.active, d.pending[name], d.record.stale = version{}, f, true
+			f.active = version{}
+			d.pending[name] = f
+			d.record.stale = true
 		}
 	}
 	d.scan(true)

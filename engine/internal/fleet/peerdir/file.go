@@ -36,19 +36,25 @@ type file struct {
 
 // read updates latest and reports whether the file has changed. The file is missing if info is nil.
 func (f *file) read(info fs.FileInfo) (changed bool) {
-	before, wasMissing := f.latest, f.missing
-	f.info, f.missing = info, info == nil
+	before := f.latest
+	wasMissing := f.missing
+	f.info = info
+	f.missing = info == nil
 	if f.missing {
-		f.latest, f.err = version{}, nil
+		f.latest = version{}
+		f.err = nil
 		return !wasMissing
 	}
 	f.modified = info.ModTime()
 	text, err := config.ReadPeerFile(f.path)
 	switch digest := xxhash.Sum64(text); {
 	case err != nil:
-		f.info, f.latest, f.err = nil, version{}, err
+		f.info = nil
+		f.latest = version{}
+		f.err = err
 	case digest == f.active.digest:
-		f.latest, f.err = f.active, nil
+		f.latest = f.active
+		f.err = nil
 	case digest != f.latest.digest:
 		p, warnings, err := config.InspectPeerFile(f.name, text)
 		f.latest = version{digest, p, strings.Join(warnings, "; ")}

@@ -90,7 +90,8 @@ func (d *Dir) replace(files ...*file) (fitting []*file) {
 }
 
 func (d *Dir) activate(f *file, c *Change) {
-	f.active, d.record.stale = f.latest, true
+	f.active = f.latest
+	d.record.stale = true
 	delete(d.pending, f.name)
 	c.Put = append(c.Put, *f.active.peer)
 }
@@ -98,7 +99,8 @@ func (d *Dir) activate(f *file, c *Change) {
 func (d *Dir) revoke(f *file, c *Change) {
 	if f.active.peer != nil {
 		d.index.Remove(f.active.peer)
-		f.active, d.record.stale = version{}, true
+		f.active = version{}
+		d.record.stale = true
 		c.Remove = append(c.Remove, f.name)
 	}
 	if f.missing {

@@ -73,7 +73,9 @@ func (g *Guard) load() error {
 		}
 		// Adding to now keeps its monotonic reading, so later steps of the clock have no effect.
 		s := g.entry(stored.Prefix)
-		s.peer, s.mapRange, s.until = stored.Peer, stored.Map, now.Add(max(left, 0))
+		s.peer = stored.Peer
+		s.mapRange = stored.Map
+		s.until = now.Add(max(left, 0))
 		s.wasInUse = stored.Until.IsZero()
 	}
 	return nil
@@ -142,7 +144,8 @@ func (g *Guard) snapshot() (f file, unsaved bool) {
 	if !g.unsaved {
 		return f, false
 	}
-	g.unsaved, f.Version = false, fileVersion
+	g.unsaved = false
+	f.Version = fileVersion
 	now := time.Now()
 	for p, s := range g.subnets.All() {
 		stored := storedSubnet{Prefix: p, Peer: s.peer, Map: s.mapRange}

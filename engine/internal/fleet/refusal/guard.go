@@ -133,7 +133,8 @@ func (g *Guard) install(kernel Kernel, routed, leftovers []netip.Prefix) {
 	for _, p := range leftovers {
 		if _, known := g.subnets.Get(p); !known && !IsDefault(p) {
 			s := g.entry(p)
-			s.until, s.wasInUse = time.Now().Add(holdTime), true
+			s.until = time.Now().Add(holdTime)
+			s.wasInUse = true
 		}
 	}
 	var spared []netip.Prefix
@@ -146,7 +147,8 @@ func (g *Guard) install(kernel Kernel, routed, leftovers []netip.Prefix) {
 	for _, p := range spared {
 		g.subnets.Delete(p)
 	}
-	g.kernel, g.unsaved = kernel, true
+	g.kernel = kernel
+	g.unsaved = true
 	for _, s := range g.subnets.All() {
 		g.apply(s)
 	}
@@ -160,7 +162,9 @@ func (g *Guard) Add(p netip.Prefix, peer string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	s := g.entry(p)
-	s.routed, s.peer, g.unsaved = true, peer, true
+	s.routed = true
+	s.peer = peer
+	g.unsaved = true
 	g.applyWithin(p)
 	g.wake()
 }
@@ -177,7 +181,9 @@ func (g *Guard) Remove(p netip.Prefix) {
 	if !ok {
 		return
 	}
-	s.routed, s.until, g.unsaved = false, time.Now().Add(holdTime), true
+	s.routed = false
+	s.until = time.Now().Add(holdTime)
+	g.unsaved = true
 	if IsDefault(p) || g.spares(s) {
 		g.subnets.Delete(p)
 	}
@@ -289,7 +295,8 @@ func (g *Guard) expire(renew bool) {
 				g.log.Warn("cannot release a removed subnet", "err", err)
 			}
 		case due:
-			s.until, g.unsaved = now.Add(holdTime), true
+			s.until = now.Add(holdTime)
+			g.unsaved = true
 		}
 	}
 }

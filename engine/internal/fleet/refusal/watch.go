@@ -42,13 +42,17 @@ func (g *Guard) Configure(table *config.Enrol) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	former := g.pool
-	g.pool, g.invitations = nil, invitations{}
+	g.pool = nil
+	g.invitations = invitations{}
 	if table != nil {
-		g.pool, g.invitations.directory = config.List(table.Pool), table.Directory
+		g.pool = config.List(table.Pool)
+		g.invitations.directory = table.Directory
 	}
 	for _, p := range slices.Concat(former, g.pool) {
 		s := g.entry(p)
-		s.pool, s.until, g.unsaved = slices.Contains(g.pool, p), time.Now().Add(holdTime), true
+		s.pool = slices.Contains(g.pool, p)
+		s.until = time.Now().Add(holdTime)
+		g.unsaved = true
 		g.apply(s)
 	}
 	g.pollInvitations()
@@ -63,11 +67,13 @@ func (g *Guard) pollInvitations() {
 	}
 	info, err := os.Stat(inv.directory)
 	if err != nil {
-		inv.ranges, inv.modified = nil, time.Time{}
+		inv.ranges = nil
+		inv.modified = time.Time{}
 		return
 	}
 	if !info.ModTime().Equal(inv.modified) {
-		inv.modified, inv.polls = info.ModTime(), settlePolls
+		inv.modified = info.ModTime()
+		inv.polls = settlePolls
 	}
 	if inv.polls == 0 {
 		return
@@ -79,7 +85,8 @@ func (g *Guard) pollInvitations() {
 		for _, p := range e.Map {
 			inv.ranges[p] = e.ID
 			if s := g.entry(p); !s.mapRange {
-				s.mapRange, g.unsaved = true, true
+				s.mapRange = true
+				g.unsaved = true
 				g.apply(s)
 			}
 		}

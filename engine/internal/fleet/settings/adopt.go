@@ -50,11 +50,13 @@ func checkAdopted(s *config.Sites) error {
 
 // mergeAdopted takes the hub's adopted servers, unless the site's own file declines them.
 func (m *merged) mergeAdopted(s *config.Sites) {
-	m.Adopted, m.AdoptedFrom = nil, nil
+	m.Adopted = nil
+	m.AdoptedFrom = nil
 	switch accepts := *cmp.Or(m.Adopt, new(true)); {
 	case len(s.Adopted) == 0:
 	case accepts:
-		m.Adopted, m.AdoptedFrom = s.Adopted, s.AdoptedFrom
+		m.Adopted = s.Adopted
+		m.AdoptedFrom = s.AdoptedFrom
 	default:
 		m.kept |= sitekeys.KeptAdopt
 	}

@@ -13,7 +13,8 @@ const (
 	// bridgeVersion is the first wire version in which a site reports on its bridge.
 	bridgeVersion = 11
 	// behindVersion is the first with the conditions after firstConditions, and with the central broker's limit.
-	behindVersion, firstConditions = 12, 5
+	behindVersion   = 12
+	firstConditions = 5
 	// limitNoteSize is the length of a body that has that limit.
 	limitNoteSize = 5
 )

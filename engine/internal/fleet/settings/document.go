@@ -107,7 +107,8 @@ func encode(s *config.Sites, version uint8) *Document {
 			}
 		}
 		if d.newest != nil {
-			d.older, d.since = encode(s, since-1), since
+			d.older = encode(s, since-1)
+			d.since = since
 		}
 	}
 	return d

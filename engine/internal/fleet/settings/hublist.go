@@ -75,7 +75,8 @@ func (l hubList) edited(before, after hubList) (hubs, other hubList) {
 	for _, written := range after {
 		hub, keep := l.edit(before, written)
 		if keep && (!rekeyed || shareKey(hub.Fingerprint, written.Fingerprint)) {
-			hubs, other = append(hubs, hub), append(other, written)
+			hubs = append(hubs, hub)
+			other = append(other, written)
 		}
 	}
 	if len(hubs) == 0 { // Only hubs that the site no longer uses are left in the file.
@@ -94,7 +95,8 @@ func (l hubList) edit(before hubList, written config.EnrolHub) (hub config.Enrol
 	if old == nil {
 		return written, true
 	}
-	sameEndpoint, sameKeys := old.Endpoint == written.Endpoint, slices.Equal(old.Fingerprint, written.Fingerprint)
+	sameEndpoint := old.Endpoint == written.Endpoint
+	sameKeys := slices.Equal(old.Fingerprint, written.Fingerprint)
 	learned := l.find(*old)
 	if learned == nil && len(before) == 1 { // Another hub has taken its place.
 		learned = &l[0]

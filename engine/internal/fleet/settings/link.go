@@ -74,7 +74,8 @@ func (r *Rollout) Offer(l *Link, d *Document) {
 	if d.ID() == l.offered.ID() {
 		return
 	}
-	l.offered, l.waiting = d, l.reported && l.wakeWriter != nil && r.delay > 0
+	l.offered = d
+	l.waiting = l.reported && l.wakeWriter != nil && r.delay > 0
 	if l.waiting {
 		time.AfterFunc(r.delay, func() { l.release(d) })
 	} else {
@@ -148,7 +149,8 @@ func (l *Link) Coverage() Coverage {
 		return Coverage{}
 	}
 	current := l.heard.id == d.id && l.heard.phase == phaseCurrent
-	hasPorts, needsRule := current && l.offered != nil && !slices.Contains(unsupported, sitekeys.Protocols), l.heard.kept&sitekeys.KeptRedirect != 0
+	hasPorts := current && l.offered != nil && !slices.Contains(unsupported, sitekeys.Protocols)
+	needsRule := l.heard.kept&sitekeys.KeptRedirect != 0
 	return Coverage{Clients: hasPorts, Servers: hasPorts && l.heard.kept&(sitekeys.KeptProtocols|sitekeys.KeptRedirect) == 0, Unsettled: !current || needsRule}
 }
 
@@ -172,16 +174,24 @@ func (l *Link) Begin(version uint8, wake func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.version = version
-	l.running, l.accepted, l.waiting = true, false, false
-	l.reported, l.hashed, l.sent, l.ownWritten = false, false, ID{}, false
-	l.heardPaths, l.reconnectDue = status.Paths{}, false
+	l.running = true
+	l.accepted = false
+	l.waiting = false
+	l.reported = false
+	l.hashed = false
+	l.sent = ID{}
+	l.ownWritten = false
+	l.heardPaths = status.Paths{}
+	l.reconnectDue = false
 	l.ownPaths.begin()
 	l.bridge = bridgeNotes{own: l.bridge.own}
 	if version >= wire.NoteVersion {
 		l.wakeWriter = wake
 		return
 	}
-	l.seen, l.silence, l.accepted = true, status.SettingsTooOld, true
+	l.seen = true
+	l.silence = status.SettingsTooOld
+	l.accepted = true
 	call(l.wakeSite)
 }
 
@@ -203,7 +213,8 @@ func (l *Link) AppendNotes(dst []byte) []byte {
 	switch d, _ := l.wanted(); {
 	case d == nil, l.waiting:
 	case l.reported && l.sent != d.id && (l.heard.id != d.id || l.sent != ID{}): // One in flight must be undone too.
-		l.sent, l.hashed = d.id, true
+		l.sent = d.id
+		l.hashed = true
 		dst = wire.AppendNote(dst, wire.Note{Kind: wire.NoteSettings, Body: d.text})
 	case !l.hashed && l.offered != nil:
 		l.hashed = true
@@ -235,7 +246,10 @@ func (l *Link) Receive(n wire.Note) error {
 			l.needsSplit = r.needsSplit
 			call(l.needChanged)
 		}
-		l.heard, l.seen, l.silence, l.reported = r, true, "", true
+		l.heard = r
+		l.seen = true
+		l.silence = ""
+		l.reported = true
 		call(l.wakeWriter)
 	case n.Kind == wire.NotePaths && l.version >= pathsVersion:
 		p, err := parsePaths(n.Body)
@@ -277,7 +291,8 @@ func (l *Link) Introduced() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.wakeWriter != nil && !l.reported {
-		l.seen, l.silence = true, status.SettingsNoConsent
+		l.seen = true
+		l.silence = status.SettingsNoConsent
 	}
 	if l.running && !l.accepted {
 		l.accepted = true
@@ -292,7 +307,9 @@ func (l *Link) End() {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.wakeWriter, l.running, l.accepted = nil, false, false
+	l.wakeWriter = nil
+	l.running = false
+	l.accepted = false
 }
 
 // follow lets the peer send settings, or ends that if wake is nil, and sets the site's report to it.
@@ -301,7 +318,8 @@ func (l *Link) follow(wake func(), r report) {
 	defer l.mu.Unlock()
 	l.wakeSite = wake
 	if r != l.own {
-		l.own, l.ownWritten = r, false
+		l.own = r
+		l.ownWritten = false
 	}
 	if !l.ownWritten {
 		call(l.wakeWriter)
@@ -312,7 +330,8 @@ func (l *Link) follow(wake func(), r report) {
 func (l *Link) take() (in inbox) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	in, l.inbox = l.inbox, inbox{}
+	in = l.inbox
+	l.inbox = inbox{}
 	return in
 }
 
@@ -329,7 +348,9 @@ func (l *Link) reconnect(disconnect func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	disconnect()
-	l.running, l.accepted, l.inbox = false, false, inbox{}
+	l.running = false
+	l.accepted = false
+	l.inbox = inbox{}
 }
 
 func call(f func()) {

@@ -16,7 +16,8 @@ const (
 const (
 	// A trial lasts minTrial plus trialTrips round trips. That is several times what a look-up,
 	// a change of transport and a handshake take.
-	minTrial, trialTrips = 30 * time.Second, 24
+	minTrial   = 30 * time.Second
+	trialTrips = 24
 	// A trial may last maxExtension times as long while a hub is in the middle of a handshake.
 	maxExtension = 4
 	// slowestRTT is assumed until a round trip has been measured.
@@ -97,7 +98,9 @@ func (m *machine) offer(now time.Time, endpoint string, d *Document) bool {
 		m.next = nil
 		m.enter(now, phaseCurrent, "")
 	default:
-		m.next, m.retries, m.searches = d, 0, 0
+		m.next = d
+		m.retries = 0
+		m.searches = 0
 		m.enter(now, phaseTrying, "")
 	}
 	m.source = endpoint
@@ -114,13 +117,17 @@ func (m *machine) belongsToAnother(endpoint string) bool {
 func (m *machine) refuse(now time.Time, why error) { m.enter(now, phaseRefused, why.Error()) }
 
 func (m *machine) enter(now time.Time, p phase, why string) {
-	m.phase, m.since, m.why, m.proving = p, now, why, false
+	m.phase = p
+	m.since = now
+	m.why = why
+	m.proving = false
 }
 
 // step advances the machine. The gateway must have had the settings in use when it was observed.
 func (m *machine) step(now time.Time, o observation) {
 	if m.up || o.up {
-		m.lastUp, m.searches = now, 0
+		m.lastUp = now
+		m.searches = 0
 	}
 	m.up = o.up
 	if o.up && o.rtt > 0 {
@@ -129,7 +136,8 @@ func (m *machine) step(now time.Time, o observation) {
 	switch age := now.Sub(m.since); {
 	case m.phase == phaseCurrent, m.proving:
 	case m.phase == phaseTrying && o.up:
-		m.good, m.next = m.next, nil
+		m.good = m.next
+		m.next = nil
 		m.enter(now, phaseCurrent, "")
 	case m.phase == phaseTrying:
 		if age >= maxExtension*m.trialTime() || age >= m.trialTime() && !o.answered {

@@ -128,7 +128,9 @@ func replaces(site *config.Config, list string) bool {
 func (m *merged) mergeHubs(own []config.Peer, listed []config.EnrolHub) {
 	for _, hub := range listed {
 		p := *cmp.Or(byName(own, hub.Name), &own[0])
-		p.Name, p.Fingerprint, p.Endpoint = hub.Name, hub.Fingerprint, hub.Endpoint
+		p.Name = hub.Name
+		p.Fingerprint = hub.Fingerprint
+		p.Endpoint = hub.Endpoint
 		if len(listed) > 1 {
 			p.Group = cmp.Or(p.Group, m.SettingsFrom)
 		}

@@ -21,7 +21,8 @@ const (
 
 	// A site waits for firstPathsGap after a note on paths. The gap doubles with each further note up to
 	// longestPathsGap, and starts again once the site has had nothing to report for twice that time.
-	firstPathsGap, longestPathsGap = 2 * time.Second, time.Minute
+	firstPathsGap   = 2 * time.Second
+	longestPathsGap = time.Minute
 )
 
 // appendPaths appends the body of a note on paths. It cuts what exceeds the note's limits.
@@ -42,7 +43,8 @@ func parsePaths(b []byte) (status.Paths, error) {
 	if len(b) < pathsHeader {
 		return status.Paths{}, fmt.Errorf("%w: a note on paths has %d bytes", wire.ErrFrame, len(b))
 	}
-	texts, first := b[pathsHeader:], int(b[pathsHeader-1])
+	texts := b[pathsHeader:]
+	first := int(b[pathsHeader-1])
 	if first > min(len(texts), maxPathsText) || len(texts)-first > maxPathsText {
 		return status.Paths{}, fmt.Errorf("%w: a note on paths has %d bytes of text, and %d in its reason", wire.ErrFrame, len(texts), first)
 	}
@@ -65,7 +67,10 @@ type pathsWriter struct {
 }
 
 // begin starts an epoch, in which the hub assumes the zero value until it gets a note.
-func (w *pathsWriter) begin() { w.written, w.gap = status.Paths{}, 0 }
+func (w *pathsWriter) begin() {
+	w.written = status.Paths{}
+	w.gap = 0
+}
 
 // appendDue appends a note if one is due. If one has to wait, wake is called when its time has come.
 // A change of the firewall's fault does not wait, because "sheaf set" reads it with the site's next report.
@@ -84,7 +89,8 @@ func (w *pathsWriter) appendDue(dst []byte, wake func()) []byte {
 	if quiet >= 2*longestPathsGap {
 		w.gap = 0
 	}
-	w.written, w.writtenAt = w.current, time.Now()
+	w.written = w.current
+	w.writtenAt = time.Now()
 	w.gap = min(max(2*w.gap, firstPathsGap), longestPathsGap)
 	return wire.AppendNote(dst, wire.Note{Kind: wire.NotePaths, Body: appendPaths(nil, w.current)})
 }

@@ -76,7 +76,8 @@ func (p *prover) start(c claim, verify verifier, done func()) {
 	p.stop()
 	ctx, cancel := context.WithCancel(context.Background())
 	result := make(chan error, 1)
-	p.result, p.cancel = result, cancel
+	p.result = result
+	p.cancel = cancel
 	p.running.Go(func() {
 		result <- c.prove(ctx, verify)
 		done()
@@ -86,7 +87,8 @@ func (p *prover) start(c claim, verify verifier, done func()) {
 // stop abandons the claim, if there is one, and does not wait.
 func (p *prover) stop() {
 	call(p.cancel)
-	p.result, p.cancel = nil, nil
+	p.result = nil
+	p.cancel = nil
 }
 
 func (p *prover) close() {

@@ -51,7 +51,8 @@ func recordPath(c *config.Config) string {
 	if state == "" {
 		return ""
 	}
-	dir, addresses := flash.Dir(filepath.Dir(state)), c.Address
+	dir := flash.Dir(filepath.Dir(state))
+	addresses := c.Address
 	if c.TUN != nil {
 		addresses = c.TUN.Address
 	} else if len(addresses) == 0 && c.VM != nil {

@@ -48,7 +48,8 @@ func parseReport(b []byte, version uint8) (report, error) {
 	if len(b) < reportHeader || len(b) > reportHeader+maxWhy {
 		return report{}, fmt.Errorf("%w: a report on settings has %d bytes", wire.ErrFrame, len(b))
 	}
-	state, kept := b[reportHeader-2], sitekeys.Kept(b[reportHeader-1])
+	state := b[reportHeader-2]
+	kept := sitekeys.Kept(b[reportHeader-1])
 	needsSplit := false
 	if version >= wideKeysVersion {
 		needsSplit = state&needsSplitBit != 0

@@ -29,7 +29,8 @@ func (m *merged) mergeRoutes(listed config.Prefixes, others []config.Peer) {
 		usable = append(usable, route)
 	}
 	for i := range m.hubs {
-		p, allowed := &m.hubs[i], slices.Clone(usable)
+		p := &m.hubs[i]
+		allowed := slices.Clone(usable)
 		for _, own := range p.Allowed {
 			// A map needs its prefixes in allowed.
 			if !slices.Contains(usable, own) && (len(usable) == 0 || len(p.Map) > 0 || !replaces(m.Config, "routes")) {
@@ -118,7 +119,8 @@ func (r report) explained(version uint8) report {
 // describeHost returns the host as it is now, with the routes that the site has accepted on it.
 func (s *Site) describeHost() Host {
 	host := s.host()
-	host.accepted, host.installed = s.accepted, routesOf(s.effect.hubs)
+	host.accepted = s.accepted
+	host.installed = routesOf(s.effect.hubs)
 	return host
 }
 

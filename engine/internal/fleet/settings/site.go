@@ -21,7 +21,10 @@ import (
 )
 
 // The connections are observed this often during a trial, and while failed settings wait for the next.
-const trialPoll, retryPoll = time.Second, 15 * time.Second
+const (
+	trialPoll = time.Second
+	retryPoll = 15 * time.Second
+)
 
 // A Gateway is what a Site controls.
 type Gateway interface {
@@ -79,7 +82,8 @@ func Open(local *config.Config, host func() Host, log *slog.Logger) (*Site, erro
 	if r.Next != "" { // Whatever ended the last run may have been caused by these settings.
 		s.machine.enter(time.Now(), phaseFellBack, cmp.Or(r.Why, "the site restarted while it was trying them"))
 	}
-	s.learned, s.accepted = r.Learned, r.Routes
+	s.learned = r.Learned
+	s.accepted = r.Routes
 	if now := fileHubs(local); r.Version != 0 && r.Local != now.hash() {
 		s.followEdit(r.fileHubs(now))
 	}
@@ -121,7 +125,9 @@ func (s *Site) Start(g Gateway) {
 // Reload replaces the site's own configuration. The function reload gets it with the hub's settings, and
 // reports whether it has applied them.
 func (s *Site) Reload(local *config.Config, reload func(*config.Config) bool) {
-	before, machine, learned := s.local, s.machine, s.learned
+	before := s.local
+	machine := s.machine
+	learned := s.learned
 	d := s.applied
 	s.local = local
 	if old := fileHubs(before); fileHubs(local).hash() != old.hash() {
@@ -130,7 +136,9 @@ func (s *Site) Reload(local *config.Config, reload func(*config.Config) bool) {
 	}
 	m := s.mergeValid(local, d)
 	if !reload(m.Config) {
-		s.local, s.machine, s.learned = before, machine, learned
+		s.local = before
+		s.machine = machine
+		s.learned = learned
 		return
 	}
 	s.adopt(d, m)
@@ -152,7 +160,8 @@ func (s *Site) followEdit(before hubList) {
 		return
 	}
 	table, _ := good.decode()
-	table.Hubs, table.Serial = nil, 0
+	table.Hubs = nil
+	table.Serial = 0
 	s.machine.good = Encode(table, nil)
 	if other != nil {
 		table.Hubs = other
@@ -332,7 +341,8 @@ var ErrUnchanged = errors.New("they conflict with the site's configuration")
 // changed, because only a new connection shows whether those work.
 func (s *Site) adopt(d *Document, m merged) {
 	before := s.effect.hubs
-	s.applied, s.effect = d, m
+	s.applied = d
+	s.effect = m
 	s.eachHub(func(hub *config.Peer, link *Link, peer *tunnel.Peer) {
 		if old := byName(before, hub.Name); old != nil && addressOf(old) != addressOf(hub) {
 			link.reconnect(peer.Reconnect)
@@ -381,7 +391,8 @@ func (s *Site) observe() (o observation) {
 	s.eachHub(func(hub *config.Peer, _ *Link, peer *tunnel.Peer) {
 		t := peer.Status()
 		if s.isUp(hub.Name) {
-			o.up, o.rtt = true, t.RTT
+			o.up = true
+			o.rtt = t.RTT
 		}
 		o.answered = o.answered || t.Answered || t.Connected
 		why := hub.Endpoint + ": no answer"
@@ -395,13 +406,16 @@ func (s *Site) observe() (o observation) {
 }
 
 func (s *Site) record() record {
-	m, file := &s.machine, fileHubs(s.local)
+	m := &s.machine
+	file := fileHubs(s.local)
 	r := record{Version: recordVersion, Local: file.hash(), Source: m.source, Good: textOf(m.good), Routes: s.accepted}
 	if s.learned != nil {
-		r.File, r.Learned = file, s.learned
+		r.File = file
+		r.Learned = s.learned
 	}
 	if m.phase != phaseRefused { // The hub sends refused settings again after a restart.
-		r.Next, r.Why = textOf(m.next), m.why
+		r.Next = textOf(m.next)
+		r.Why = m.why
 	}
 	if s.saved.Next == r.Next && r.Next != "" && s.saved.Why != "" {
 		r.Why = s.saved.Why // A repeated trial does not wear the disk.
@@ -454,7 +468,8 @@ func (s *Site) ownStatus() *status.Settings {
 // publish passes the site's state to its hubs, its status and its log.
 func (s *Site) publish() {
 	s.unadopted = s.gateway.Adopt(s.steered(), s.effect.hubs, s.effect.host)
-	own, paths := s.report(), s.gateway.Paths(s.effect.Config)
+	own := s.report()
+	paths := s.gateway.Paths(s.effect.Config)
 	s.eachHub(func(hub *config.Peer, link *Link, _ *tunnel.Peer) {
 		link.setPaths(paths)
 		if id, ok := s.held[hub.Name]; ok && id != own.id {

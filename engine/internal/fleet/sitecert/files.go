@@ -57,7 +57,8 @@ func Ensure(dir, name string) error {
 
 // load returns the existing certificate, or nil if a new one can be created.
 func load(dir string) (*tls.Certificate, error) {
-	chain, ca := filepath.Join(dir, ChainFile), filepath.Join(dir, CAFile)
+	chain := filepath.Join(dir, ChainFile)
+	ca := filepath.Join(dir, CAFile)
 	if _, err := os.Lstat(chain); errors.Is(err, fs.ErrNotExist) {
 		if _, err := os.Lstat(ca); err == nil {
 			return nil, errUnusable(ca, errors.New(ChainFile+" is missing"))

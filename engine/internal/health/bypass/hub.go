@@ -54,7 +54,8 @@ const maxSharing = 16
 // Add adds a site.
 func (h *Hub) Add(m *Member) {
 	if h.byAddress == nil {
-		h.byAddress, h.byNetwork = map[netip.Addr][]*Member{}, map[netip.Addr][]*Member{}
+		h.byAddress = map[netip.Addr][]*Member{}
+		h.byNetwork = map[netip.Addr][]*Member{}
 	}
 	add := func(index map[netip.Addr][]*Member, key netip.Addr) {
 		if len(index[key]) < maxSharing {
@@ -88,7 +89,8 @@ func (h *Hub) Find(c hostconns.Conn) {
 				m.hasQuiet = m.hasQuiet || !isSilentSince(c, m.Recovered)
 				continue // The broker may not have noticed yet that the client has moved.
 			case m.Settled < 0:
-				b.Cause, b.Why = verdict.DirectPath, m.Why
+				b.Cause = verdict.DirectPath
+				b.Why = m.Why
 			default:
 				b.Cause = verdict.NotSteered
 			}

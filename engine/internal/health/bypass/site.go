@@ -62,7 +62,8 @@ func (s *Site) Find(c hostconns.Conn) {
 		case c.Closed, path.Tunnel && (s.IsOwn(client) || contains(path.From, client)):
 			return // The kernel's tables look the same for a connection in the tunnel.
 		default:
-			b.Cause, b.Why = verdict.DirectPath, path.Why
+			b.Cause = verdict.DirectPath
+			b.Why = path.Why
 		}
 	}
 	if b.Cause == verdict.NotAdopted && s.IsOwn(client) && c.Idle >= s.Uptime { // The server may be gone.
@@ -120,7 +121,8 @@ func (s *Site) Evidence(gaps Gaps, obstacle verdict.Obstacle) *verdict.Bypass {
 	s.tally.report(e)
 	for _, a := range s.Adopted {
 		if !e.Adopts {
-			e.Adopts, e.Paths = true, new(status.Paths)
+			e.Adopts = true
+			e.Paths = new(status.Paths)
 		}
 		for _, d := range a.LockedOut {
 			e.Lockouts = append(e.Lockouts, verdict.Lockout{Server: a.Server, Client: d.Address, IsInHandshake: d.IsInHandshake})

@@ -34,7 +34,8 @@ func (t *tally) add(c hostconns.Conn, b verdict.Bypassing) {
 		return
 	}
 	if i < 0 {
-		i, t.groups = len(t.groups), append(t.groups, group{Bypassing: b})
+		i = len(t.groups)
+		t.groups = append(t.groups, group{Bypassing: b})
 	}
 	g := &t.groups[i]
 	g.Connections++

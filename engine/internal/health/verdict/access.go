@@ -82,7 +82,8 @@ func (e Access) routeServer(server netip.AddrPort) remedy {
 // permitServer offers to open only the ports of brokers, and the hosts of DDS. Anything else may be a scan or a stray
 // connection, and the entry for a ping would open every port of its host.
 func (e Access) permitServer(a monitor.Attempt) remedy {
-	isDDS, isSite := a.Datagram == monitor.RTPS, e.Role == settings.RoleSite
+	isDDS := a.Datagram == monitor.RTPS
+	isSite := e.Role == settings.RoleSite
 	switch isKnown := isDDS || e.isAtBroker(a); {
 	case !isKnown && slices.Contains(e.Named, a.Server.Addr()):
 		return fixf(`if the client wants another service under the broker's name, such as HTTPS, see "Other services" in docs/cloud.md; otherwise leave the port closed`)

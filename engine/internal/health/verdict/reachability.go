@@ -69,7 +69,9 @@ func (e Reachability) Judge() []status.Verdict {
 	if i := slices.IndexFunc(e.Attempts, func(a monitor.Attempt) bool { return a.Result == monitor.Inconclusive }); i >= 0 {
 		return a.otherwise(status.AnswerUnknown, "%v did not answer a probe, but it has served clients in spite of that before", e.Attempts[i].Server)
 	}
-	accepted, unseen, probed := e.describeAccepted(), e.describeUnseen(), e.lastSuccess(netip.AddrPort{})
+	accepted := e.describeAccepted()
+	unseen := e.describeUnseen()
+	probed := e.lastSuccess(netip.AddrPort{})
 	switch {
 	case accepted != "" && unseen != "":
 		return a.otherwise(status.AnswerYes, "%s; %s", accepted, unseen)
@@ -140,7 +142,8 @@ func groupFailures(attempts []monitor.Attempt) (all []failure) {
 		}
 		i := slices.IndexFunc(all, func(f failure) bool { return f.Server == a.Server && f.Result == a.Result })
 		if i < 0 {
-			i, all = len(all), append(all, failure{Attempt: a})
+			i = len(all)
+			all = append(all, failure{Attempt: a})
 		}
 		f := &all[i]
 		if !a.Client.IsValid() {
@@ -176,11 +179,14 @@ func (f *failure) explain(othersConnect bool) (why, fix string) {
 		return "the connection was accepted, and then closed without a reply",
 			`run "sheaf doctor" on the peer, which tests any upstream, and check the client's ID and certificate at the broker`
 	case monitor.Refused:
-		why, fix = "the connection was refused", "start the server, and check that it listens on that address and port"
+		why = "the connection was refused"
+		fix = "start the server, and check that it listens on that address and port"
 	case monitor.Unreachable:
-		why, fix = "the server is unreachable", "check that the server's host is up and still has that address, and the routes and firewalls before it"
+		why = "the server is unreachable"
+		fix = "check that the server's host is up and still has that address, and the routes and firewalls before it"
 	default:
-		why, fix = "there was no answer", "check that the server is up at that address and not firewalled, and that it has a route back to the client"
+		why = "there was no answer"
+		fix = "check that the server is up at that address and not firewalled, and that it has a route back to the client"
 	}
 	if othersConnect {
 		why += ", although the server has accepted another connection since"

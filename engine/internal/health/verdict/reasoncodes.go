@@ -15,51 +15,74 @@ func explainCode(code uint8, fixAuthorization string) (string, remedy) {
 	)
 	switch code {
 	case 0x01, 0x84:
-		reason, fix = "unsupported protocol version", "set the client to an MQTT version that the broker supports; a mosquitto bridge may need try_private false"
+		reason = "unsupported protocol version"
+		fix = "set the client to an MQTT version that the broker supports; a mosquitto bridge may need try_private false"
 	case 0x02, 0x85:
-		reason, fix = "client identifier not valid", "give the client an identifier that the broker permits"
+		reason = "client identifier not valid"
+		fix = "give the client an identifier that the broker permits"
 	case 0x03, 0x88:
-		reason, fix = "server unavailable", fixBroker
+		reason = "server unavailable"
+		fix = fixBroker
 	case 0x04, 0x86:
-		reason, fix = "bad user name or password", fixAuthorization
+		reason = "bad user name or password"
+		fix = fixAuthorization
 	case 0x05, 0x87:
-		reason, fix = "not authorized", fixAuthorization
+		reason = "not authorized"
+		fix = fixAuthorization
 	case 0x80:
-		reason, fix = "unspecified error", fixAuthorization+"; "+fixReadLog
+		reason = "unspecified error"
+		fix = fixAuthorization + "; " + fixReadLog
 	case 0x81:
-		reason, fix = "malformed packet", fixClient
+		reason = "malformed packet"
+		fix = fixClient
 	case 0x82:
-		reason, fix = "protocol error", fixClient
+		reason = "protocol error"
+		fix = fixClient
 	case 0x89:
-		reason, fix = "server busy", fixBroker
+		reason = "server busy"
+		fix = fixBroker
 	case 0x8a:
-		reason, fix = "banned", "lift the ban at the broker"
+		reason = "banned"
+		fix = "lift the ban at the broker"
 	case 0x8b:
-		reason, fix = "server shutting down", "find out why the broker stops; "+fixReadLog
+		reason = "server shutting down"
+		fix = "find out why the broker stops; " + fixReadLog
 	case 0x8c:
-		reason, fix = "bad authentication method", fixClient
+		reason = "bad authentication method"
+		fix = fixClient
 	case 0x8d:
-		reason, fix = "keepalive timeout", "lengthen the client's keepalive, and check that it sends its pings"
+		reason = "keepalive timeout"
+		fix = "lengthen the client's keepalive, and check that it sends its pings"
 	case 0x8e:
-		reason, fix = "session taken over by another client with the same identifier", fixUniqueID
+		reason = "session taken over by another client with the same identifier"
+		fix = fixUniqueID
 	case 0x8f, 0x90:
-		reason, fix = "topic not valid", fixPermit
+		reason = "topic not valid"
+		fix = fixPermit
 	case 0x93, 0x96, 0x9f:
-		reason, fix = "rate limit exceeded", fixSlower
+		reason = "rate limit exceeded"
+		fix = fixSlower
 	case 0x95:
-		reason, fix = "packet too large", "send smaller messages, or raise the broker's limit"
+		reason = "packet too large"
+		fix = "send smaller messages, or raise the broker's limit"
 	case 0x97:
-		reason, fix = "quota exceeded", fixSlower
+		reason = "quota exceeded"
+		fix = fixSlower
 	case 0x99:
-		reason, fix = "payload format not valid", fixClient
+		reason = "payload format not valid"
+		fix = fixClient
 	case 0x9a:
-		reason, fix = "retain not supported", fixFeature
+		reason = "retain not supported"
+		fix = fixFeature
 	case 0x9b:
-		reason, fix = "QoS not supported", fixFeature
+		reason = "QoS not supported"
+		fix = fixFeature
 	case 0x9c, 0x9d:
-		reason, fix = "use another server", "point the client at the broker's new address"
+		reason = "use another server"
+		fix = "point the client at the broker's new address"
 	case 0x9e, 0xa1, 0xa2:
-		reason, fix = "kind of subscription not supported", fixFeature
+		reason = "kind of subscription not supported"
+		fix = fixFeature
 	default:
 		return fmt.Sprintf("reason code %d", code), plain(fixReadLog)
 	}

@@ -19,12 +19,16 @@ import (
 
 // These describe a struct xfrm_userpolicy_info and a struct xfrm_userpolicy_id, which both begin with a selector.
 const (
-	selectorSourceBits, sizeofSelector = 43, 56
+	selectorSourceBits = 43
+	sizeofSelector     = 56
 	// policyLifetime is the offset of hard_add_expires_seconds, and policyUsed that of use_time.
-	policyLifetime, policyUsed      = 96, 144
-	policyPriority, policyDirection = 152, 160
-	sizeofPolicy                    = 168
-	idDirection, sizeofPolicyID     = 60, 64
+	policyLifetime  = 96
+	policyUsed      = 144
+	policyPriority  = 152
+	policyDirection = 160
+	sizeofPolicy    = 168
+	idDirection     = 60
+	sizeofPolicyID  = 64
 	// directionForward is XFRM_POLICY_FWD.
 	directionForward = 2
 )
@@ -87,7 +91,9 @@ func newSelector(from netip.Prefix, server netip.AddrPort) []byte {
 	binary.BigEndian.PutUint16(b[32:], server.Port())
 	binary.BigEndian.PutUint16(b[34:], math.MaxUint16)
 	binary.NativeEndian.PutUint16(b[40:], family)
-	b[42], b[selectorSourceBits], b[44] = byte(server.Addr().BitLen()), byte(from.Bits()), unix.IPPROTO_TCP
+	b[42] = byte(server.Addr().BitLen())
+	b[selectorSourceBits] = byte(from.Bits())
+	b[44] = unix.IPPROTO_TCP
 	return b
 }
 

@@ -47,7 +47,9 @@ func connectedUDP(yield func(Conn)) error {
 func dumpSockets(protocol byte, states uint32, yield func(Conn)) error {
 	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} {
 		request := make([]byte, sizeofDiagRequest)
-		request[0], request[1], request[2] = family, protocol, 1<<(diagInfo-1)
+		request[0] = family
+		request[1] = protocol
+		request[2] = 1 << (diagInfo - 1)
 		binary.NativeEndian.PutUint32(request[4:], states)
 		if _, err := dump(unix.NETLINK_SOCK_DIAG, unix.SOCK_DIAG_BY_FAMILY, request, parseSocket, yield); err != nil {
 			return fmt.Errorf("listing the sockets: %w", err)
@@ -85,7 +87,8 @@ func parseSocket(b []byte) (c Conn, ok bool) {
 	c.Client, c.Server = addrPort(b[8:8+size], b[4:6]), addrPort(b[24:24+size], b[6:8])
 	milliseconds := func(b []byte) time.Duration { return time.Duration(binary.NativeEndian.Uint32(b)) * time.Millisecond }
 	if b[1] == unix.BPF_TCP_TIME_WAIT {
-		c.Closed, c.Idle = true, max(0, socketTimeWait-milliseconds(b[52:]))
+		c.Closed = true
+		c.Idle = max(0, socketTimeWait-milliseconds(b[52:]))
 	}
 	// Data that is sent proves nothing, because the other end may be gone.
 	const lastReceived = unsafe.Offsetof(unix.TCPInfo{}.Last_data_recv)
@@ -111,12 +114,14 @@ func attribute(b []byte, types ...uint16) []byte {
 		if len(b) < unix.SizeofNlAttr {
 			return nil
 		}
-		size, kind := int(binary.NativeEndian.Uint16(b)), binary.NativeEndian.Uint16(b[2:])&nl.NLA_TYPE_MASK
+		size := int(binary.NativeEndian.Uint16(b))
+		kind := binary.NativeEndian.Uint16(b[2:]) & nl.NLA_TYPE_MASK
 		switch {
 		case size < unix.SizeofNlAttr || size > len(b):
 			return nil
 		case kind == types[0]:
-			b, types = b[unix.SizeofNlAttr:size], types[1:]
+			b = b[unix.SizeofNlAttr:size]
+			types = types[1:]
 		default:
 			b = b[min(len(b), (size+3)&^3):]
 		}

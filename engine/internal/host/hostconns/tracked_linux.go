@@ -85,7 +85,8 @@ func (t timeouts) complete(c Conn, state uint8, seconds uint32) (Conn, bool) {
 	left := time.Duration(seconds) * time.Second
 	switch {
 	case state == nl.TCP_CONNTRACK_TIME_WAIT:
-		c.Closed, c.Idle = true, t.timeWait-left
+		c.Closed = true
+		c.Idle = t.timeWait - left
 	case state != nl.TCP_CONNTRACK_ESTABLISHED:
 		return c, false
 	case left > t.unacknowledged:
@@ -103,7 +104,8 @@ func (t timeouts) complete(c Conn, state uint8, seconds uint32) (Conn, bool) {
 // parseMessage parses an entry of ctnetlink.
 func (t timeouts) parseMessage(b []byte) (c Conn, ok bool) {
 	b = b[min(len(b), sizeofNfgenmsg):]
-	original, reply := attribute(b, nl.CTA_TUPLE_ORIG), attribute(b, nl.CTA_TUPLE_REPLY)
+	original := attribute(b, nl.CTA_TUPLE_ORIG)
+	reply := attribute(b, nl.CTA_TUPLE_REPLY)
 	if protocol := attribute(original, nl.CTA_TUPLE_PROTO, nl.CTA_PROTO_NUM); len(protocol) != 1 || protocol[0] != unix.IPPROTO_TCP {
 		return c, false
 	}
@@ -118,7 +120,9 @@ func (t timeouts) parseMessage(b []byte) (c Conn, ok bool) {
 	c.Server = end(original, nl.CTA_IP_V4_DST, nl.CTA_IP_V6_DST, nl.CTA_PROTO_DST_PORT)
 	c.Target = end(reply, nl.CTA_IP_V4_SRC, nl.CTA_IP_V6_SRC, nl.CTA_PROTO_SRC_PORT)
 	c.Translated = end(reply, nl.CTA_IP_V4_DST, nl.CTA_IP_V6_DST, nl.CTA_PROTO_DST_PORT)
-	state, seconds := uint8(nl.TCP_CONNTRACK_ESTABLISHED), uint32(0) // An offloaded entry has neither.
+	// An offloaded entry has neither.
+	state := uint8(nl.TCP_CONNTRACK_ESTABLISHED)
+	seconds := uint32(0)
 	if v := attribute(b, nl.CTA_PROTOINFO, nl.CTA_PROTOINFO_TCP, nl.CTA_PROTOINFO_TCP_STATE); len(v) == 1 {
 		state = v[0]
 	}

@@ -26,7 +26,8 @@ func (u *UDPSockets) IsConnected(now time.Duration, local, remote netip.AddrPort
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if now >= u.validUntil {
-		u.connected, u.validUntil = map[Conn]bool{}, now+udpInterval
+		u.connected = map[Conn]bool{}
+		u.validUntil = now + udpInterval
 		_ = connectedUDP(u.add)
 	}
 	return u.connected[Conn{Client: local, Server: remote}]

@@ -59,7 +59,8 @@ func Containers() []netip.Prefix {
 // attachedNetworks returns the networks that some links reach without a router.
 func attachedNetworks(routes []netlink.Route, links []net.Interface) (networks []netip.Prefix) {
 	for i := range routes {
-		r, p := &routes[i], destination(&routes[i])
+		r := &routes[i]
+		p := destination(&routes[i])
 		isOnLink := slices.ContainsFunc(links, func(l net.Interface) bool { return l.Index == r.LinkIndex })
 		if isOnLink && len(routersOf(r)) == 0 && p.Bits() >= minLANBits && p.Addr().IsGlobalUnicast() {
 			networks = append(networks, p)

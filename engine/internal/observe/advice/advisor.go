@@ -34,17 +34,20 @@ const (
 	// minSaving is the share of the link's bytes from which a saving is worth a mention.
 	minSaving = 0.2
 	// No advice is given before this much time has passed and this many bytes have crossed.
-	minPeriod, minBytes = 5 * time.Minute, 4000
+	minPeriod = 5 * time.Minute
+	minBytes  = 4000
 	// An estimate covers the current generation and the one before it.
 	generation = time.Hour
 	// Advice ends once the current round and the one before it show less than minRecentSaving. A round lasts for
 	// minRound, and until it has minRoundFrames with messages, because silence does not show that the cause has gone.
-	minRecentSaving          = minSaving / 2
-	minRound, minRoundFrames = status.Recent / 2, 5
+	minRecentSaving = minSaving / 2
+	minRound        = status.Recent / 2
+	minRoundFrames  = 5
 
 	// Window is the one that is advised. The models use a little less, so that they do not join frames
 	// that a peer with this window has sent with some jitter.
-	Window, modelWindow = 10 * time.Second, 9500 * time.Millisecond
+	Window      = 10 * time.Second
+	modelWindow = 9500 * time.Millisecond
 	// tagBytes is the part of each TLS record that decryption always saves.
 	tagBytes = 16
 )
@@ -217,12 +220,14 @@ func (a *Advisor) estimate(from, to reading, threshold float64) (list []status.A
 		})
 	}
 
-	base, mode := cost(present), ""
+	base := cost(present)
+	mode := ""
 	if !a.inSplit {
 		if saving := (base - cost(split)) / whole; saving >= threshold {
 			add("split", "both", "Split mode", saving, 0, "Connected clients must connect again to use it.")
 		}
-		base, mode = min(base, cost(split)), "split mode and "
+		base = min(base, cost(split))
+		mode = "split mode and "
 	}
 	for _, w := range [...]struct {
 		model       int
@@ -235,7 +240,8 @@ func (a *Advisor) estimate(from, to reading, threshold float64) (list []status.A
 		}
 	}
 	// Decryption also lets the copies of a fan-out share their packets.
-	least, most := float64(tagBytes*(to.records-from.records))/whole, min(float64(to.encrypted-from.encrypted)*(1+float64(estimate.TCPHeaders)/linksize.FullBatch)/whole, 1)
+	least := float64(tagBytes*(to.records-from.records)) / whole
+	most := min(float64(to.encrypted-from.encrypted)*(1+float64(estimate.TCPHeaders)/linksize.FullBatch)/whole, 1)
 	if least < most && (least+most)/2 >= threshold {
 		add("tls", "both", "Decrypting TLS", least, most, "The saving depends on how well the messages compress. See docs/tls.md.")
 	}

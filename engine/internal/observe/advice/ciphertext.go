@@ -34,7 +34,8 @@ func (c *Ciphertext) add(d tunnel.Direction, f *Frame) {
 		return
 	}
 	if server, _ := serverOf(&f.decryptedFlow); server == c.Server {
-		c.Unbroken, c.lead = 0, 0
+		c.Unbroken = 0
+		c.lead = 0
 	}
 }
 
@@ -46,16 +47,21 @@ func (c *Ciphertext) vote(server netip.AddrPort, isHere bool, n int) {
 	case n <= c.lead:
 		c.lead -= n
 	default:
-		c.Server, c.IsHere, c.Unbroken, c.lead = server, isHere, uint64(n), n-c.lead
+		c.Server = server
+		c.IsHere = isHere
+		c.Unbroken = uint64(n)
+		c.lead = n - c.lead
 	}
 }
 
 // serverOf returns the end of a flow with the lower port, because ephemeral ports are high (RFC 6335 section 6).
 func serverOf(k *parsers.FlowKey) (server netip.AddrPort, isSource bool) {
-	address, port := k.Dst, k.DstPort
+	address := k.Dst
+	port := k.DstPort
 	isSource = k.SrcPort < k.DstPort
 	if isSource {
-		address, port = k.Src, k.SrcPort
+		address = k.Src
+		port = k.SrcPort
 	}
 	if k.Version == 4 {
 		return netip.AddrPortFrom(netip.AddrFrom4([4]byte(address[:4])), port), isSource

@@ -80,4 +80,8 @@ func (r *Rules) Add(f *Frame, seg *parsers.Segment, payload []byte, spans []pars
 }
 
 // These are the first bytes and the length of MQTT's pings (MQTT 5.0 sections 3.12 and 3.13).
-const pingReq, pingResp, pingLen = 0xc0, 0xd0, 2
+const (
+	pingReq  = 0xc0
+	pingResp = 0xd0
+	pingLen  = 2
+)

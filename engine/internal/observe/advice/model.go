@@ -60,7 +60,8 @@ func (c *confirmations) add(now time.Duration, d tunnel.Direction, r request) (c
 	overdue := r.sparse || stream.HeartbeatIsNear(now-c.askedAt, keepalive.DefaultHeartbeat)
 	asks := r.always || r.kind.Asks(answers, r.kind == stream.OneWay && overdue)
 	if asks && now >= c.answerBy[1-d] {
-		c.answerBy[1-d], c.askedAt = now+r.hold, now
+		c.answerBy[1-d] = now + r.hold
+		c.askedAt = now
 		change++
 	}
 	return change
@@ -86,7 +87,8 @@ func (m *model) add(now time.Duration, d tunnel.Direction, size int, kind stream
 		m.bytes += int64(size + packets.Overhead)
 		m.batchEnd[d] = 0
 		if waits {
-			m.batchEnd[d], m.batchSize[d] = now+window, size
+			m.batchEnd[d] = now + window
+			m.batchSize[d] = size
 		}
 	}
 	m.sentAt[d] = now

@@ -131,7 +131,8 @@ func (f *PortFinder) Advice() (list []status.Advice) {
 	if f == nil {
 		return nil
 	}
-	now, link := f.clock(), f.linkBytes()
+	now := f.clock()
+	link := f.linkBytes()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.expire(now)

@@ -111,7 +111,8 @@ func (t *Table) Sent(now time.Duration, h *ip.Header, onBrokerPort bool, hadChan
 	if b == nil {
 		return
 	}
-	flags, key := b.Flags(), parsers.KeyOf(h)
+	flags := b.Flags()
+	key := parsers.KeyOf(h)
 	opens := flags.Contains(header.TCPFlagSyn)
 	passed := opens && hadChance(endpoints(key))
 	next := seqnum.Value(b.SequenceNumber()).Add(seqnum.Size(len(b) - int(b.DataOffset())))
@@ -141,7 +142,8 @@ func (t *Table) Sent(now time.Duration, h *ip.Header, onBrokerPort bool, hadChan
 	case !known, e.next.LessThan(next): // A retransmission does not take it back.
 		e.next = next
 	}
-	e.acked, e.seen = seqnum.Value(b.AckNumber()), now
+	e.acked = seqnum.Value(b.AckNumber())
+	e.seen = now
 	if e.state == statePassed && len(b) > int(b.DataOffset()) {
 		t.noteData(key, &e)
 	}

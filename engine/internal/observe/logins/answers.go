@@ -103,7 +103,11 @@ func (t *Table) readUnrecognised(now time.Duration, c *conn, p *Packet, b []byte
 }
 
 // missAnswers gives up the requests whose acknowledgements may have passed unseen.
-func (c *conn) missAnswers() { c.awaited, c.surplus, c.acks = c.awaited[:0], 0, acksMissed }
+func (c *conn) missAnswers() {
+	c.awaited = c.awaited[:0]
+	c.surplus = 0
+	c.acks = acksMissed
+}
 
 // readUnknown follows bytes of the server that are not MQTT. If they are encrypted, they may have been its answer.
 func (t *Table) readUnknown(now time.Duration, c *conn, m *piece, isEncrypted bool) {
@@ -147,7 +151,9 @@ func (t *Table) readAck(now time.Duration, c *conn, m *piece, isNew bool) {
 		return
 	}
 	if id == 0 && isNew { // The identifier is split, so only the number of the awaited messages is still known.
-		c.surplus, c.surplusAt, c.awaited = c.publishes(math.MaxUint32), seconds(now), c.awaited[:0]
+		c.surplus = c.publishes(math.MaxUint32)
+		c.surplusAt = seconds(now)
+		c.awaited = c.awaited[:0]
 	}
 	c.acks = acksFollowed
 	var r request

@@ -17,21 +17,29 @@ const (
 	successorTime = time.Minute
 	// Identifiers that one library has generated have one length, and differ in at least minRandom characters. Unless
 	// they are as long as minUnprefixed, their first minPrefix characters name the library.
-	minRandom, minPrefix, minUnprefixed = 6, 4, 20
+	minRandom     = 6
+	minPrefix     = 4
+	minUnprefixed = 20
 
 	// minDrops is how often a broker must close a client's connections before that is a pattern.
 	minDrops = 3
 	// The pattern has ended after calmGaps times its longest gap, but not before minCalm.
-	calmGaps, minCalm = 3, 15 * time.Second
+	calmGaps = 3
+	minCalm  = 15 * time.Second
 )
 
 // These reason codes need a treatment of their own (MQTT 3.1.1 section 3.2.2.3, and MQTT 5.0 section 2.4).
 const (
-	codeBadID, codeBadID5                      = 0x02, 0x85
-	codeUnavailable, codeUnavailable5          = 0x03, 0x88
-	codeBusy, codeShuttingDown                 = 0x89, 0x8b
-	codeKeepalive, codeTakenOver               = 0x8d, 0x8e
-	codeAdministrative, codeMaximumConnectTime = 0x98, 0xa0
+	codeBadID              = 0x02
+	codeBadID5             = 0x85
+	codeUnavailable        = 0x03
+	codeUnavailable5       = 0x88
+	codeBusy               = 0x89
+	codeShuttingDown       = 0x8b
+	codeKeepalive          = 0x8d
+	codeTakenOver          = 0x8e
+	codeAdministrative     = 0x98
+	codeMaximumConnectTime = 0xa0
 )
 
 // isComplaint reports whether the reason code of a DISCONNECT is a problem even if it occurs only once.
@@ -139,7 +147,8 @@ func areGenerated(a, b string) bool {
 		return false
 	}
 	isDigit := func(c byte) bool { return '0' <= c && c <= '9' }
-	differences, hasDigit := 0, false
+	differences := 0
+	hasDigit := false
 	for i := range len(a) {
 		if a[i] != b[i] {
 			differences++
@@ -196,7 +205,10 @@ func (t *Table) record(now time.Duration, c *conn, r Result, code uint8) {
 		return // A later attempt has had an answer.
 	}
 	was := cl.Result
-	cl.Result, cl.Code, cl.Transport, cl.At = r, code, c.transport, now
+	cl.Result = r
+	cl.Code = code
+	cl.Transport = c.transport
+	cl.At = now
 	cl.IsSilent = !c.fromClient.hasBytes
 	cl.touch(now)
 	if r.Failed() {
@@ -215,7 +227,8 @@ func (t *Table) record(now time.Duration, c *conn, r Result, code uint8) {
 		switch {
 		case other == cl, !other.hasProblem():
 		case cl.disproves(other, was):
-			other.Result, other.expiresAt = Unseen, now
+			other.Result = Unseen
+			other.expiresAt = now
 		case was == Pending && r == Accepted && other.Address == cl.Address:
 			other.expiresAt = min(other.expiresAt, now+successorTime)
 		}
@@ -224,7 +237,8 @@ func (t *Table) record(now time.Duration, c *conn, r Result, code uint8) {
 
 // disproves reports whether cl's success has made another client's failed login obsolete. Before it, cl had the result was.
 func (cl *client) disproves(other *client, was Result) bool {
-	isAccepted, isSameServer := cl.Result == Accepted, other.Server == cl.Server
+	isAccepted := cl.Result == Accepted
+	isSameServer := other.Server == cl.Server
 	isSameHost := other.Address == cl.Address && other.Server.Addr() == cl.Server.Addr()
 	switch code := other.Code; other.Result {
 	case Pending, Accepted, Unseen:
@@ -257,7 +271,9 @@ func (cl *client) addDrop(now time.Duration, d drop) {
 	gap := now - cl.drops.At
 	hasEnded := gap >= status.Recent || cl.drops.Count >= minDrops && gap >= calmTime(cl.longestGap)
 	if cl.drops.Count == 0 || hasEnded {
-		cl.drops, cl.longestGap, gap = Drops{}, 0, 0
+		cl.drops = Drops{}
+		cl.longestGap = 0
+		gap = 0
 		cl.unexplained = 0
 	}
 	if d.code == 0 && !d.rival.IsValid() {
@@ -265,7 +281,10 @@ func (cl *client) addDrop(now time.Duration, d drop) {
 	}
 	cl.longestGap = max(cl.longestGap, gap)
 	cl.drops.Count++
-	cl.drops.At, cl.drops.Code, cl.drops.Unacknowledged, cl.drops.Rival = now, d.code, d.unacknowledged, d.rival
+	cl.drops.At = now
+	cl.drops.Code = d.code
+	cl.drops.Unacknowledged = d.unacknowledged
+	cl.drops.Rival = d.rival
 	cl.drops.IsLatest = !d.rival.IsValid()
 	cl.touch(now)
 }
@@ -282,7 +301,9 @@ func (cl *client) excuseDrops() {
 // acknowledge follows the answer to a request of the connection c. The code is 0 unless the broker has refused it.
 func (cl *client) acknowledge(now time.Duration, c *conn, r request, code uint8) {
 	if code != 0 {
-		cl.denial, cl.subject, cl.denied = Denial{IsSubscription: !r.isPublish(), Code: code, At: now}, r.subject, c
+		cl.denial = Denial{IsSubscription: !r.isPublish(), Code: code, At: now}
+		cl.subject = r.subject
+		cl.denied = c
 		return
 	}
 	if r.id != 0 && r.subject == cl.subject { // Without an identifier, the request was not followed.

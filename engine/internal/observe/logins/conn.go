@@ -39,10 +39,12 @@ type flow struct {
 // notePacket records the sequence number at which a packet's payload begins, or would begin.
 func (f *flow) notePacket(seq seqnum.Value, isSYN bool) {
 	if f.start == startUnknown {
-		f.start, f.next = startMissed, seq
+		f.start = startMissed
+		f.next = seq
 	}
 	if isSYN {
-		f.start, f.first = startAtSYN, seq
+		f.start = startAtSYN
+		f.first = seq
 	}
 }
 
@@ -209,7 +211,8 @@ func (t *Table) readGreeting(now time.Duration, c *conn, p *Packet) {
 		t.settle(now, c, Closed, 0) // The failure is recorded again, because its transport is now known.
 	case c.login != loginSilent:
 	case c.transport == TLS, t.isUpgrade(p):
-		c.login, c.askedAt = loginGreeted, now
+		c.login = loginGreeted
+		c.askedAt = now
 	default:
 		t.settle(now, c, Unseen, 0)
 	}
@@ -218,8 +221,10 @@ func (t *Table) readGreeting(now time.Duration, c *conn, p *Packet) {
 // readFirstReply finds out whether the server speaks the client's protocol, unless its MQTT has already shown that.
 func (t *Table) readFirstReply(now time.Duration, c *conn, p *Packet) {
 	wire := p.Segment.Payload()
-	record, name := recordType(wire), mqtt.Name(wire[0]>>4)
-	clientUsesTLS, isUpgrade := c.transport == TLS, t.isUpgrade(p)
+	record := recordType(wire)
+	name := mqtt.Name(wire[0] >> 4)
+	clientUsesTLS := c.transport == TLS
+	isUpgrade := t.isUpgrade(p)
 	answersConnect := name == mqtt.CONNACK || name == mqtt.AUTH
 	switch {
 	case c.login == loginSilent: // In MQTT, the client speaks first.
@@ -261,9 +266,12 @@ func (t *Table) end(now time.Duration, c *conn, from host, isReset bool) {
 	case from == theServer:
 		t.serverLeaves(now, c, 0)
 	case c.closing.isOpen():
-		c.closing, c.closedAt = closedByClient, now
+		c.closing = closedByClient
+		c.closedAt = now
 		if n, oldest := t.overdue(now, c); n > 0 {
-			c.client.abandoned, c.client.abandonedAt, c.client.oldestAt = n, now, oldest
+			c.client.abandoned = n
+			c.client.abandonedAt = now
+			c.client.oldestAt = oldest
 		}
 	case !isReset: // A FIN shows that the client was still there. A host that has slept or restarted sends a reset.
 		t.confirmDrop(now, c)
@@ -280,7 +288,8 @@ func (t *Table) serverLeaves(now time.Duration, c *conn, code uint8) {
 	}
 	// A broker closes the connection after the client's DISCONNECT, but does not give a reason for that.
 	isRequested := c.closing == clientLeaving && code == 0
-	c.closing, c.closedAt = closedByServer, now
+	c.closing = closedByServer
+	c.closedAt = now
 	switch {
 	case c.login.awaitsServer(), t.isTurnedAway(now, c):
 		t.settle(now, c, Closed, 0)

@@ -29,7 +29,8 @@ func recordType(b []byte) tls.Name {
 // indexOfAlert returns the offset of the first alert among the TLS records with which b begins, or -1.
 func indexOfAlert(b []byte) int {
 	for at := 0; at+recordHeader <= len(b); {
-		name, length := recordType(b[at:]), int(binary.BigEndian.Uint16(b[at+3:]))
+		name := recordType(b[at:])
+		length := int(binary.BigEndian.Uint16(b[at+3:]))
 		if name == 0 {
 			break
 		}
@@ -46,7 +47,8 @@ func (t *Table) readServerHello(now time.Duration, c *conn) {
 	if c.client == nil {
 		t.attach(now, c, "", false)
 	}
-	c.login, c.handshake = loginHidden, handshakeAwaitsClient
+	c.login = loginHidden
+	c.handshake = handshakeAwaitsClient
 	if c.client.Result != Aborted {
 		t.record(now, c, Unseen, 0)
 	}

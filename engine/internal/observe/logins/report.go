@@ -162,7 +162,8 @@ func (t *Table) addConnection(now time.Duration, row *Client, c *conn) {
 		row.Result = Accepted
 	}
 	if n, oldest := t.overdue(now, c); n > row.Unacknowledged {
-		row.Unacknowledged, row.OldestAt = n, oldest
+		row.Unacknowledged = n
+		row.OldestAt = oldest
 	}
 }
 
@@ -175,7 +176,8 @@ func (t *Table) describe(now time.Duration, cl *client) Client {
 		c.Result = Unseen
 	}
 	if now-cl.abandonedAt < status.Recent {
-		c.Unacknowledged, c.OldestAt = cl.abandoned, cl.oldestAt
+		c.Unacknowledged = cl.abandoned
+		c.OldestAt = cl.oldestAt
 	}
 	// A client does not repeat a refused SUBSCRIBE, so it lacks the subscription for as long as that connection lasts.
 	lacksSubscription := cl.denial.IsSubscription && cl.denied != nil && cl.denied.isConnected()
@@ -200,7 +202,9 @@ func (t *Table) describe(now time.Duration, cl *client) Client {
 // isPattern reports whether the broker keeps closing a client's connections. Clients that take a session from
 // each other are dropped in turn, so their drops count together.
 func (t *Table) isPattern(now time.Duration, cl *client) bool {
-	count, gap, last := cl.drops.Count, cl.longestGap, cl.drops.At
+	count := cl.drops.Count
+	gap := cl.longestGap
+	last := cl.drops.At
 	if cl.drops.Rival.IsValid() {
 		for _, other := range t.clients {
 			isRival := other != cl && other.Session == cl.Session && other.drops.Rival.IsValid()

@@ -119,7 +119,9 @@ func (t *Table) readConnect(now time.Duration, c *conn, m *piece) {
 	if c.connect == connectAwaited && !isLoggedIn {
 		c.connect = connectReading
 		if c.closing.isOpen() {
-			c.login, c.wait, c.askedAt = loginAsked, waitInTime, now
+			c.login = loginAsked
+			c.wait = waitInTime
+			c.askedAt = now
 		}
 	}
 	if c.connect != connectReading {
@@ -130,7 +132,10 @@ func (t *Table) readConnect(now time.Duration, c *conn, m *piece) {
 		return
 	}
 	// Without the right level, another field could pass for the identifier.
-	const mqtt311, mqtt31 = 'M'<<24 | 'Q'<<16 | 'T'<<8 | 'T', 'I'<<24 | 's'<<16 | 'd'<<8 | 'p'
+	const (
+		mqtt311 = 'M'<<24 | 'Q'<<16 | 'T'<<8 | 'T'
+		mqtt31  = 'I'<<24 | 's'<<16 | 'd'<<8 | 'p'
+	)
 	protocol := c.fromClient.header >> 32
 	var buf [maxConnect]byte
 	had := copy(buf[:], c.connectBody)
@@ -146,7 +151,8 @@ func (t *Table) readConnect(now time.Duration, c *conn, m *piece) {
 		c.connectBody = append(c.connectBody, body[had:]...)
 		return
 	}
-	c.connect, c.connectBody = connectRead, nil
+	c.connect = connectRead
+	c.connectBody = nil
 	if c.level == 0 { // These bytes were no valid CONNECT.
 		c.connect = connectAwaited
 	}

@@ -21,7 +21,8 @@ const (
 	evictionSamples = 16
 
 	// answerTime is how long a broker may take for a CONNACK, and ackTime for a PUBACK, without the tunnel's delays.
-	answerTime, ackTime = 3 * time.Second, 10 * time.Second
+	answerTime = 3 * time.Second
+	ackTime    = 10 * time.Second
 	// closingTime is how long a connection is kept that is not open in both directions.
 	closingTime = 30 * time.Second
 	// idleTime is how long a silent connection is kept in packet mode. It is three times the longest common keepalive.
@@ -162,8 +163,10 @@ func (t *Table) Observe(p *Packet) {
 
 // open begins to follow the connection of a packet. It returns nil if that is of no interest.
 func (t *Table) open(now time.Duration, p *Packet) *conn {
-	key, name := &p.Segment.Key, t.firstName(p)
-	direction, login := p.Direction, loginSilent
+	key := &p.Segment.Key
+	name := t.firstName(p)
+	direction := p.Direction
+	login := loginSilent
 	switch {
 	case p.has(parsers.FlagRST):
 		return nil
@@ -257,7 +260,8 @@ func (t *Table) Resume(now time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, c := range t.conns {
-		c.askedAt, c.wait = now, waitInTime
+		c.askedAt = now
+		c.wait = waitInTime
 		c.excuse(now)
 		c.mayBeForgotten = c.isConnected()
 		if c.closing == dropSuspected && c.drop.code == 0 {

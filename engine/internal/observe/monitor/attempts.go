@@ -138,21 +138,27 @@ func (t *Attempts) record(now time.Duration, path Path, r Result) *Attempt {
 		t.answered++
 		t.rememberBroker(now, path)
 		t.disprove(path, was.Failed())
-		a.Result, a.tries = Connected, 0
+		a.Result = Connected
+		a.tries = 0
 	case r == Silent && !path.Client.IsValid() && t.ignoresProbes(path.Server):
 		a.Result = Inconclusive
 	case r == Refused && was == OutOfReach && now-a.since < silentAfter+t.roundTrip: // A reset accompanies each rejection.
 	case r.Failed():
-		a.Result, a.since, a.tries = r, now, max(a.tries, 1)
+		a.Result = r
+		a.since = now
+		a.tries = max(a.tries, 1)
 	case was.Failed(): // A new try does not make up for the last one.
 		a.Result = was
 	case r != was:
-		a.Result, a.since = r, now
+		a.Result = r
+		a.since = now
 	}
 	if r == Pending {
 		a.tries++
 	}
-	a.At, a.port, a.Datagram = now, 0, NoForeignDatagram
+	a.At = now
+	a.port = 0
+	a.Datagram = NoForeignDatagram
 	a.IsProbe = false
 	return a
 }
@@ -212,7 +218,8 @@ func (t *Attempts) disprove(success Path, recovered bool) {
 			obsolete = recovered || !a.Client.IsValid() || a.Result == OutOfReach
 		}
 		if obsolete {
-			a.Result, a.tries = Unknown, 0
+			a.Result = Unknown
+			a.tries = 0
 		}
 	}
 }

@@ -9,7 +9,11 @@ import (
 
 // TCP finds the link's rate by losing packets, most of them when it starts. A link therefore counts as
 // overloaded only if minIntervals in a row each have minDrops, and lose one byte for every dropRatio sent.
-const minIntervals, minDrops, dropRatio = 3, 10, 5
+const (
+	minIntervals = 3
+	minDrops     = 10
+	dropRatio    = 5
+)
 
 // A QueueReading holds the counters of a peer's send queues.
 type QueueReading struct {

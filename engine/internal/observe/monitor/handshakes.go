@@ -23,7 +23,11 @@ const duplicateTime = time.Second
 
 // handshakeStep returns Pending for a SYN or a ping, the result for a reply, and otherwise Unknown.
 func handshakeStep(h *ip.Header) Result {
-	const syn, ack, rst = header.TCPFlagSyn, header.TCPFlagAck, header.TCPFlagRst
+	const (
+		syn = header.TCPFlagSyn
+		ack = header.TCPFlagAck
+		rst = header.TCPFlagRst
+	)
 	request, reply := layer4.Echo(h)
 	switch flags := layer4.TCPFlags(h) & (syn | ack | rst); {
 	case request, flags == syn:

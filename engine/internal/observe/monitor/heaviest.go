@@ -40,7 +40,9 @@ func (h *Heaviest[K, V]) Charge(key K, weight uint64, limit int) (value *V, admi
 		delete(h.index, h.slots[i].key)
 	}
 	s := &h.slots[i]
-	h.index[key], s.key, s.credit = int32(i), key, weight
+	h.index[key] = int32(i)
+	s.key = key
+	s.credit = weight
 	return &s.value, true
 }
 

@@ -26,7 +26,8 @@ func (h *LastHeard) Poll(link tunnel.PeerStatus, packets uint64, lastFrame time.
 		candidates = append(candidates, link.Since, h.polled)
 	}
 	h.last = slices.MaxFunc(candidates, time.Time.Compare)
-	h.packets, h.polled = max(h.packets, packets), time.Now()
+	h.packets = max(h.packets, packets)
+	h.polled = time.Now()
 	if h.last.IsZero() {
 		return h.last
 	}

@@ -37,18 +37,21 @@ type Locators struct {
 
 // Observe examines a packet from a host with the given own address, after its translation. The packet is borrowed.
 func (l *Locators) Observe(now time.Duration, h *ip.Header, own netip.Addr) {
-	message, host := rtpsMessage(h), MappedHost{Own: own, Mapped: h.Src()}
+	message := rtpsMessage(h)
+	host := MappedHost{Own: own, Mapped: h.Src()}
 	if message == nil || host.Own == host.Mapped {
 		return
 	}
-	announcesOwn, announcesMapped := hasLocator(message, host.Own), hasLocator(message, host.Mapped)
+	announcesOwn := hasLocator(message, host.Own)
+	announcesMapped := hasLocator(message, host.Mapped)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
 	case announcesMapped && l.last == host:
 		l.last = MappedHost{}
 	case announcesOwn && !announcesMapped:
-		l.last, l.at = host, now
+		l.last = host
+		l.at = now
 	}
 }
 

@@ -33,7 +33,8 @@ type Symptoms struct {
 func (s *Symptoms) Refused(now time.Duration, p status.RefusedPacket) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.refused, s.refusedAt = p, now
+	s.refused = p
+	s.refusedAt = now
 }
 
 // SetKey records the key of the next Hello. Processes with different keys are not clones.
@@ -41,7 +42,8 @@ func (s *Symptoms) SetKey(key tunnel.Fingerprint) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if key != s.key {
-		s.key, s.instances = key, nil
+		s.key = key
+		s.instances = nil
 	}
 }
 
@@ -51,7 +53,8 @@ func (s *Symptoms) Rejected(now time.Duration, to netip.AddrPort) (isNew bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	isNew = to != s.rejected || now-s.rejectedAt >= time.Second
-	s.rejected, s.rejectedAt = to, now
+	s.rejected = to
+	s.rejectedAt = now
 	return isNew
 }
 
@@ -76,7 +79,8 @@ func (s *Symptoms) Hello(now time.Duration, instance [8]byte, remote string, isD
 			if s.clones == nil || now-s.clonedAt >= status.Recent {
 				clones = both
 			}
-			s.clones, s.clonedAt = both, now
+			s.clones = both
+			s.clonedAt = now
 		}
 		s.instances = slices.Delete(s.instances, at, at+1)
 	} else if len(s.instances) == maxInstances {

@@ -64,7 +64,9 @@ func (u *Usage) Count(now time.Duration, server netip.AddrPort) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if !u.started {
-		u.started, u.previous.at, u.current.at = true, now, now
+		u.started = true
+		u.previous.at = now
+		u.current.at = now
 	}
 	n, admitted := u.current.packets.Charge(serverKey{server.Addr().As16(), server.Port()}, 1, maxServers)
 	if admitted {
@@ -90,9 +92,11 @@ func (u *Usage) Sample(now time.Duration, r Reading) {
 	age, added := now-u.current.at, r.minus(u.current.from)
 	switch {
 	case !u.started:
-		u.previous.from, u.current.from = r, r
+		u.previous.from = r
+		u.current.from = r
 	case age >= maxGeneration, age >= minGeneration && max(added.Plain, added.Link) >= generationBytes:
-		u.previous, u.current = u.current, generation{at: now, from: r}
+		u.previous = u.current
+		u.current = generation{at: now, from: r}
 	}
 }
 
@@ -110,7 +114,8 @@ func (u *Usage) Period(now time.Duration, r Reading) Period {
 		for key, n := range g.packets.All {
 			sums[key] += n
 			if sums[key] > most {
-				most, p.Busiest = sums[key], netip.AddrPortFrom(netip.AddrFrom16(key.address).Unmap(), key.port)
+				most = sums[key]
+				p.Busiest = netip.AddrPortFrom(netip.AddrFrom16(key.address).Unmap(), key.port)
 			}
 		}
 	}

@@ -20,7 +20,8 @@ const (
 	// A probe must know its port before it connects. These ports lie below the ephemeral ones of
 	// Linux (32768) and of the gateway's own stack (16000), so no client takes one meanwhile.
 	// A router's redirect rule must leave them out, so doctor and an error of package hosttcp name them.
-	firstPort, ports = 12000, 3000
+	firstPort = 12000
+	ports     = 3000
 	// attempts is how many ports a probe tries if they are in use.
 	attempts = 8
 )

@@ -48,7 +48,8 @@ func Run(g Gateway) (hasScanned bool) {
 		case !remote.IsValid():
 			p.SetBypass(nil)
 		case p.IsHub(cfg):
-			hubs, site.Hubs = append(hubs, p), append(site.Hubs, remote)
+			hubs = append(hubs, p)
+			site.Hubs = append(site.Hubs, remote)
 		default:
 			members[p] = g.Peers.Member(p, remote.Addr())
 			hub.Add(members[p])

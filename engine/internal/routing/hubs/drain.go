@@ -61,7 +61,8 @@ func (d *Drainer) Watch(ctx context.Context) {
 
 func (d *Drainer) setHealth(err error) {
 	d.mu.Lock()
-	d.checked, d.unhealthy = true, err
+	d.checked = true
+	d.unhealthy = err
 	d.mu.Unlock()
 	if err == nil {
 		d.log.Info("health check passed")

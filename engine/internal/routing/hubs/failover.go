@@ -117,7 +117,8 @@ func (f *Failover) follow(p *peers.Peer) (changed bool) {
 	if !f.tun.Plain() { // Epochs do not count here, because each change travels to other routers.
 		return s.Tunnelled.Swap(connected) != connected
 	}
-	now, fault := time.Now(), p.Fault()
+	now := time.Now()
+	fault := p.Fault()
 	b := f.bypasses[p]
 	if b == nil {
 		b = new(bypass)

@@ -34,9 +34,11 @@ func newHubGroup(name string, hubs []*peers.Peer) *hubGroup {
 func (f *Failover) Configure(tables []config.Peer) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	members, listed := map[string][]*peers.Peer{}, map[*peers.Peer]bool{}
+	members := map[string][]*peers.Peer{}
+	listed := map[*peers.Peer]bool{}
 	for i := range tables {
-		p, name := f.peers.ByName(tables[i].Name), tables[i].Group
+		p := f.peers.ByName(tables[i].Name)
+		name := tables[i].Group
 		listed[p] = true
 		if name != "" {
 			members[name] = append(members[name], p)

@@ -22,16 +22,19 @@ type healthCheck struct {
 // Run repeats the check until ctx ends. It reports the first result and each change of the verdict,
 // where nil means healthy. While the verdict is in doubt, it checks twice as often.
 func (c *healthCheck) Run(ctx context.Context, report func(error)) {
-	healthy, contrary := false, 0
+	healthy := false
+	contrary := 0
 	for first := true; ; first = false {
-		began, pause := time.Now(), c.Interval
+		began := time.Now()
+		pause := c.Interval
 		switch err := c.once(ctx); {
 		case ctx.Err() != nil:
 			return
 		case !first && healthy == (err == nil):
 			contrary = 0
 		case first || contrary+1 == healthThreshold:
-			healthy, contrary = err == nil, 0
+			healthy = err == nil
+			contrary = 0
 			report(err)
 		default:
 			contrary++

@@ -112,7 +112,8 @@ func (s *selector) observe(now time.Time, links []hubLink) (answered bool) {
 	for i, l := range links {
 		if h := &s.hubs[i]; h.state != l.State {
 			answered = answered || i != s.selected && h.state < linkAnswered && l.State >= linkAnswered
-			h.state, h.since = l.State, now
+			h.state = l.State
+			h.since = now
 		}
 		if l.RTT > 0 {
 			s.rtt = l.RTT
@@ -148,7 +149,9 @@ func (s *selector) widen(now time.Time) time.Time {
 }
 
 func (s *selector) addCandidate(now time.Time, i int) {
-	s.hubs[i].candidate, s.newest, s.added = true, i, now
+	s.hubs[i].candidate = true
+	s.newest = i
+	s.added = now
 }
 
 func (s *selector) modes(connecting bool) []tunnel.Mode {

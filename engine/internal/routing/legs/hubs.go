@@ -76,7 +76,8 @@ func (h *Hubs) State() pathrace.Link {
 }
 
 func stateOf(p *peers.Peer, t *tunnel.PeerStatus) pathrace.Link {
-	fault, messages := p.Fault(), p.Lanes[tunnel.ClassMessages]
+	fault := p.Fault()
+	messages := p.Lanes[tunnel.ClassMessages]
 	link := pathrace.Link{
 		Down: fault != nil, Shutdown: errors.Is(fault, tunnel.ReasonShutdown) && len(p.Equivalents()) == 1,
 		RTT: pathrace.PlausibleRTT(t.RTT, messages.MinRTT()), Heard: messages.LastHeard(),

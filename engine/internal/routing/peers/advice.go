@@ -10,7 +10,8 @@ import (
 // adviceCommands returns the commands that follow a piece of advice about the named peer.
 func adviceCommands(a *status.Advice, name string, role settings.Role, inSplit bool) (commands []status.Command) {
 	const enable = " split.enabled=true --reconnect"
-	local, peer := "sudo sheaf set --local", "the peer"
+	local := "sudo sheaf set --local"
+	peer := "the peer"
 	site := "sudo sheaf set --site " + usertext.ShellQuote(name)
 	if role == settings.RoleHub {
 		peer = "the hub"
@@ -43,7 +44,8 @@ func adviceCommands(a *status.Advice, name string, role settings.Role, inSplit b
 
 // protocolsCommands returns the commands that add a binding at both ends of the link to a peer.
 func protocolsCommands(binding string, role settings.Role, inSplit bool) []status.Command {
-	fleet, local := "sudo sheaf set protocols="+binding, "sudo sheaf set --local protocols="+binding
+	fleet := "sudo sheaf set protocols=" + binding
+	local := "sudo sheaf set --local protocols=" + binding
 	var reconnect string
 	if inSplit {
 		reconnect = " --reconnect"

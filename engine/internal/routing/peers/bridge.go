@@ -30,7 +30,8 @@ func (s *Set) BridgeEvidence(clientID string) (e bridge.Evidence) {
 		}
 		for _, c := range p.Logins.Report(p.Clock.Now()).Clients {
 			if c.IsConnected && c.ID == logins.CutID(clientID) {
-				e.Connection, e.Answers = bridge.Idle, c.Acknowledged
+				e.Connection = bridge.Idle
+				e.Answers = c.Acknowledged
 				if c.Denial.Code != 0 { // A refused message is not counted, and has its own verdict.
 					e.Connection = bridge.Unseen
 				} else if c.IsAwaiting {

@@ -30,7 +30,8 @@ func (p *Peer) bypassEvidence() *verdict.Bypass {
 	if !p.isAdoptingSite() {
 		return scanned
 	}
-	paths, state := p.Paths(), p.Settings.Status()
+	paths := p.Paths()
+	state := p.Settings.Status()
 	steersAll := state != nil && !slices.Contains(state.Local, "adopt")
 	if !steersAll && (paths == nil || paths.Direct == 0) { // A site does not count the devices that it leaves alone.
 		return scanned
@@ -39,7 +40,8 @@ func (p *Peer) bypassEvidence() *verdict.Bypass {
 	if scanned != nil {
 		e = *scanned
 	}
-	e.Adopts, e.Paths = true, paths
+	e.Adopts = true
+	e.Paths = paths
 	return &e
 }
 
@@ -77,9 +79,11 @@ func (s *Set) Member(p *Peer, outer netip.Addr) *bypass.Member {
 	case keepsOwn && sitekeys.ParseReasons(state.Why).Adopt == "":
 		m.Obstacle = verdict.Declined
 	case keepsOwn:
-		m.Settled, m.Why = -1, "the site "+state.Why
+		m.Settled = -1
+		m.Why = "the site " + state.Why
 	case state.State != status.SettingsCurrent:
-		m.Settled, m.Why = -1, "the site's settings are not current"
+		m.Settled = -1
+		m.Why = "the site's settings are not current"
 	default:
 		history := p.siteHistory()
 		now := time.Now()

@@ -27,7 +27,8 @@ func (c *Changes) Add(p *Peer) {
 	if p == nil || c.queued[p] {
 		return
 	}
-	c.queue, c.queued[p] = append(c.queue, p), true
+	c.queue = append(c.queue, p)
+	c.queued[p] = true
 	select {
 	case c.ready <- struct{}{}:
 	default:
@@ -53,6 +54,8 @@ func (c *Changes) Ready() <-chan struct{} { return c.ready }
 func (c *Changes) Take() (peers []*Peer) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	peers, c.queue, c.queued = c.queue, nil, map[*Peer]bool{}
+	peers = c.queue
+	c.queue = nil
+	c.queued = map[*Peer]bool{}
 	return peers
 }

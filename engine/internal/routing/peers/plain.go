@@ -77,7 +77,8 @@ func (p *Peer) CountAvoided(client netip.Addr, v estimate.Volume) { p.Devices.Ad
 // plainBytes returns what the peer's traffic would have cost without sheaf. Status, the page, the metrics
 // and the bills all take that from here.
 func (p *Peer) plainBytes() estimate.Volume {
-	v, split := p.carried.bytes(), p.Split.Counters()
+	v := p.carried.bytes()
+	split := p.Split.Counters()
 	v.Add(estimate.Volume{tunnel.Sent: split.AvoidedSent, tunnel.Received: split.AvoidedReceived})
 	return v
 }

@@ -123,7 +123,8 @@ func (s *Set) Configure(cfg *config.Config, peers []config.Peer) (all error) {
 	fleet := settings.Encode(cfg.Sites, setkeys.WithRoutes(cfg, nil, new(config.Peer)))
 	fleetBasis := basisOf(sitekeys.Overlay(cfg.Sites, nil))
 	for i := range peers {
-		p, document := s.ByName(peers[i].Name), fleet
+		p := s.ByName(peers[i].Name)
+		document := fleet
 		siteBasis := fleetBasis
 		own := s.siteTable(cfg, &peers[i], p, rollout.Delay())
 		if own != nil || setkeys.AccessOf(cfg, nil).At(&peers[i]).OmitsRoutes() {
@@ -184,7 +185,9 @@ func (s *Set) Start(ctx context.Context) {
 	context.AfterFunc(ctx, func() { cancel(tunnel.ReasonShutdown) })
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.running, s.stop, s.active = running, map[*Peer]context.CancelFunc{}, map[*Peer]struct{}{}
+	s.running = running
+	s.stop = map[*Peer]context.CancelFunc{}
+	s.active = map[*Peer]struct{}{}
 	for _, p := range s.Sorted() {
 		s.startPeer(p)
 	}

@@ -104,7 +104,8 @@ func (p *Peer) splitStatus() *status.Split {
 		return nil
 	}
 	if site := p.siteSplit.Load(); site != nil && site.off && !s.Active {
-		s.Off, s.Why = true, "the hub's settings turn it off"
+		s.Off = true
+		s.Why = "the hub's settings turn it off"
 	}
 	s.PacketMode = p.countPacketMode()
 	return s

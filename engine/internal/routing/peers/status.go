@@ -23,7 +23,8 @@ func (p *Peer) status() status.Peer {
 		Name: p.Name, About: p.Lanes[tunnel.ClassMessages].About(), Heard: p.pollHeard(link, p.Tunnel.Usage()),
 	}
 	p.reportLink(&s, link)
-	s.Settings, s.PreviousKey = p.Settings.Status(), link.PreviousKey
+	s.Settings = p.Settings.Status()
+	s.PreviousKey = link.PreviousKey
 	if s.Up {
 		s.Paths = p.Paths()
 	}
@@ -44,7 +45,8 @@ func (p *Peer) Summary(allowed []netip.Prefix) status.PeerSummary {
 	}
 	row.Bill, row.PreviousBill = p.bills.BillsOf(&p.billMeter)
 	row.PreviousKey = s.PreviousKey
-	row.Settings, row.Paths = s.Settings, s.Paths
+	row.Settings = s.Settings
+	row.Paths = s.Paths
 	split := p.splitStatus()
 	if split != nil {
 		row.PacketMode = split.PacketMode
@@ -68,7 +70,8 @@ func addProblems(row *status.PeerSummary, verdicts []status.Verdict) {
 		if v.Answer != status.AnswerNo {
 			continue
 		}
-		row.Warning, row.IsFailing = cmp.Or(row.Warning, v.Text), row.IsFailing || v.IsFailure
+		row.Warning = cmp.Or(row.Warning, v.Text)
+		row.IsFailing = row.IsFailing || v.IsFailure
 		if !slices.Contains(row.Problems, v.Question) {
 			row.Problems = append(row.Problems, v.Question)
 		}
@@ -101,9 +104,11 @@ func (p *Peer) ReportCounters(s *status.Peer, timeout <-chan struct{}) {
 func chargeTopics(s *status.Peer, lanes [tunnel.NumClasses]*lanestatus.Snapshot) {
 	var perPacket [2]float64
 	for d, link := range [...]status.LinkBytes{tunnel.Sent: s.Sent.Link, tunnel.Received: s.Received.Link} {
-		overhead, packets := float64(link.Frames+link.Headers+link.Retransmissions), 0.0
+		overhead := float64(link.Frames + link.Headers + link.Retransmissions)
+		packets := 0.0
 		for _, l := range lanes {
-			overhead, packets = overhead-l.Content[d].Bytes, packets+l.Content[d].LinkPackets
+			overhead = overhead - l.Content[d].Bytes
+			packets = packets + l.Content[d].LinkPackets
 		}
 		perPacket[d] = max(overhead, 0) / max(packets, 1)
 	}
@@ -139,10 +144,17 @@ func reportTraffic(s *status.Peer, lanes [tunnel.NumClasses]*lanestatus.Snapshot
 
 // reportLink adds the state of the connection to s, and the reason if the peer is down.
 func (p *Peer) reportLink(s *status.Peer, link tunnel.PeerStatus) {
-	s.Fingerprint, s.Endpoint, s.Dialed = link.Fingerprint.String(), link.Endpoint, link.Dialed
-	s.Connected, s.Since, s.Attempts, s.NotPreferred = link.Connected, link.Since, link.Attempts, link.NotPreferred
-	s.State, s.NextAttempt = string(link.State), link.NextAttempt
-	s.Loss, s.Rate = link.Path.Loss, 8*uint64(link.Path.Rate)
+	s.Fingerprint = link.Fingerprint.String()
+	s.Endpoint = link.Endpoint
+	s.Dialed = link.Dialed
+	s.Connected = link.Connected
+	s.Since = link.Since
+	s.Attempts = link.Attempts
+	s.NotPreferred = link.NotPreferred
+	s.State = string(link.State)
+	s.NextAttempt = link.NextAttempt
+	s.Loss = link.Path.Loss
+	s.Rate = 8 * uint64(link.Path.Rate)
 	if link.Connected {
 		s.Carrier, s.Remote, s.RTT = link.Carrier.String(), link.Remote.String(), link.RTT
 	}
@@ -205,7 +217,8 @@ func addLane(s *status.Peer, l *lanestatus.Snapshot) {
 
 // setLinkBytes combines what the transport and the lanes have counted in one direction.
 func setLinkBytes(t *status.Traffic, transport tunnel.Volume, lanes lanestatus.FrameBytes) {
-	t.BytesWire, t.CarrierPackets = transport.Bytes, transport.Packets
+	t.BytesWire = transport.Bytes
+	t.CarrierPackets = transport.Packets
 	rest := transport.Bytes
 	take := func(n uint64) uint64 {
 		n = min(n, rest) // Lanes count what they write, which may never be sent during an outage.

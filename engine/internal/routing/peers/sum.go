@@ -24,7 +24,8 @@ func (s *Sum) Add(peers []*Peer) {
 	ctx, cancel := context.WithTimeout(context.Background(), snapshotTimeout)
 	defer cancel()
 	for _, p := range peers {
-		refused, memory := p.Refused.Load(), p.Budget.Status()
+		refused := p.Refused.Load()
+		memory := p.Budget.Status()
 		s.own.Refusals.Source += refused.Source
 		s.own.Refusals.Reach += refused.Reach
 		s.own.Refusals.Rate += refused.Rate

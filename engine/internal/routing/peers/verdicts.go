@@ -45,7 +45,8 @@ func (p *Peer) configureVerdicts(cfg *config.Config, table *config.Peer) {
 		}
 	}
 	e.named, e.passthrough = namedAddresses(cfg)
-	e.adopted, e.adoptedAt = p.Adopted.Servers(), time.Now()
+	e.adopted = p.Adopted.Servers()
+	e.adoptedAt = time.Now()
 	if earlier := p.expectations(); slices.Equal(e.adopted, earlier.adopted) {
 		e.adoptedAt = earlier.adoptedAt
 	}
@@ -84,7 +85,8 @@ func (p *Peer) findRivals(now time.Duration, contested map[logins.Session]*Peer)
 }
 
 func (p *Peer) updateRoundTrip() {
-	rtt, window := p.Tunnel.LatestRTT(), p.expectations().window
+	rtt := p.Tunnel.LatestRTT()
+	window := p.expectations().window
 	p.Attempts.SetRoundTrip(answerTrips * (rtt + window))
 	p.Logins.SetDelays(logins.Delays{Link: answerTrips * rtt, Window: 2 * max(window, p.Split.LongestWindow())})
 }
@@ -108,7 +110,8 @@ func (p *Peer) reachability() verdict.Reachability {
 	e.Lockouts = p.lockouts(e.Bypass)
 	if e.Bypass != nil {
 		own := *e.Bypass
-		own.Lockouts, e.Bypass = e.Lockouts, &own
+		own.Lockouts = e.Lockouts
+		e.Bypass = &own
 	}
 	e.Access = verdict.Access{
 		Peer: p.Name, Role: p.Settings.Role(), IsBroker: p.Attempts.IsBroker, IsBehindPeer: p.isBehindPeer,
@@ -118,7 +121,8 @@ func (p *Peer) reachability() verdict.Reachability {
 	var latest time.Duration
 	for _, l := range p.Lanes {
 		if from, at := l.Queue.LastDrop(); at > latest {
-			e.DroppedFrom, latest = from, at
+			e.DroppedFrom = from
+			latest = at
 		}
 	}
 	return e

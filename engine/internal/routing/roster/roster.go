@@ -63,7 +63,10 @@ func (r *Roster) All() []config.Peer { return slices.Concat(r.cfg.Peers, r.dir.P
 func (r *Roster) Start(t *tunnel.Tunnel, set *peers.Set, editor *routes.Editor, f *hubs.Failover) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.tunnel, r.peers, r.routes, r.failover = t, set, editor, f
+	r.tunnel = t
+	r.peers = set
+	r.routes = editor
+	r.failover = f
 	return r.configure(r.All(), nil)
 }
 

@@ -57,7 +57,8 @@ func (e *Editor) Prune(candidates []netip.Prefix, keep []config.Peer) (all error
 		peer   string
 		prefix netip.Prefix
 	}
-	kept, claimed := map[string]bool{}, map[claim]bool{}
+	kept := map[string]bool{}
+	claimed := map[claim]bool{}
 	for i := range keep {
 		kept[keep[i].Name] = true
 		for _, a := range keep[i].Allowed {

@@ -76,8 +76,10 @@ type trial struct {
 // tryThrough tries each source address in turn, because a peer silently drops packets from those
 // that its allowed setting omits.
 func (t *trial) tryThrough(ctx context.Context, p *peers.Peer) {
-	t.Peer, t.Outcome = p.Name, status.OutcomeNoSource
-	start, connect := p.Clock.Now(), connectFromHost
+	t.Peer = p.Name
+	t.Outcome = status.OutcomeNoSource
+	start := p.Clock.Now()
+	connect := connectFromHost
 	if t.Stack != nil {
 		connect = t.Stack.Connect
 	}
@@ -129,7 +131,8 @@ func (t *trial) sources() (sources []netip.Addr) {
 // tryHere tests the part of the path between this gateway and a server at this end.
 func (t *trial) tryHere(ctx context.Context) {
 	a := t.Server.Addr()
-	at, terminate := t.Router.Locate(a), t.Config.Terminate
+	at := t.Router.Locate(a)
+	terminate := t.Config.Terminate
 	terminated := terminate != nil && slices.ContainsFunc(terminate.Prefixes, func(p config.Prefix) bool { return p.Contains(a) })
 	terminated = terminated || slices.ContainsFunc(t.Peers.All(), func(p *peers.Peer) bool { return p.Adopted.Has(t.Server) })
 	if a.IsLoopback() || !t.HasTUN && !terminated {

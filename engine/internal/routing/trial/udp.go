@@ -43,12 +43,17 @@ func (t *trial) tryUDP(ctx context.Context, timeout time.Duration, source netip.
 	})
 	switch {
 	case err == nil:
-		t.Outcome, t.UDP, t.Took, t.Error = status.OutcomeConnected, true, time.Since(start), ""
+		t.Outcome = status.OutcomeConnected
+		t.UDP = true
+		t.Took = time.Since(start)
+		t.Error = ""
 	case !os.IsTimeout(err), t.Outcome != status.OutcomeRefused: // The outcome for TCP says as much.
 	case p.mayBeIgnored:
-		t.Outcome, t.UDP = status.OutcomeInconclusive, true
+		t.Outcome = status.OutcomeInconclusive
+		t.UDP = true
 	default:
-		t.Outcome, t.UDP = status.OutcomeSilent, true
+		t.Outcome = status.OutcomeSilent
+		t.UDP = true
 	}
 }
 

@@ -10,7 +10,8 @@ const (
 	// TCP keepalives pause while bytes are unacknowledged, and nothing reads from a host after its end of
 	// file. In both states the host is checked at CheckInterval instead. It counts as dead after
 	// DeadHostTime of retransmissions without any segment from it.
-	CheckInterval, DeadHostTime = 15 * time.Second, 45 * time.Second
+	CheckInterval = 15 * time.Second
+	DeadHostTime  = 45 * time.Second
 	// SilenceLimit ends those retransmissions earlier if the host was already silent before them. Otherwise bytes
 	// for a host that has missed some keepalives would restart the wait.
 	SilenceLimit = time.Minute
@@ -54,7 +55,8 @@ type host struct {
 }
 
 func (h *host) give(now time.Duration, bytes int) {
-	h.delivery, h.givenAt = writing, now
+	h.delivery = writing
+	h.givenAt = now
 	h.given += int64(bytes)
 	h.checkBy(now + CheckInterval)
 }
@@ -62,7 +64,8 @@ func (h *host) give(now time.Duration, bytes int) {
 func (h *host) checkBy(at time.Duration) { h.checkAt = min(h.checkAt, at) }
 
 func (h *host) record(now time.Duration, s HostState) {
-	h.HostState, h.checkAt = s, stream.Never
+	h.HostState = s
+	h.checkAt = stream.Never
 	if s.Unacknowledged > 0 || h.delivery == writing {
 		h.checkBy(now + CheckInterval)
 	}
@@ -102,7 +105,8 @@ type stall struct {
 // lasted takes a reading, and returns how long the counter has had that value.
 func (s *stall) lasted(now time.Duration, count int64) time.Duration {
 	if s.since == 0 || count != s.count {
-		s.count, s.since = count, now
+		s.count = count
+		s.since = now
 	}
 	return now - s.since
 }

@@ -57,7 +57,10 @@ func matchName(f *Filter, name []byte) bool {
 
 // appendUnescaped appends the decoded value of a header (STOMP 1.2, "Value Encoding"). It keeps an undefined escape.
 func appendUnescaped(dst, value []byte) []byte {
-	const escapes, meanings = `rnc\`, "\r\n:\\"
+	const (
+		escapes  = `rnc\`
+		meanings = "\r\n:\\"
+	)
 	for i := 0; i < len(value); i++ {
 		c := value[i]
 		if c == '\\' && i+1 < len(value) {

@@ -87,7 +87,8 @@ func parseFilter(text string) (Filter, error) {
 		return Filter{}, errors.New(`expected a topic or a filter, such as "alarm/#"`)
 	}
 	at := strings.LastIndexByte(text, '/') + 1
-	prefix, name := text[:at], text[at:]
+	prefix := text[:at]
+	name := text[at:]
 	if prefix == "" {
 		return parseDotted(prefix, name)
 	}
@@ -164,15 +165,18 @@ func (f *Filter) matchLevels(topic []byte) bool {
 		return name
 	}
 	const none = -1
-	retryLevel, retryAt := none, 0
+	retryLevel := none
+	retryAt := 0
 	for i, at := 0, 0; ; {
-		hasLevel, hasName := i < len(f.levels), at <= len(topic)
+		hasLevel := i < len(f.levels)
+		hasName := at <= len(topic)
 		switch {
 		case !hasLevel && !hasName, hasLevel && hasName && f.levels[i] == ">":
 			return true
 		case hasLevel && f.levels[i] == "#":
 			i++
-			retryLevel, retryAt = i, at
+			retryLevel = i
+			retryAt = at
 		case hasLevel && hasName && matchLevel(f.levels[i], levelAt(at)):
 			i++
 			at += len(levelAt(at)) + 1
@@ -180,7 +184,8 @@ func (f *Filter) matchLevels(topic []byte) bool {
 			return false
 		default:
 			retryAt += len(levelAt(retryAt)) + 1
-			i, at = retryLevel, retryAt
+			i = retryLevel
+			at = retryAt
 		}
 	}
 }
@@ -192,12 +197,14 @@ func matchLevel(level string, name []byte) bool {
 // matchGlob reports whether a topic fits a pattern in which "*" stands for any bytes, and "?" for one.
 func matchGlob(pattern string, topic []byte) bool {
 	const none = -1
-	retryPattern, retryAt := none, 0
+	retryPattern := none
+	retryAt := 0
 	for i, at := 0, 0; i < len(pattern) || at < len(topic); {
 		switch {
 		case i < len(pattern) && pattern[i] == '*':
 			i++
-			retryPattern, retryAt = i, at
+			retryPattern = i
+			retryAt = at
 		case i < len(pattern) && at < len(topic) && (pattern[i] == '?' || pattern[i] == topic[at]):
 			i++
 			at++
@@ -205,7 +212,8 @@ func matchGlob(pattern string, topic []byte) bool {
 			return false
 		default:
 			retryAt++
-			i, at = retryPattern, retryAt
+			i = retryPattern
+			at = retryAt
 		}
 	}
 	return true

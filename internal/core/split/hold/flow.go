@@ -102,7 +102,8 @@ func (f *Flow) Received(now time.Duration, b []byte, mqtt *keepalive.Conn) {
 // delivered. Of several messages, the most pressing one decides. The last unsent of the host's earlier
 // bytes are still waiting for a frame.
 func (f *Flow) Delivery(now time.Duration, b []byte, unsent int, mqtt *keepalive.Conn) stream.Delivery {
-	p, all := f.policy, stream.Delivery{Wait: stream.Never}
+	p := f.policy
+	all := stream.Delivery{Wait: stream.Never}
 	f.silence.wrote(b)
 	f.socket.sent(b)
 	f.spans = f.scanner.ScanInner(p.registry, &f.key, b, f.spans[:0])
@@ -113,7 +114,8 @@ func (f *Flow) Delivery(now time.Duration, b []byte, unsent int, mqtt *keepalive
 		if i == 0 && span.At > unsent {
 			all.Wait = p.settings.Burst
 		}
-		all.Wait, all.Kind = min(all.Wait, d.Wait), max(all.Kind, d.Kind)
+		all.Wait = min(all.Wait, d.Wait)
+		all.Kind = max(all.Kind, d.Kind)
 		b = b[span.Len:]
 	}
 	all.Wait = min(all.Wait, max(f.silence.maxWait(now, f.roundTrip), p.settings.Burst))

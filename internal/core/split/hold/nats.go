@@ -130,7 +130,9 @@ func replySubject(b []byte) []byte {
 	if n == 0 {
 		return nil
 	}
-	verb, position, sizes := words[0], 2, 1
+	verb := words[0]
+	position := 2
+	sizes := 1
 	if last := verb[len(verb)-1]; last == 'G' || last == 'g' {
 		position++
 	}

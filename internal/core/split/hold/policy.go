@@ -144,7 +144,10 @@ func (p *Policy) qos(span *parsers.Span, first byte) uint8 {
 }
 
 // These select the QoS and the mark of a duplicate in the first byte of an MQTT PUBLISH (MQTT 5.0 section 3.3.1).
-const maskQoS, flagDup = 0x06, 0x08
+const (
+	maskQoS = 0x06
+	flagDup = 0x08
+)
 
 // IsMQTTPort reports whether MQTT brokers usually listen on a port, with or without TLS or WebSocket, or whether its
 // binding allows for one.

@@ -137,7 +137,8 @@ func (s *source) followHeld(m sample) {
 
 // followPrompt judges the message that follows one of a trial.
 func (s *source) followPrompt(m sample) {
-	t, gap := &s.trial, m.at-s.last.at
+	t := &s.trial
+	gap := m.at - s.last.at
 	hasBacklog := t.left == trialLength && m.blocked && gap < t.gap/2
 	t.offbeat = t.offbeat || (gap-t.gap).Abs() > t.gap/4
 	t.left--
@@ -153,13 +154,16 @@ func (s *source) followPrompt(m sample) {
 
 // clear drops the suspicion, and raises no new one until the given time.
 func (s *source) clear(until time.Duration) {
-	s.clearedUntil, s.trial, s.suspected = until, trial{}, s.proven
+	s.clearedUntil = until
+	s.trial = trial{}
+	s.suspected = s.proven
 }
 
 // hashPayload hashes the body of a span whose bytes are b. It leaves out the header, because a repeat
 // has a new identifier or reply subject.
 func hashPayload(span *parsers.Span, b []byte) uint64 {
-	body, mask := b[span.Body:], span.Holes[0]
+	body := b[span.Body:]
+	mask := span.Holes[0]
 	if span.NumHoles == 0 || mask.Kind != parsers.HoleMask {
 		return xxhash.Sum64(body)
 	}

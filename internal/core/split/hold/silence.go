@@ -16,7 +16,8 @@ const (
 	// the answer. coreMQTT allows 5 s, which leaves time to repair a loss.
 	maxPingWait = 2750 * time.Millisecond
 	// repairTime plus repairRoundTrips round trips is the part of a timeout that is reserved for repairing losses.
-	repairTime, repairRoundTrips = 2 * time.Second, 4
+	repairTime       = 2 * time.Second
+	repairRoundTrips = 4
 )
 
 // A silence measures how long the other host has heard nothing from a flow. It limits the flow's waits, so that
@@ -38,7 +39,8 @@ func (s *silence) wrote(b []byte) {
 // counts, because later segments of the stream carry nothing for the other host.
 func (s *silence) sent(at time.Duration) {
 	if s.isHolding && at != stream.Never {
-		s.since, s.isHolding = at, false
+		s.since = at
+		s.isHolding = false
 	}
 }
 
@@ -54,7 +56,8 @@ func (s *silence) beat(now time.Duration) time.Duration {
 
 // maxWait returns how long any of the flow's bytes may wait. It can be negative or Never.
 func (s *silence) maxWait(now, roundTrip time.Duration) time.Duration {
-	limit, lasted := s.handshake.Limit(), now-s.since
+	limit := s.handshake.Limit()
+	lasted := now - s.since
 	if limit.Timeout == 0 {
 		return stream.Never
 	}

@@ -62,7 +62,8 @@ func (s *slots) sent(at time.Duration) {
 
 // follow takes the number of messages in flight. Replies come in order, so a fall answers the oldest one.
 func (s *slots) follow(now time.Duration, inFlight int) {
-	oldest, isAnswered := min(s.inFlight, s.count)-1, inFlight < s.inFlight
+	oldest := min(s.inFlight, s.count) - 1
+	isAnswered := inFlight < s.inFlight
 	s.inFlight = inFlight
 	if !isAnswered || oldest < 0 || s.messages[oldest].sentAt == stream.Never {
 		return

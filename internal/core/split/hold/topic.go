@@ -81,11 +81,16 @@ func (p *Policy) hasKnownTopic(span *parsers.Span, b []byte) bool {
 // namesOneTopic reports whether Kafka's Produce request has a single topic, and its name instead of an ID. The span's body
 // begins after the first topic, which follows the number of topics and its own length.
 func namesOneTopic(span *parsers.Span, b []byte) bool {
-	const versionAt, firstCompactVersion, firstIDVersion = 6, 9, 13
+	const (
+		versionAt           = 6
+		firstCompactVersion = 9
+		firstIDVersion      = 13
+	)
 	if span.At > 0 { // The request's start is gone.
 		return false
 	}
-	version, before := binary.BigEndian.Uint16(b[versionAt:]), b[:span.Body-len(span.Event)]
+	version := binary.BigEndian.Uint16(b[versionAt:])
+	before := b[:span.Body-len(span.Event)]
 	var buf [8]byte
 	switch {
 	case version >= firstIDVersion:

@@ -68,7 +68,8 @@ func property(metadata []byte, name string) string {
 		if len(metadata) < nameEnd+valueLengthSize {
 			return ""
 		}
-		size, rest := binary.BigEndian.Uint32(metadata[nameEnd:]), metadata[nameEnd+valueLengthSize:]
+		size := binary.BigEndian.Uint32(metadata[nameEnd:])
+		rest := metadata[nameEnd+valueLengthSize:]
 		if uint64(size) > uint64(len(rest)) {
 			return ""
 		}

@@ -37,16 +37,19 @@ func (f *framer) advance(b []byte) (n int, ok bool) {
 		if err == mqttvarint.ErrTooLong {
 			return n, false
 		}
-		f.remaining, f.inBody = length, err == nil
+		f.remaining = length
+		f.inBody = err == nil
 	}
 	if f.keep && len(f.kept)+n+f.remaining > maxHandshake {
 		return n, false
 	}
 	if f.inBody {
 		body := min(f.remaining, len(b)-n)
-		n, f.remaining = n+body, f.remaining-body
+		n = n + body
+		f.remaining = f.remaining - body
 		if f.remaining == 0 {
-			f.headerLen, f.inBody = 0, false
+			f.headerLen = 0
+			f.inBody = false
 		}
 	}
 	if f.keep {
@@ -57,6 +60,8 @@ func (f *framer) advance(b []byte) (n int, ok bool) {
 
 // take returns the packet that was kept, and stops keeping.
 func (f *framer) take() (packet []byte) {
-	packet, f.kept, f.keep = f.kept, nil, false
+	packet = f.kept
+	f.kept = nil
+	f.keep = false
 	return packet
 }

@@ -28,7 +28,8 @@ const (
 	// pingSlack is how late a punctual client may ping. Many check their keepalive once a second.
 	pingSlack = 1500 * time.Millisecond
 	// longPingSlack applies instead to a keepalive above shortKeepalive, which Paho's Go client checks only every 5 s.
-	longPingSlack, shortKeepalive = 5500 * time.Millisecond, 10 * time.Second
+	longPingSlack  = 5500 * time.Millisecond
+	shortKeepalive = 10 * time.Second
 
 	// stallTime is how long a broker may leave a ping unanswered before the client's pings go
 	// unanswered too. Its gateway then sends hintStalled, and 0 once it has heard the broker again.
@@ -81,7 +82,8 @@ func (c *Conn) Hint(holds bool) (hint uint16, due time.Duration) {
 		due = c.updatePace()
 	}
 	if c.silent != c.wasSilent {
-		c.wasSilent, due = c.silent, 0
+		c.wasSilent = c.silent
+		due = 0
 	}
 	if c.silent {
 		return hintSilent, due
@@ -150,7 +152,8 @@ func (c *Conn) SetHint(hint uint16) {
 	case hint == hintSilent:
 		c.silent = true
 	default:
-		c.silent, c.pace = false, time.Duration(hint)*paceUnit
+		c.silent = false
+		c.pace = time.Duration(hint) * paceUnit
 	}
 }
 

@@ -29,18 +29,22 @@ type Traffic struct {
 // which the peer has acknowledged acked.
 func (t *Traffic) Sent(now, wait time.Duration, end, acked int64) {
 	if acked >= t.sentEnd {
-		t.sentAt, t.wait = now, 0
+		t.sentAt = now
+		t.wait = 0
 	}
-	t.sentEnd, t.wait = end, max(t.wait, wait)
+	t.sentEnd = end
+	t.wait = max(t.wait, wait)
 }
 
 // Arrived records that bytes have come from the peer, after the CONNACK.
 func (t *Traffic) Arrived(now time.Duration) {
 	switch gap := now - t.arrivedAt; {
 	case t.arrivedAt == 0, gap > maxGap:
-		t.arrivedAt, t.gap = now, 0
+		t.arrivedAt = now
+		t.gap = 0
 	case gap >= minGap:
-		t.arrivedAt, t.gap = now, gap
+		t.arrivedAt = now
+		t.gap = gap
 	}
 }
 

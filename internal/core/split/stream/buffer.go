@@ -20,7 +20,8 @@ func (b *buffer) small() bool { return cap(b.array) <= maxIdleBuffer }
 
 func (b *buffer) write(p []byte) {
 	if n := b.len(); len(b.array)+len(p) > cap(b.array) && b.start >= n/4 {
-		b.array, b.start = b.array[:copy(b.array, b.bytes())], 0
+		b.array = b.array[:copy(b.array, b.bytes())]
+		b.start = 0
 	}
 	b.array = append(b.array, p...)
 }
@@ -31,7 +32,8 @@ func (b *buffer) discard(n int) {
 	if b.len() > 0 {
 		return
 	}
-	b.array, b.start = b.array[:0], 0
+	b.array = b.array[:0]
+	b.start = 0
 	if !b.small() {
 		b.array = nil
 	}

@@ -35,7 +35,9 @@ func (p *burstPredictor) wrote(now, burst time.Duration, s *Stream, size int) {
 		p.newest.wasLast = !p.isFirst && now-p.newestAt >= burst
 		p.replies.verify(p.newest.wasLast)
 	}
-	p.newest, p.newestAt, p.isFirst = s, now, s.out.written == int64(size)
+	p.newest = s
+	p.newestAt = now
+	p.isFirst = s.out.written == int64(size)
 	p.endAt = now
 	isLast, isKnown := p.replies.wrote()
 	if isKnown && !p.isFirst {
@@ -58,7 +60,10 @@ func (p *burstPredictor) deadline() time.Duration {
 }
 
 // clear records that the earlier writes have been sent.
-func (p *burstPredictor) clear() { p.pending, p.ending = false, false }
+func (p *burstPredictor) clear() {
+	p.pending = false
+	p.ending = false
+}
 
 // A replyCounter predicts that a burst has one write for each data segment in the peer's latest frame.
 type replyCounter struct {

@@ -55,7 +55,8 @@ func (s *Stream) AnnounceTLS() { s.tls.announced = true }
 // SetClientTLS sends the description of the client's handshake. It does nothing unless AnnounceTLS was called.
 func (s *Stream) SetClientTLS(now time.Duration, c ClientTLS, d Delivery) {
 	if s.tls.announced && !s.detached {
-		s.tls.value, s.tls.owed = &c, true
+		s.tls.value = &c
+		s.tls.owed = true
 		s.tls.replyAt = max(s.in.next, 1)
 		s.session.submit(now, s, 0, d)
 	}

@@ -31,7 +31,10 @@ func (s *Stream) Consume(now time.Duration, n int) {
 // tuneWindow doubles the receive window if half of it was used up in less than two round trips, and halves it if that
 // took much longer. It halves the window only if at most half of it is outstanding, so that no credit is revoked.
 func (s *Stream) tuneWindow(now time.Duration) {
-	const minInterval, shrinkFactor = 100 * time.Millisecond, 32
+	const (
+		minInterval  = 100 * time.Millisecond
+		shrinkFactor = 32
+	)
 	h := &s.in
 	if h.tunedAt == h.limit {
 		return // The new limit has not been sent yet.
@@ -45,7 +48,9 @@ func (s *Stream) tuneWindow(now time.Duration) {
 		h.window /= 2
 		s.shrink(h.window)
 	}
-	h.exhausted, h.tunedAt, h.tunedFrom = now, h.limit, h.consumed
+	h.exhausted = now
+	h.tunedAt = h.limit
+	h.tunedFrom = h.consumed
 }
 
 func (s *Stream) grow(n int64) bool {

@@ -43,13 +43,15 @@ func (s *Stream) Post(now time.Duration, message []byte, d Delivery) {
 	}
 	e := &s.exchange
 	e.sent++
-	e.own, e.state = message, postOwed
+	e.own = message
+	e.state = postOwed
 	s.session.submit(now, s, len(message), d)
 }
 
 // Take returns the peer's message, once. The caller owns it.
 func (s *Stream) Take() (message []byte, ok bool) {
-	message, s.exchange.peer = s.exchange.peer, nil
+	message = s.exchange.peer
+	s.exchange.peer = nil
 	return message, message != nil
 }
 
@@ -97,7 +99,9 @@ func (s *Stream) receivePost(g *Segment) bool {
 		return false
 	}
 	e.received++
-	e.own, e.state, e.peer = nil, postDone, slices.Clone(g.payload)
+	e.own = nil
+	e.state = postDone
+	e.peer = slices.Clone(g.payload)
 	s.notify()
 	return true
 }
@@ -105,7 +109,8 @@ func (s *Stream) receivePost(g *Segment) bool {
 // acknowledged is called when the peer has acknowledged the stream's last frame.
 func (e *exchange) acknowledged() {
 	if e.state == postInFlight {
-		e.own, e.state = nil, postDone
+		e.own = nil
+		e.state = postDone
 	}
 }
 

@@ -15,7 +15,9 @@ func (s *Stream) SetHint(hint uint16) {
 	if hint == s.hint.own || s.detached || !s.session.extended {
 		return
 	}
-	s.hint.own, s.hint.used, s.hint.owed = hint, true, true
+	s.hint.own = hint
+	s.hint.used = true
+	s.hint.owed = true
 	s.session.enqueue(s)
 }
 

@@ -4,7 +4,8 @@ package stream
 // The order also holds if both are resent in a new epoch. The two streams may still share a frame.
 func (s *Stream) Follow(leader *Stream) {
 	if !s.detached {
-		s.leader, s.leaderEnd = leader, leader.out.end()
+		s.leader = leader
+		s.leaderEnd = leader.out.end()
 		s.skipFinishedLeaders()
 	}
 }
@@ -13,7 +14,8 @@ func (s *Stream) Follow(leader *Stream) {
 // its bytes were still waiting for that earlier stream.
 func (s *Stream) skipFinishedLeaders() {
 	for s.leader != nil && (s.leader.detached || s.leader.out.acked >= s.leaderEnd) {
-		s.leader, s.leaderEnd = s.leader.leader, s.leader.leaderEnd
+		s.leaderEnd = s.leader.leaderEnd
+		s.leader = s.leader.leader
 	}
 }
 

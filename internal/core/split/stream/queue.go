@@ -21,7 +21,8 @@ func (q *queue) first() *Stream {
 // push moves l to the back of q.
 func (q *queue) push(l *link) {
 	l.remove()
-	l.queue, l.prev = q, q.back
+	l.queue = q
+	l.prev = q.back
 	if q.back != nil {
 		q.back.next = l
 	} else {
@@ -46,5 +47,7 @@ func (l *link) remove() {
 	} else {
 		q.back = l.prev
 	}
-	l.queue, l.prev, l.next = nil, nil, nil
+	l.queue = nil
+	l.prev = nil
+	l.next = nil
 }

@@ -85,14 +85,16 @@ func (g *Segment) Parse(packet []byte) bool {
 		if h.TTL() != 0 || h.TransportProtocol() != header.TCPProtocolNumber || h.More() || h.FragmentOffset() != 0 {
 			return false
 		}
-		src, dst = netip.AddrFrom4([4]byte(h.SourceAddressSlice())), netip.AddrFrom4([4]byte(h.DestinationAddressSlice()))
+		src = netip.AddrFrom4([4]byte(h.SourceAddressSlice()))
+		dst = netip.AddrFrom4([4]byte(h.DestinationAddressSlice()))
 		tcp = packet[header.IPv4MinimumSize:]
 	case n >= header.IPv6MinimumSize+header.TCPMinimumSize && packet[0]>>4 == header.IPv6Version:
 		h := header.IPv6(packet)
 		if packet[hopLimit6] != 0 || h.NextHeader() != uint8(header.TCPProtocolNumber) {
 			return false
 		}
-		src, dst = netip.AddrFrom16([16]byte(h.SourceAddressSlice())), netip.AddrFrom16([16]byte(h.DestinationAddressSlice()))
+		src = netip.AddrFrom16([16]byte(h.SourceAddressSlice()))
+		dst = netip.AddrFrom16([16]byte(h.DestinationAddressSlice()))
 		tcp = packet[header.IPv6MinimumSize:]
 	default:
 		return false
@@ -112,7 +114,8 @@ func (g *Segment) Parse(packet []byte) bool {
 // that is what the codec predicts.
 func appendSegment(dst []byte, g *Segment) []byte {
 	from, to := g.Key.Local.Addr(), g.Key.Remote.Addr()
-	length, start := header.TCPMinimumSize+len(g.payload), len(dst)
+	length := header.TCPMinimumSize + len(g.payload)
+	start := len(dst)
 	var src, dest tcpip.Address
 	if from.Is4() {
 		src, dest = tcpip.AddrFrom4(from.As4()), tcpip.AddrFrom4(to.As4())
@@ -142,7 +145,10 @@ func appendSegment(dst []byte, g *Segment) []byte {
 
 // The initial sequence number of an opened stream is its serial number times isnFactor, modulo
 // 2^32. That keeps consecutive streams between the same ports far apart in sequence space.
-const isnFactor, isnInverse uint32 = 0x9e3779b1, 0x0e8b2f51
+const (
+	isnFactor  uint32 = 0x9e3779b1
+	isnInverse uint32 = 0x0e8b2f51
+)
 
 // unwrap returns the position nearest to near whose low 32 bits are n.
 func unwrap(n uint32, near int64) int64 { return near + int64(int32(n-uint32(near))) }

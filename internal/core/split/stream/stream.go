@@ -203,7 +203,9 @@ func (s *Stream) HastenClose(now time.Duration, d Delivery) {
 
 // Reset discards what has been received, and resets the peer's end after all written bytes.
 func (s *Stream) Reset(now time.Duration, d Delivery) {
-	s.in.data, s.in.rst, s.in.owed = buffer{}, true, false
+	s.in.data = buffer{}
+	s.in.rst = true
+	s.in.owed = false
 	s.ResetWrite(now, d)
 }
 
@@ -236,7 +238,9 @@ func (s *Stream) Close(now time.Duration, d Delivery) {
 	if !s.out.fin || s.in.data.len() > 0 {
 		s.Reset(now, d)
 	}
-	s.closed, s.in.data, s.Notify = true, buffer{}, nil
+	s.closed = true
+	s.in.data = buffer{}
+	s.Notify = nil
 	s.settle()
 }
 
@@ -301,17 +305,20 @@ func (s *Stream) nextSegment(size int) Segment {
 	}
 	g := Segment{Key: s.key, flags: flagACK, seq: s.isn + uint32(out.next), ack: s.peerISN + uint32(in.next)}
 	if out.next > 0 && s.owesHint() {
-		g.flags, g.credit = flagACK|flagURG, s.hint.own
+		g.flags = flagACK | flagURG
+		g.credit = s.hint.own
 		s.hint.owed = false
 		return g
 	}
 	if in.owed {
-		in.limit, in.owed = max(in.limit, (in.consumed+in.window)/creditUnit*creditUnit), false
+		in.limit = max(in.limit, (in.consumed+in.window)/creditUnit*creditUnit)
+		in.owed = false
 	}
 	g.credit = uint16(in.limit / creditUnit)
 	switch {
 	case out.next == 0 && s.opener:
-		g.flags, g.ack = flagSYN, 0
+		g.flags = flagSYN
+		g.ack = 0
 		if s.tls.announced {
 			g.flags |= flagECE
 		}
@@ -320,7 +327,8 @@ func (s *Stream) nextSegment(size int) Segment {
 		}
 		out.next++
 	case out.next == 0 && out.refusal:
-		g.flags, g.credit = flagsRefusal, uint16(s.outcome)
+		g.flags = flagsRefusal
+		g.credit = uint16(s.outcome)
 		out.next++
 	case out.next == 0:
 		g.flags |= flagSYN
@@ -349,7 +357,8 @@ func (s *Stream) acknowledge(position int64) {
 	if position <= h.acked {
 		return
 	}
-	h.acked, h.next = position, max(h.next, position)
+	h.acked = position
+	h.next = max(h.next, position)
 	h.data.discard(int(min(position-1, h.written) - h.released()))
 	if h.data.len() == 0 && h.capacity > minSendBuffer {
 		s.shrink(h.capacity - minSendBuffer)
@@ -407,13 +416,15 @@ func (s *Stream) receive(g *Segment) bool {
 			s.outcome = NoRoom
 		}
 		s.noteRejection()
-		in.rst, in.isAbandoned = true, in.next == 1 && s.exchange.state == postDone
+		in.rst = true
+		in.isAbandoned = in.next == 1 && s.exchange.state == postDone
 		s.detach()
 	case g.flags&flagSYN != 0:
 		in.next++
 	case g.flags&flagFIN != 0 && !in.fin:
 		s.noteRejection()
-		in.fin, in.owed = true, false
+		in.fin = true
+		in.owed = false
 		in.next++
 	}
 	s.notify()
@@ -446,7 +457,9 @@ func (s *Stream) detach() {
 	if s.detached {
 		return
 	}
-	s.detached, s.out.data, s.exchange.own = true, buffer{}, nil
+	s.detached = true
+	s.out.data = buffer{}
+	s.exchange.own = nil
 	s.skipFinishedLeaders() // Followers inherit the leader, so this bounds the chain of detached streams that they keep.
 	s.waiting.remove()
 	s.inFlight.remove()

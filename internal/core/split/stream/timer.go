@@ -39,7 +39,8 @@ const (
 	minReveal = 10 * time.Second
 	// Without a heartbeat, frequent frames of one-way bytes ask for an acknowledgement after minUnasked, so that an
 	// outage is noticed. If unaskedReveals times their reveal time is longer, that limit applies instead.
-	minUnasked, unaskedReveals = time.Minute, 3
+	minUnasked     = time.Minute
+	unaskedReveals = 3
 	// answerTime is how soon a host must answer for its bytes to carry the acknowledgement. A lane waits that long by default.
 	answerTime = 500 * time.Millisecond
 	// gapWeight is the inverse of the weight of a new sample in the mean gap between frames.
@@ -123,7 +124,8 @@ func (t *frameTimer) reset() {
 func (t *frameTimer) resume(now time.Duration, resends bool) {
 	flushes := t.flushes || t.flushFrame != 0
 	t.reset()
-	t.heardAt, t.sentAt = now, now
+	t.heardAt = now
+	t.sentAt = now
 	if resends {
 		t.add(now, 0, Delivery{Kind: Reply})
 	}
@@ -133,7 +135,9 @@ func (t *frameTimer) resume(now time.Duration, resends bool) {
 }
 
 func (t *frameTimer) add(now time.Duration, size int, d Delivery) {
-	t.due, t.kind, t.bytes = min(t.due, now+d.Wait), max(t.kind, d.Kind), t.bytes+size
+	t.due = min(t.due, now+d.Wait)
+	t.kind = max(t.kind, d.Kind)
+	t.bytes = t.bytes + size
 	if d.Kind == OneWay {
 		t.longest = max(t.longest, d.Wait)
 	}
@@ -164,7 +168,8 @@ func (t *frameTimer) flush(now time.Duration) {
 
 // answer makes a frame due because the peer has flushed.
 func (t *frameTimer) answer(now time.Duration) {
-	t.answers, t.owesBytes = true, true
+	t.answers = true
+	t.owesBytes = true
 	t.add(now, 0, Delivery{Kind: Reply})
 }
 
@@ -183,7 +188,9 @@ func (t *frameTimer) probeAt() time.Duration {
 
 // took records that a segment with the given number of payload bytes has been added to the frame.
 func (t *frameTimer) took(payload int) {
-	t.filled, t.payload, t.bytes = true, t.payload+payload, max(t.bytes-payload, 0)
+	t.filled = true
+	t.payload = t.payload + payload
+	t.bytes = max(t.bytes-payload, 0)
 	t.owesBytes = t.owesBytes && payload == 0
 }
 
@@ -192,7 +199,9 @@ func (t *frameTimer) took(payload int) {
 func (t *frameTimer) heartbeat(now time.Duration, frame uint64) (flags header.TCPFlags, ok bool) {
 	switch {
 	case t.flushes:
-		t.flushes, t.flushFrame, flags = false, frame, flagPSH
+		t.flushes = false
+		t.flushFrame = frame
+		flags = flagPSH
 	case t.filled:
 		return 0, false
 	case !t.answers && now < t.probeAt():
@@ -205,8 +214,12 @@ func (t *frameTimer) heartbeat(now time.Duration, frame uint64) (flags header.TC
 
 // clear records that nothing waits.
 func (t *frameTimer) clear() {
-	t.due, t.kind, t.longest, t.bytes = Never, 0, 0, 0
-	t.answers, t.owesBytes = false, false
+	t.due = Never
+	t.kind = 0
+	t.longest = 0
+	t.bytes = 0
+	t.answers = false
+	t.owesBytes = false
 }
 
 // flushed ends a frame, and reports whether it asks for an acknowledgement.
@@ -215,7 +228,8 @@ func (t *frameTimer) flushed(now time.Duration, frame uint64, size int, answers,
 		return false
 	}
 	if t.payload > 0 {
-		t.content, t.coded = t.content/2+int64(t.payload), t.coded/2+int64(size)
+		t.content = t.content/2 + int64(t.payload)
+		t.coded = t.coded/2 + int64(size)
 	}
 	reveal := revealTime(t.longest)
 	if gap := min(now-t.sentAt, 2*reveal); t.meanGap == Never {
@@ -231,13 +245,18 @@ func (t *frameTimer) flushed(now time.Duration, frame uint64, size int, answers,
 	asks = t.kind.Asks(answers, lossWouldLinger || probes)
 	switch {
 	case asks:
-		t.askedAt, t.revealAt = now, Never
+		t.askedAt = now
+		t.revealAt = Never
 	case answers:
 		t.revealAt = Never
 	case mayBeLost:
-		t.unconfirmed, t.revealAt = frame, now+reveal
+		t.unconfirmed = frame
+		t.revealAt = now + reveal
 	}
-	t.filled, t.payload, t.sentAt, t.wasAnswered = false, 0, now, false
+	t.filled = false
+	t.payload = 0
+	t.sentAt = now
+	t.wasAnswered = false
 	if idle && !t.flushes {
 		t.clear()
 	}

@@ -110,7 +110,9 @@ func (l *Lab) loginWithoutTLS() {
 	defer c.Close()
 	l.OrFatal(c.SetDeadline(time.Now().Add(lab.HangGuard)))
 	connect := packets.NewControlPacket(packets.Connect).(*packets.ConnectPacket)
-	connect.ProtocolName, connect.ProtocolVersion, connect.ClientIdentifier = "MQTT", 4, newcomer
+	connect.ProtocolName = "MQTT"
+	connect.ProtocolVersion = 4
+	connect.ClientIdentifier = newcomer
 	l.OrFatal(connect.Write(c))
 	_, _ = io.Copy(io.Discard, c) // The broker may end it with a reset.
 }
@@ -150,7 +152,8 @@ func (l *Lab) tlsFlags() string {
 	case l.Cloud == nil:
 		return l.trust(l.CA)
 	}
-	path, id := filepath.Join(l.Dir, "site-ca.crt"), l.identities[sites.ClientID(0)]
+	path := filepath.Join(l.Dir, "site-ca.crt")
+	id := l.identities[sites.ClientID(0)]
 	l.Plant.Sh("cp /etc/sheaf/tls-ca.crt " + path)
 	return " --insecure --cafile " + path + " --cert " + id.Certificate + " --key " + id.Key
 }

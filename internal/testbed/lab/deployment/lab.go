@@ -134,7 +134,8 @@ func (l *Lab) Enrol() {
 	case ClientsMapped:
 		lan += " --map " + l.pick("10.128.0.0/16", "fd00:128::/48")
 	}
-	invite, join := lan, ""
+	invite := lan
+	join := ""
 	for _, id := range l.identities {
 		invite += id.inviteFlags()
 	}
@@ -226,7 +227,10 @@ func (l *Lab) connect(a userhost.BrokerAccess, id string) *lab.MQTTClient {
 // Measure returns the link's bytes while five devices connect and exchange 150 messages, one at a time.
 // Every message must arrive.
 func (l *Lab) Measure(r Route) int {
-	const rounds, interval = 30, 100 * time.Millisecond
+	const (
+		rounds   = 30
+		interval = 100 * time.Millisecond
+	)
 	load := sites.LoadNamed("5x10s")
 	application := l.connect(r.Application, "application")
 	application.SubscribeTo("site/#")
@@ -244,7 +248,9 @@ func (l *Lab) Measure(r Route) int {
 			topic, body := sources[i]()
 			from, to := device, application
 			if l.setup.Traffic == GetsCommands {
-				from, to, topic = application, device, sites.CommandTopic(i)
+				from = application
+				to = device
+				topic = sites.CommandTopic(i)
 			}
 			from.Send(topic, 1, string(body))
 			to.Want(string(body))

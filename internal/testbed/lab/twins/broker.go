@@ -25,8 +25,10 @@ var (
 
 const (
 	// A device's client ID follows readingTopic and willTopic.
-	readingTopic, willTopic, commandTopic = "readings/", "wills/", "commands"
-	commandInterval                       = 2 * time.Second
+	readingTopic    = "readings/"
+	willTopic       = "wills/"
+	commandTopic    = "commands"
+	commandInterval = 2 * time.Second
 )
 
 // A Broker is mosquitto with an application beside it, which records the devices' messages and sends them commands.

@@ -91,7 +91,8 @@ func reading(i int) string {
 
 // startPaho runs Paho for Go, which takes commands, and publishes while it is connected.
 func (d *device) startPaho(qos byte, cleanSession bool) {
-	readings, commands := d.addReadings(qos), d.addCommands()
+	readings := d.addReadings(qos)
+	commands := d.addCommands()
 	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := d.node.Dial(d.address)(ctx, network, address)
 		if err != nil {
@@ -104,7 +105,8 @@ func (d *device) startPaho(qos byte, cleanSession bool) {
 	o.SetAutoReconnect(true).SetMaxReconnectInterval(4 * time.Second).SetConnectRetry(true).SetConnectRetryInterval(time.Second)
 	o.SetDefaultPublishHandler(func(_ mqtt.Client, m mqtt.Message) { commands.arrived.add(numberOf(string(m.Payload()))) })
 	o.SetOnConnectHandler(func(c mqtt.Client) { c.Subscribe(commandTopic, 1, nil) })
-	c, t := mqtt.NewClient(o), d.node.Lab.T
+	c := mqtt.NewClient(o)
+	t := d.node.Lab.T
 	c.Connect()
 	t.Cleanup(func() { c.Disconnect(0) })
 	repeat(t, readingInterval, func(i int) {
@@ -165,7 +167,8 @@ func (l *Lab) WakeMeters() {
 	l.T.Helper()
 	var meters sync.WaitGroup
 	for _, s := range l.sites() {
-		d, began := l.newDevice(s, "meter", meterAddress), time.Now()
+		d := l.newDevice(s, "meter", meterAddress)
+		began := time.Now()
 		meters.Go(func() {
 			out, err := lab.RunFor(d.mosquitto("mosquitto_pub", "-q", "1", "-t", readingTopic+d.id, "-m", reading(1)), meterTimeout)
 			l.T.Logf("%s was awake for %v", d.id, time.Since(began).Round(100*time.Millisecond))

@@ -59,10 +59,12 @@ func (f *flow) worksSince(at time.Time) bool {
 
 // addTo counts what has become of the messages that were sent between two times. The flow must have worked.
 func (f *flow) addTo(o *Outcome, begin, end time.Time) {
-	copies, last := map[int]int{}, begin
+	copies := map[int]int{}
+	last := begin
 	for _, e := range f.arrived.since(begin) {
 		copies[e.number]++
-		o.Silence, last = max(o.Silence, e.at.Sub(last)), e.at
+		o.Silence = max(o.Silence, e.at.Sub(last))
+		last = e.at
 	}
 	acknowledged := map[int]bool{}
 	if f.acknowledged != nil {

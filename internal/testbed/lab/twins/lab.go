@@ -56,7 +56,8 @@ func New(t *testing.T, s Setup) *Lab {
 		chain private { type filter hook forward priority 1; ip saddr 10.0.0.0/8 drop; }
 	}`)
 	l.Gateway, l.Hub = userhost.New(l.Lab, "adopted"), userhost.New(l.Lab, "hub")
-	l.Gateway.Peer, l.Hub.Peer = l.Hub, l.Gateway
+	l.Gateway.Peer = l.Hub
+	l.Hub.Peer = l.Gateway
 	l.Gateway.LAN = userhost.New(l.Lab, "adopted-lan")
 	l.Adopted = l.addSite(l.Gateway.Node, l.Gateway.LAN.Node, netip.MustParseAddr("198.51.100.2"))
 	l.Control = l.addSite(l.AddNode("control"), l.AddNode("control-lan"), netip.MustParseAddr("198.18.0.2"))
@@ -81,7 +82,8 @@ func (l *Lab) plugIn(n *lab.Node, address netip.Addr) {
 
 // route gives addresses to a host's interface wan0 and to the isp's end of that link.
 func (l *Lab) route(n *lab.Node, address netip.Addr) {
-	router, port := netip.PrefixFrom(address, 24).Masked().Addr().Next(), "to-"+n.Name
+	router := netip.PrefixFrom(address, 24).Masked().Addr().Next()
+	port := "to-" + n.Name
 	l.isp.IP(fmt.Sprintf("addr add %v/24 dev %s", router, port), "link set "+port+" addrgenmode none", "link set "+port+" up")
 	n.IP(fmt.Sprintf("addr add %v/24 dev wan0", address), "link set wan0 addrgenmode none", "link set wan0 up",
 		fmt.Sprintf("route add default via %v congctl cubic", router))
@@ -128,7 +130,8 @@ func (l *Lab) WantTLSEnded() {
 	for _, n := range s.TLSAtHub {
 		atHub += n
 	}
-	wanted, others := s.TLSAtSites, atHub
+	wanted := s.TLSAtSites
+	others := atHub
 	if l.setup.TLSAtHub {
 		wanted, others = others, wanted
 	}

@@ -102,7 +102,8 @@ func (l *Lab) AwaitDevices() (called time.Time) {
 // each of which costs a login, a will, and the messages that are sent while the device is silent.
 func (c *Comparison) WantNoWorse(resets int) {
 	c.lab.T.Helper()
-	a, control := c.Adopted, c.Control
+	a := c.Adopted
+	control := c.Control
 	inSilence := int(a.Silence/readingInterval+1) + int(a.Silence/commandInterval+1)
 	for _, limit := range []struct {
 		what      string

@@ -45,8 +45,12 @@ type Site struct {
 
 // addSite connects a router to its LAN, and to the isp through an emulated link.
 func (l *Lab) addSite(router, lan *lab.Node, uplink netip.Addr) *Site {
-	const routerMAC, ispMAC = "02:00:00:00:00:02", "02:00:00:00:00:01"
-	w, port := link, "to-"+router.Name
+	const (
+		routerMAC = "02:00:00:00:00:02"
+		ispMAC    = "02:00:00:00:00:01"
+	)
+	w := link
+	port := "to-" + router.Name
 	w.A, w.B = router.Name+"-near", router.Name+"-far"
 	router.IP(fmt.Sprintf("link add wan0 address %s type veth peer name %s netns %s", routerMAC, w.A, l.WAN.Namespace))
 	l.isp.IP(fmt.Sprintf("link add %s address %s type veth peer name %s netns %s", port, ispMAC, w.B, l.WAN.Namespace))

@@ -110,7 +110,9 @@ func (c *Capture) Add(from End, seg *parsers.Segment) (Write, bool) {
 	if from == Hub {
 		key.Local, key.Remote = key.Remote, key.Local
 	}
-	conn, syn, payload := c.conns[key], seg.Flags&parsers.FlagSYN != 0, seg.Payload()
+	conn := c.conns[key]
+	syn := seg.Flags&parsers.FlagSYN != 0
+	payload := seg.Payload()
 	clientSYN := syn && from == Site
 	if conn != nil && clientSYN && conn.isn != seg.Seq {
 		conn = nil // The client uses the same ports again.
@@ -125,13 +127,15 @@ func (c *Capture) Add(from End, seg *parsers.Segment) (Write, bool) {
 		conn = &captured{key: key, resumed: !syn, isn: seg.Seq}
 		c.conns[key] = conn
 	}
-	way, w := &conn.ways[from], Write{conn: conn, from: from}
+	way := &conn.ways[from]
+	w := Write{conn: conn, from: from}
 	seq := seqnum.Value(seg.Seq)
 	if syn {
 		seq++
 	}
 	if !way.started {
-		way.started, way.next = true, seq
+		way.started = true
+		way.next = seq
 	}
 	if end := seq.Add(seqnum.Size(len(payload))); way.next.LessThan(end) && !way.ended {
 		gap := 0
@@ -147,7 +151,8 @@ func (c *Capture) Add(from End, seg *parsers.Segment) (Write, bool) {
 		way.missing -= n
 		c.scan(&w, &seg.Key, payload)
 	}
-	w.fin, w.rst = seg.Flags&parsers.FlagFIN != 0 && !way.ended, seg.Flags&parsers.FlagRST != 0
+	w.fin = seg.Flags&parsers.FlagFIN != 0 && !way.ended
+	w.rst = seg.Flags&parsers.FlagRST != 0
 	if closes := w.fin || w.rst; closes && len(w.data) == 0 {
 		w.after = conn.ways[1-from].written
 	}
@@ -185,7 +190,8 @@ func (c *Capture) addNext(w *Write, key parsers.FlowKey, gap int, payload []byte
 	}
 	// The stand-in counts a gap at once, so the retransmission that fills it is ignored.
 	c.plaintext = conn.standIn.appendPackets(c.plaintext[:0], w.from, gap, payload)
-	w.exchange, conn.standIn.exchange = conn.standIn.exchange, nil
+	w.exchange = conn.standIn.exchange
+	conn.standIn.exchange = nil
 	c.hasTerminated = c.hasTerminated || len(c.plaintext) > 0
 	if w.from == Site {
 		key.DstPort = mqttPort
@@ -197,10 +203,12 @@ func (c *Capture) addNext(w *Write, key parsers.FlowKey, gap int, payload []byte
 
 // terminate replaces the rest of a connection by a stand-in.
 func (c *Capture) terminate(conn *captured, hasHandshake bool) {
-	conn.standIn, conn.resumed = newStandIn(c.guesser, hasHandshake), !hasHandshake
+	conn.standIn = newStandIn(c.guesser, hasHandshake)
+	conn.resumed = !hasHandshake
 	conn.key.Remote = netip.AddrPortFrom(conn.key.Remote.Addr(), mqttPort)
 	for i := range conn.ways {
-		conn.ways[i].scanner, conn.ways[i].missing = parsers.Stream{}, 0
+		conn.ways[i].scanner = parsers.Stream{}
+		conn.ways[i].missing = 0
 	}
 }
 
@@ -212,12 +220,14 @@ func (c *Capture) terminate(conn *captured, hasHandshake bool) {
 // handshake.
 func (c *Capture) scan(w *Write, key *parsers.FlowKey, payload []byte) {
 	way := &w.conn.ways[w.from]
-	c.spans, c.data = way.scanner.ScanInner(c.registry, key, payload, c.spans[:0]), c.data[:0]
+	c.spans = way.scanner.ScanInner(c.registry, key, payload, c.spans[:0])
+	c.data = c.data[:0]
 	for i := range c.spans {
 		span := &c.spans[i]
 		b := payload[:span.Len]
 		payload = payload[span.Len:]
-		name, isMQTT := mqtt.Name(span.Name), span.Protocol == c.mqtt
+		name := mqtt.Name(span.Name)
+		isMQTT := span.Protocol == c.mqtt
 		w.conn.isMQTT = w.conn.isMQTT || isMQTT
 		if isMQTT && c.isBridged && endsAtSite(name) {
 			way.messages = true // The first message does not wait for a handshake across the link.
@@ -232,7 +242,8 @@ func (c *Capture) scan(w *Write, key *parsers.FlowKey, payload []byte) {
 		if len(c.data) == 0 && !spontaneous {
 			w.after = w.conn.ways[1-w.from].written
 		}
-		c.data, way.messages = append(c.data, b...), way.messages || message
+		c.data = append(c.data, b...)
+		way.messages = way.messages || message
 		if !span.Encrypted {
 			c.large += int64(min(max(span.At+span.Len-smallMessage, 0), span.Len))
 		}

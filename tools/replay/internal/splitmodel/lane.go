@@ -61,9 +61,11 @@ func (m *Model) rtt() time.Duration { return m.cfg.Cores[Site].Path.RTT }
 func (m *Model) Advance(to time.Duration) error {
 	for {
 		m.runHosts()
-		next, at := Site, m.cores[Site].Deadline()
+		next := Site
+		at := m.cores[Site].Deadline()
 		if hub := m.cores[Hub].Deadline(); hub < at {
-			next, at = Hub, hub
+			next = Hub
+			at = hub
 		}
 		if arrival := m.nextArrival(); arrival <= at && arrival < to {
 			m.now = max(m.now, arrival)

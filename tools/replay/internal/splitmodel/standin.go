@@ -37,7 +37,8 @@ func (s *standIn) appendPackets(dst []byte, from End, gap int, payload []byte) [
 		start := len(dst)
 		dst = s.appendPacket(dst, from, w)
 		if len(dst) > start {
-			s.ways[from].last, s.ways[1-from].last = mqtt.Name(dst[start]>>4), 0
+			s.ways[from].last = mqtt.Name(dst[start] >> 4)
+			s.ways[1-from].last = 0
 		}
 	}
 	if hasEnded, isFull := s.tls.Handshake(); hasEnded && !hadEnded {
@@ -73,11 +74,13 @@ func (s *standIn) appendPacket(dst []byte, from End, w tlsshape.Write) []byte {
 // appendPublish appends a message. Its QoS is 1, unless the earlier messages have had no replies.
 func (s *standIn) appendPublish(dst []byte, way *standInWay, size int) []byte {
 	const qos1 = 1 << 1
-	first, head := byte(mqtt.PUBLISH)<<4, []byte("\x00\x01t")
+	first := byte(mqtt.PUBLISH) << 4
+	head := []byte("\x00\x01t")
 	unanswered := way.published - way.acknowledged
 	if unanswered == 0 || way.hasReplies && unanswered < keepalive.AssumedLimit-1 {
 		way.published++
-		first, head = first|qos1, binary.BigEndian.AppendUint16(head, way.published)
+		first = first | qos1
+		head = binary.BigEndian.AppendUint16(head, way.published)
 	}
 	body := size - 2 - len(head)
 	return s.guesser.appendBody(append(appendFixedHeader(dst, first, len(head)+body), head...), body)

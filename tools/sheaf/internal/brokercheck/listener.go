@@ -61,7 +61,8 @@ func Inspect(ctx context.Context, c net.Conn, serverName string, expectsTLS bool
 			return nil
 		},
 		GetClientCertificate: func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			l.Request, l.Authorities = Optional, request.AcceptableCAs
+			l.Request = Optional
+			l.Authorities = request.AcceptableCAs
 			return new(tls.Certificate), nil
 		},
 	})
@@ -78,7 +79,8 @@ func Inspect(ctx context.Context, c net.Conn, serverName string, expectsTLS bool
 		return l
 	}
 	if l.Err != nil || awaitRefusal(secured) != nil {
-		l.Request, l.Err = Required, nil
+		l.Request = Required
+		l.Err = nil
 	}
 	return l
 }
@@ -109,7 +111,12 @@ func (l Listener) SpeaksTLS() bool { return len(l.Chain) > 0 || isAlert(l.Err) }
 // HasNoCommonSuite reports whether the server has refused all that the hub can do with a certificate, as a listener for
 // pre-shared keys does. Other alerts may only mean that it wants another server name (RFC 8446 section 6.2).
 func (l Listener) HasNoCommonSuite() bool {
-	const handshakeFailure, protocolVersion, insufficientSecurity, unknownPSKIdentity = 40, 70, 71, 115
+	const (
+		handshakeFailure     = 40
+		protocolVersion      = 70
+		insufficientSecurity = 71
+		unknownPSKIdentity   = 115
+	)
 	op, ok := errors.AsType[*net.OpError](l.Err)
 	if !ok || !isAlert(l.Err) || len(l.Chain) > 0 {
 		return false

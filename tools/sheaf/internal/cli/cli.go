@@ -45,7 +45,8 @@ func UsageError(cmd *cobra.Command, err error) error {
 // It escapes control characters in everything that the command writes.
 func Execute(root *cobra.Command, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	stdout, stderr = display.NewWriter(stdout), display.NewWriter(stderr)
-	root.SilenceErrors, root.SilenceUsage = true, true
+	root.SilenceErrors = true
+	root.SilenceUsage = true
 	listSwitchesPlainly(root)
 	fitHelp(root)
 	root.SetFlagErrorFunc(UsageError)

@@ -56,8 +56,12 @@ func GuestsStatus() *engine.Status {
 	at := func(name string) engine.PortStatus {
 		return engine.PortStatus{Name: name, At: "vhost-user:/s/" + name, Kind: engine.KindVhostUser, From: "configuration"}
 	}
-	m1, m2, m3, m4 := at("m1"), at("m2"), at("m3"), at("m4")
-	m1.MAC, m1.Addresses = "52:54:00:00:00:01", []netip.Addr{netip.MustParseAddr("10.1.0.11"), netip.MustParseAddr("fd01::11")}
+	m1 := at("m1")
+	m2 := at("m2")
+	m3 := at("m3")
+	m4 := at("m4")
+	m1.MAC = "52:54:00:00:00:01"
+	m1.Addresses = []netip.Addr{netip.MustParseAddr("10.1.0.11"), netip.MustParseAddr("fd01::11")}
 	m1.Link = link.Status{Up: true, Since: since.Add(time.Minute), Connects: 2, Dropped: 3}
 	m1.Counters = firsthop.Counters{Received: 20, Passed: 11, Sent: 1200, Group: 7, Local: 5, Spoofed: firsthop.Spoofed{ARP: 2}}
 	m1.RecentLosses = []string{"group", "no guest", "spoofed ARP"}

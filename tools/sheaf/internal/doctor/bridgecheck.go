@@ -110,7 +110,8 @@ func (c BridgeCheck) complete(ctx context.Context, o BridgeOutcome) BridgeOutcom
 	o.finding = o.connection
 	if o.bridge.File != "" {
 		e := examineQueue(ctx, c.Host, o.bridge, o.client, o.served)
-		o.finding, o.isStored = judgeDelivery(o.connection, e), e.err == nil && e.last.IsStored
+		o.finding = judgeDelivery(o.connection, e)
+		o.isStored = e.err == nil && e.last.IsStored
 	}
 	return o
 }
@@ -132,7 +133,8 @@ func (c BridgeCheck) Await(ctx context.Context) BridgeOutcome {
 	for deadline := time.Now().Add(bridgeTimeout); ; time.Sleep(10 * pollInterval) {
 		o := c.connection(ctx)
 		if o.bridge.Local != socket {
-			socket, since = o.bridge.Local, time.Now()
+			socket = o.bridge.Local
+			since = time.Now()
 		}
 		isOpen := false
 		switch o.connection.state {

@@ -54,7 +54,8 @@ func examineQueue(ctx context.Context, h *hostsetup.Host, b hostsetup.Bridge, c 
 		return queueEvidence{err: err}
 	}
 	e.isAnswered = c.Connected && c.Acknowledged > 0
-	e.accepted, e.acceptedIn = served.Accepted, served.AcceptedIn
+	e.accepted = served.Accepted
+	e.acceptedIn = served.AcceptedIn
 	e.first, e.err = broker.SaveQueue(ctx, b.QueueID)
 	e.last = e.first
 	if e.err == nil && e.first.Length > 0 && b.Local.IsValid() && !e.isOnItsWay() {
@@ -94,9 +95,11 @@ func judgeDelivery(f bridgeFinding, e queueEvidence) bridgeFinding {
 		return bridgeFinding{bridgeImpaired, f.text + "; it is behind: the oldest of its " + length + " has waited more than " + display.Duration(e.acceptedIn),
 			plain("unless it is catching up after an outage, send less, or raise max_inflight_messages in both brokers, which limits the messages per round trip")}
 	case e.hasMoved(), e.isOnItsWay():
-		f.state, f.text = bridgeDelivering, f.text+"; it is delivering its queue, which can be saved"
+		f.state = bridgeDelivering
+		f.text = f.text + "; it is delivering its queue, which can be saved"
 	case e.last.Length == 0 && f.state == bridgeAccepted:
-		f.state, f.text = bridgeDelivering, f.text+"; its queue is empty, and can be saved"
+		f.state = bridgeDelivering
+		f.text = f.text + "; its queue is empty, and can be saved"
 	case e.last.Length == 0:
 		f.text += "; its queue is empty, and can be saved"
 	case e.first.InFlight+e.last.InFlight == 0:

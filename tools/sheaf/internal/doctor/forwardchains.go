@@ -72,7 +72,8 @@ func (c *forwardChains) checkSegment(ctx context.Context, lan netip.Prefix, s fi
 // judge returns the verdict on the connections that the gateway exists for, given the packets from a LAN. A site's
 // clients connect to the tunnel, and a hub's servers accept connections from it. Other gateways may do either.
 func (c *forwardChains) judge(outbound firewall.Packet) firewall.Verdict {
-	outbound.Protocol, outbound.Ports = "tcp", c.ports
+	outbound.Protocol = "tcp"
+	outbound.Ports = c.ports
 	for i := range c.cfg.Peers {
 		for _, a := range c.cfg.Peers[i].Allowed {
 			if a.Addr().Is6() == outbound.IPv6 {
@@ -100,7 +101,9 @@ func (c *forwardChains) judgeServers(p firewall.Packet, servers []netip.AddrPort
 	}
 	v := firewall.Verdict{Outcome: firewall.Passed}
 	for _, s := range servers {
-		p.To, p.Ports, p.Protocol = []netip.Prefix{hostPrefix(s.Addr())}, []uint16{s.Port()}, "tcp"
+		p.To = []netip.Prefix{hostPrefix(s.Addr())}
+		p.Ports = []uint16{s.Port()}
+		p.Protocol = "tcp"
 		if binding.UDPProtocol(c.cfg.Bindings(), s.Port()) != "" {
 			p.Protocol = "" // Brokers with TCP use the UDP protocols' ports too.
 		}

@@ -28,7 +28,8 @@ func (d *doctor) checkInput(ctx context.Context) {
 	}
 	dualStack := (host == "" || address.IsUnspecified()) && hasAddress(true)
 	if dualStack && !hasAddress(false) {
-		first.IPv6, dualStack = true, false
+		first.IPv6 = true
+		dualStack = false
 	}
 	if uplinks := n.Uplinks(d.dialledAddress(), d.transit().lans); len(uplinks) > 0 {
 		first.In = uplinks[0]
@@ -87,7 +88,8 @@ func (d *doctor) checkListenPort(ctx context.Context, rules *firewall.Ruleset, p
 		protocols = append(protocols, "tcp")
 	}
 	needs := firewall.Needs{Endpoint: d.dialledAddress()}
-	worst, everywhere := firewall.Verdict{Outcome: firewall.Passed}, true
+	worst := firewall.Verdict{Outcome: firewall.Passed}
+	everywhere := true
 	for _, p.Protocol = range protocols {
 		v := rules.Judge(p)
 		worst = worst.Worse(v)
@@ -106,7 +108,8 @@ func (d *doctor) checkListenPort(ctx context.Context, rules *firewall.Ruleset, p
 	if len(blocked) == 0 {
 		return worst.Outcome > firewall.ProbablyDropped
 	}
-	say, where := d.warn, ""
+	say := d.warn
+	where := ""
 	about := subjectFirewall
 	if required && len(blocked) == len(protocols) && (everywhere || !d.hasPeerUp()) {
 		about = subjectClosedPort

@@ -141,7 +141,8 @@ func (d *doctor) peerOf(a netip.Addr) (name string) {
 	for i := range d.cfg.Peers {
 		for _, p := range d.cfg.Peers[i].Allowed {
 			if p.Contains(a) && p.Bits() > best {
-				name, best = d.cfg.Peers[i].Name, p.Bits()
+				name = d.cfg.Peers[i].Name
+				best = p.Bits()
 			}
 		}
 	}

@@ -26,7 +26,10 @@ const (
 var quicPacketSize = fmt.Sprintf("%d bytes (%d over IPv6)", quicMTU, quicMTU6)
 
 // These are the TCP segment sizes of the tunnel, and of a packet that fits every path (RFC 9293).
-const fullSegment, smallSegment = linksize.TCPSegment, 536
+const (
+	fullSegment  = linksize.TCPSegment
+	smallSegment = 536
+)
 
 // probeTimeout limits the connection attempt of a probe. It allows one retransmission.
 const probeTimeout = 3 * time.Second

@@ -229,7 +229,8 @@ func (d *doctor) dial(ctx context.Context, p *tunnel.Peer, table *engine.Peer) f
 			d.failPeer(table, cause, fix, "%s cannot be reached: %s", p.Name(), view.PeerError(p.Name(), err.Error()))
 		}
 	}
-	remote, carrier := lane.RemoteAddr(), lane.Carrier()
+	remote := lane.RemoteAddr()
+	carrier := lane.Carrier()
 	err = engine.Handshake(lane)
 	path := lane.Path()
 	lane.Close()

@@ -27,7 +27,8 @@ func (d *doctor) redirectPort() int {
 
 // checkRedirect checks that the NAT rules that send clients to the gateway do no harm. No gateway needs such rules.
 func (d *doctor) checkRedirect(ctx context.Context) {
-	rules, port := d.host.firewall().Read(ctx), d.redirectPort()
+	rules := d.host.firewall().Read(ctx)
+	port := d.redirectPort()
 	before := d.failures + d.warnings
 	var covered []string
 	for _, r := range rules.Redirects() {

@@ -13,7 +13,8 @@ import (
 // off too, because the hub may turn that on or adopt a server at any time.
 func (d *doctor) checkReflector(ctx context.Context) {
 	const port = config.ReflectorPort
-	rules, tunnel := d.host.firewall().Read(ctx), d.tunnelInterface()
+	rules := d.host.firewall().Read(ctx)
+	tunnel := d.tunnelInterface()
 	v := firewall.Verdict{Outcome: firewall.Passed}
 	for _, own := range d.cfg.TUN.Address {
 		p := firewall.Reflected(tunnel, port, own.Addr().Is6())

@@ -41,7 +41,8 @@ func (d *doctor) checkRunningInterface() {
 			d.fail(subjectAddress, fix, "%v is missing on interface %s", a.Prefix, d.runningInterface())
 		}
 	}
-	n, configured := 0, d.configured()
+	n := 0
+	configured := d.configured()
 	for _, p := range d.running.Peers {
 		for _, prefix := range subnetsOf(&p) {
 			expected := !p.Plain && !p.Withdrawn
@@ -103,7 +104,8 @@ func (d *doctor) configured() map[netip.Prefix]bool {
 // stopped.
 func (d *doctor) checkFallback() {
 	refused := func(r machine.Entry) bool { return r.IsFallback }
-	have, all := 0, 0
+	have := 0
+	all := 0
 	for i := range d.cfg.Peers {
 		for _, a := range d.cfg.Peers[i].Allowed {
 			all++
@@ -142,7 +144,8 @@ func (d *doctor) routesWithoutPeer() (deliberate, stale []netip.Prefix) {
 	if d.key == nil {
 		return nil, nil
 	}
-	needed, own := d.peerRoutes(), int(engine.FallbackMetric(d.key.Fingerprint()))
+	needed := d.peerRoutes()
+	own := int(engine.FallbackMetric(d.key.Fingerprint()))
 	neighbours := sync.OnceValue(func() machine.Neighbours { return d.host.Neighbours(d.path, d.cfg.Key) })
 	for _, r := range d.net.Routes {
 		switch {

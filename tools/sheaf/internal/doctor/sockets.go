@@ -100,7 +100,9 @@ func (d *doctor) canListen(about subject, address string, tcp, udp bool) bool {
 			l.Close()
 		}
 	}
-	key, port := about.label, cli.PortOf(address) // The label is the key in the configuration.
+	// The label is the key in the configuration.
+	key := about.label
+	port := cli.PortOf(address)
 	switch {
 	case err == nil:
 		return true

@@ -8,7 +8,10 @@ type subject struct {
 	folds bool
 }
 
-const folded, listed = true, false
+const (
+	folded = true
+	listed = false
+)
 
 // A layer orders the subjects so that a fault can cause findings only in its own layer and in later ones.
 type layer uint8

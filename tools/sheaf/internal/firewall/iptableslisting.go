@@ -30,7 +30,9 @@ func parseIptables(program, text string) (all []*Chain) {
 		case strings.HasPrefix(first, ":"):
 			c := t.addChain(first[1:])
 			if policy := w.next(); policy != "-" {
-				c.hook, c.translates, c.drops = Hook(strings.ToLower(c.name)), t.name == "nat", policy == "DROP"
+				c.hook = Hook(strings.ToLower(c.name))
+				c.translates = t.name == "nat"
+				c.drops = policy == "DROP"
 			}
 			all = append(all, c)
 		case first == "-A":
@@ -57,13 +59,16 @@ func parseIptablesRule(w words, t *table) (r rule) {
 				r.doubt()
 			}
 		case "-g":
-			r.action, r.argument = goTo, w.next()
+			r.action = goTo
+			r.argument = w.next()
 			return r
 		case "-j":
 			target := w.next()
-			r.action, r.argument = iptablesActions[target], w.after("--to-ports")
+			r.action = iptablesActions[target]
+			r.argument = w.after("--to-ports")
 			if t.chains[target] != nil {
-				r.action, r.argument = jump, target
+				r.action = jump
+				r.argument = target
 			}
 			if r.action == redirect {
 				r.text = text

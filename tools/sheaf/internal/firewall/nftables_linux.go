@@ -58,7 +58,8 @@ func readHookedChains() (map[Hook][]string, error) {
 		if len(number) != 4 {
 			continue
 		}
-		hook, family := hooks[binary.BigEndian.Uint32(number)], b[0]
+		hook := hooks[binary.BigEndian.Uint32(number)]
+		family := b[0]
 		if hook != "" && (family == unix.NFPROTO_INET || family == unix.NFPROTO_IPV4 || family == unix.NFPROTO_IPV6) {
 			chains[hook] = append(chains[hook], strings.TrimRight(string(attribute(b, sizeofNfgenmsg, unix.NFTA_CHAIN_NAME)), "\x00"))
 		}

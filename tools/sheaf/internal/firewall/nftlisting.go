@@ -41,9 +41,12 @@ func (l *nftListing) parseLine(line string) {
 	w := words(nftWord().FindAllString(line, -1))
 	switch first := w.peek(); {
 	case first == "}":
-		l.chain, l.set = nil, nil
+		l.chain = nil
+		l.set = nil
 	case first == "table" && len(w) > 2:
-		l.table, l.chain, l.sets = nil, nil, map[string]*namedSet{}
+		l.table = nil
+		l.chain = nil
+		l.sets = map[string]*namedSet{}
 		if slices.Contains([]string{"ip", "ip6", "inet"}, w[1]) {
 			l.table = &table{program: "nft", family: w[1], name: w[2], chains: map[string]*Chain{}}
 		}

@@ -139,7 +139,9 @@ func (p *nftRule) parseFlags() bool {
 	if mask == "" && negated {
 		mask = "all"
 	} else if mask == "" { // Any of the flags is enough.
-		mask, set, negated = set, "none", true
+		mask = set
+		set = "none"
+		negated = true
 	}
 	p.require(flagsField, negated, set+"/"+mask)
 	return true

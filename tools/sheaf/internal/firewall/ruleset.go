@@ -57,7 +57,8 @@ func (h *Host) Read(ctx context.Context) *Ruleset {
 			text, ok = list(program+"-legacy-save", &s.iptablesErr)
 			s.chains = append(s.chains, parseIptables(program+"-legacy", text)...)
 		}
-		s.hasLegacy, s.unreadLegacy = true, s.unreadLegacy || !ok
+		s.hasLegacy = true
+		s.unreadLegacy = s.unreadLegacy || !ok
 	}
 	var text string
 	text, s.hasNft = list("nft list ruleset", &s.nftErr)

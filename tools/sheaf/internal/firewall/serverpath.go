@@ -63,11 +63,13 @@ func (p ServerPath) packets(n Network) (dialled, routed Packet) {
 		return dialled, dialled
 	}
 	routed = dialled
-	routed.Ports, routed.Redirected = []uint16{p.Target.Port()}, true
+	routed.Ports = []uint16{p.Target.Port()}
+	routed.Redirected = true
 	target := p.Target.Addr()
 	isOwn := target.IsLoopback() || slices.ContainsFunc(n.Addresses, func(own Segment) bool { return own.Prefix.Addr() == target })
 	if !isOwn {
-		routed.Hook, routed.To = Forward, only(target)
+		routed.Hook = Forward
+		routed.To = only(target)
 		routed.Out = n.Segments(routed.To[0])[0].Interface
 	}
 	return dialled, routed

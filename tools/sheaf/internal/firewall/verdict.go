@@ -136,7 +136,8 @@ func (w *walk) apply(c *Chain, r *rule) (f, onward fates) {
 	case r.action == leave:
 		f.plain = returned
 	case target == nil:
-		f.doubtful, onward.plain = accepted|dropped, returned
+		f.doubtful = accepted | dropped
+		onward.plain = returned
 	case r.action == goTo:
 		f = w.through(target)
 	default:

@@ -15,7 +15,10 @@ var ErrTooManyPackets = errors.New("the capture has too many packets")
 
 // A packet waits until lookahead bytes have followed it, because only later ones show what its server is. Each packet
 // counts packetOverhead bytes more than its length.
-const lookahead, packetOverhead = 8 << 20, 64
+const (
+	lookahead      = 8 << 20
+	packetOverhead = 64
+)
 
 // maxKept bounds the bytes that are kept for Repeat, which are counted in the same way. At the bound, all are dropped.
 const maxKept = 16 << 20
@@ -69,7 +72,9 @@ func NewCapture(cfg Config) (*Capture, error) {
 func (c *Capture) Add(at time.Duration, client netip.Addr, packet []byte) {
 	c.packets++
 	if c.err == nil && c.cfg.MaxPackets > 0 && c.packets > uint64(c.cfg.MaxPackets) {
-		c.link, c.waiting, c.err = nil, nil, ErrTooManyPackets
+		c.link = nil
+		c.waiting = nil
+		c.err = ErrTooManyPackets
 	}
 	if c.err != nil {
 		return
@@ -146,7 +151,8 @@ func (c *Capture) Finish(length time.Duration) (*Fleet, error) {
 	if err != nil {
 		return nil, err
 	}
-	fleet.Unassigned, fleet.IsSplit = c.unassigned, c.isSplit
+	fleet.Unassigned = c.unassigned
+	fleet.IsSplit = c.isSplit
 	return fleet, nil
 }
 

@@ -160,7 +160,8 @@ func (g *gapMeter) usual(span time.Duration, cfg *Config) time.Duration {
 // newFleet scales the usage of sites from the period of a recording to a month.
 func (c *Config) newFleet(sites []Site, p period) *Fleet {
 	f := &Fleet{Sites: sites}
-	scale, lowScale := float64(month)/float64(p.length), float64(month)/float64(p.length+p.unseen)
+	scale := float64(month) / float64(p.length)
+	lowScale := float64(month) / float64(p.length+p.unseen)
 	var fixed uint64
 	if link := c.Replay.Link; link != nil && link.Carrier == tunnel.QUIC && link.Keepalive > 0 {
 		fixed = natTestBytes
@@ -173,7 +174,8 @@ func (c *Config) newFleet(sites []Site, p period) *Fleet {
 			s.WithCertificate.Low = uint64(float64(r.Low)*lowScale*(1-modelError)) + fixed
 			s.WithCertificate.High = uint64(float64(r.High)*scale) + fixed
 		}
-		s.Without, s.With = uint64(float64(s.Without)*scale), uint64(float64(s.With)*scale)+fixed
+		s.Without = uint64(float64(s.Without) * scale)
+		s.With = uint64(float64(s.With)*scale) + fixed
 		f.Without += s.Without
 		f.With += s.With
 		f.WithCertificate.Low += s.WithCertificate.Low

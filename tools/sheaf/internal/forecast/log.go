@@ -60,7 +60,9 @@ func (l *Log) Finish(span time.Duration) (*Fleet, error) {
 	if err != nil {
 		return nil, err
 	}
-	fleet.Unassigned, fleet.IsSplit, fleet.Interval = l.unassigned, l.isSplit, length-span
+	fleet.Unassigned = l.unassigned
+	fleet.IsSplit = l.isSplit
+	fleet.Interval = length - span
 	return fleet, nil
 }
 
@@ -134,7 +136,8 @@ func (l *Log) measureSilence(clients []client, s *silenceCutter) (Usage, error) 
 	if err != nil {
 		return Usage{}, err
 	}
-	sample, scale := total.minus(settled), float64(s.cut)/float64(s.sample())
+	sample := total.minus(settled)
+	scale := float64(s.cut) / float64(s.sample())
 	return Usage{Without: uint64(float64(sample.Without) * scale), With: uint64(float64(sample.With) * scale)}, nil
 }
 
@@ -231,7 +234,8 @@ func parseMessage(b []byte) msglog.Message {
 	b = b[1:]
 	for _, text := range [...]*string{&m.Client, &m.Topic} {
 		end := 2 + int(binary.BigEndian.Uint16(b))
-		*text, b = string(b[2:end]), b[end:]
+		*text = string(b[2:end])
+		b = b[end:]
 	}
 	m.Payload = b
 	return m

@@ -65,7 +65,8 @@ func (n *network) locateLink() {
 	for _, s := range n.servers.all {
 		ofAll = max(ofAll, n.distanceOf(s))
 		if n.isBroker(s.service) {
-			n.hasBroker, ofBrokers = true, max(ofBrokers, n.distanceOf(s))
+			n.hasBroker = true
+			ofBrokers = max(ofBrokers, n.distanceOf(s))
 		}
 	}
 	n.farthest = ofAll
@@ -109,7 +110,8 @@ func (n *network) leaveOut(p packet) {
 	if s := n.servers.all[p.server]; s != nil {
 		s.leftOut += uint64(p.size)
 		if s.leftOut > n.local.busiestBytes {
-			n.local.Busiest, n.local.busiestBytes = s.AddrPort, s.leftOut
+			n.local.Busiest = s.AddrPort
+			n.local.busiestBytes = s.leftOut
 		}
 	}
 }

@@ -41,7 +41,9 @@ func parsePacket(client netip.Addr, b []byte) packet {
 	if h.Src() != client || server == client && clientPort < serverPort {
 		p.from, server, clientPort, serverPort = tlsshape.Server, h.Src(), serverPort, clientPort
 	}
-	p.client, p.clientPort, p.server = client, clientPort, service{netip.AddrPortFrom(server, serverPort), h.Proto}
+	p.client = client
+	p.clientPort = clientPort
+	p.server = service{netip.AddrPortFrom(server, serverPort), h.Proto}
 	if server.Is4() {
 		p.ttl = header.IPv4(b).TTL()
 	} else {
@@ -53,7 +55,8 @@ func parsePacket(client netip.Addr, b []byte) packet {
 		p.data = segment[header.UDPMinimumSize:]
 	case h.Proto == ip.TCP && len(segment) >= header.TCPMinimumSize:
 		if offset := int(header.TCP(segment).DataOffset()); offset >= header.TCPMinimumSize && offset <= len(segment) {
-			p.tcp, p.data = segment, segment[offset:]
+			p.tcp = segment
+			p.data = segment[offset:]
 		}
 	}
 	return p

@@ -118,13 +118,15 @@ func (t *serverTable) followTLS(at time.Duration, s *server, p packet) {
 
 // add takes a segment. It ignores one that begins with retransmitted bytes.
 func (c *connection) add(at time.Duration, p packet) {
-	seq, next := seqnum.Value(p.tcp.SequenceNumber()), &c.next[p.from]
+	seq := seqnum.Value(p.tcp.SequenceNumber())
+	next := &c.next[p.from]
 	if !c.hasStarted[p.from] {
 		*next = seq
 	}
 	if len(p.data) > 0 && !seq.LessThan(*next) {
 		c.witness.Add(at, p.from, int(next.Size(seq)), p.data)
-		c.hasStarted[p.from], *next = true, seq.Add(seqnum.Size(len(p.data)))
+		c.hasStarted[p.from] = true
+		*next = seq.Add(seqnum.Size(len(p.data)))
 	}
 	if p.tcp.Flags().Intersects(header.TCPFlagFin | header.TCPFlagRst) {
 		c.witness.Close(at)

@@ -102,7 +102,8 @@ func (s *spool) writeChunk(q *queue) error {
 		return err
 	}
 	q.chunks++
-	q.last, q.tail = s.size, nil
+	q.last = s.size
+	q.tail = nil
 	s.size += int64(len(chunk))
 	return nil
 }
@@ -153,6 +154,7 @@ func (c *cursor) next() (at time.Duration, record []byte, err error) {
 	c.unread.records--
 	at = time.Duration(binary.BigEndian.Uint64(c.chunk))
 	end := recordHeader + binary.BigEndian.Uint32(c.chunk[8:])
-	record, c.chunk = c.chunk[recordHeader:end], c.chunk[end:]
+	record = c.chunk[recordHeader:end]
+	c.chunk = c.chunk[end:]
 	return at, record, nil
 }

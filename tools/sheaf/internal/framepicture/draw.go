@@ -24,14 +24,16 @@ const (
 )
 
 const (
-	columnWidth, columnGap = 272, 40
-	width, height          = 3*columnWidth + 2*columnGap, 372
+	columnWidth   = 272
+	columnGap     = 40
+	width, height = 3*columnWidth + 2*columnGap, 372
 
 	top        = 56 // top is where the content of a column begins, below its heading.
 	rowHeight  = 22
 	labelWidth = 54
 	// These are the characters that fit beside a layer's name, and in a part of the frame.
-	rowText, partText = 30, 36
+	rowText  = 30
+	partText = 36
 )
 
 // draw returns the picture of a frame that has one group with one message.
@@ -43,7 +45,11 @@ func draw(f *framedesc.Frame) string {
 	fmt.Fprintf(&c, `font-family="Helvetica, Arial, sans-serif" fill="%s">`+"\n", textColour)
 	fmt.Fprintf(&c, "<title>%s cross the link as one frame of %d bytes</title>\n", packets, f.BytesFrame)
 
-	const left, middle, right = 0, columnWidth + columnGap, 2 * (columnWidth + columnGap)
+	const (
+		left   = 0
+		middle = columnWidth + columnGap
+		right  = 2 * (columnWidth + columnGap)
+	)
 	c.heading(left, packets, "enter one gateway")
 	c.packets(left, g)
 	c.arrow(middle-columnGap/2, (top+height)/2)
@@ -114,8 +120,12 @@ type part struct {
 
 // frame draws the parts of a frame, whose costs add up to its size.
 func (c *canvas) frame(x int, f *framedesc.Frame) {
-	const gap, lineHeight = 4, 17
-	g, o := &f.Groups[0], &f.Overhead
+	const (
+		gap        = 4
+		lineHeight = 17
+	)
+	g := &f.Groups[0]
+	o := &f.Overhead
 	parts := []part{
 		sentOnce(g), addressList(g), differences(g),
 		{"Framing", neutralColour, o.Framing + o.Head + o.Rounding + o.Padding, []string{"length, clock and digest"}},

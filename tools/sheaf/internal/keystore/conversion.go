@@ -62,7 +62,8 @@ func (r Request) convert(file []byte) (*Conversion, error) {
 		return c, nil
 	case certfile.IsEncrypted(file):
 		c := r.withOpenSSL("pkey", "-provider legacy -provider default", file)
-		c.What, c.IsOnlyKey = "holds a key with a passphrase", true
+		c.What = "holds a key with a passphrase"
+		c.IsOnlyKey = true
 		return c, nil
 	}
 	return r.fromACME(file)
@@ -98,7 +99,10 @@ func (r Request) replacing(command string) string {
 
 // legacyCiphers returns the algorithms that OpenSSL 3 has moved to its legacy provider, as they appear in a file.
 func legacyCiphers() (all []string) {
-	const rsadsi, pkcs = "\x2a\x86\x48\x86\xf7\x0d", "\x2a\x86\x48\x86\xf7\x0d\x01"
+	const (
+		rsadsi = "\x2a\x86\x48\x86\xf7\x0d"
+		pkcs   = "\x2a\x86\x48\x86\xf7\x0d\x01"
+	)
 	for _, n := range "\x01\x02\x05\x06" { // RC4 and RC2 (RFC 7292 appendix C).
 		all = append(all, "\x06\x0a"+pkcs+"\x0c\x01"+string(n))
 	}

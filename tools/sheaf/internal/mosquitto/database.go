@@ -35,8 +35,10 @@ const (
 
 // These are values of a queued message's fields.
 const (
-	directionOut                              = 1
-	awaitsPUBACK, awaitsPUBREC, awaitsPUBCOMP = 3, 5, 9
+	directionOut  = 1
+	awaitsPUBACK  = 3
+	awaitsPUBREC  = 5
+	awaitsPUBCOMP = 9
 )
 
 var (
@@ -74,7 +76,8 @@ func (q Queue) Undelivered() int { return q.Length - q.Copies }
 // IsFull reports whether a broker with these options drops further messages for the queue.
 func (q Queue) IsFull(all Options) bool {
 	const defaultMessages = 1000
-	messages, size := all.number("max_queued_messages"), int64(all.number("max_queued_bytes"))
+	messages := all.number("max_queued_messages")
+	size := int64(all.number("max_queued_bytes"))
 	if !all.Has("max_queued_messages") {
 		messages = defaultMessages
 	}
@@ -113,7 +116,9 @@ func parseChunk(kind uint32, b []byte) (c chunk, err error) {
 		copy(c.message[:], text(0, 8))
 		c.client = text(16, number(10))
 		if err == nil {
-			qos, state, direction := b[12], b[13], b[15]
+			qos := b[12]
+			state := b[13]
+			direction := b[15]
 			c.isOutgoing = direction == directionOut && qos > 0
 			c.isRetained = b[14]>>4 != 0 // The other half of this byte is the DUP flag.
 			c.isInFlight = state == awaitsPUBACK || state == awaitsPUBREC || state == awaitsPUBCOMP
@@ -189,7 +194,8 @@ func (s messageSet) add(id MessageID) error {
 
 // ReadQueue returns the queue of the bridge that has a local client identifier.
 func ReadQueue(database io.Reader, queueID string) (q Queue, err error) {
-	copies, sizes := messageSet{}, map[MessageID]uint32{}
+	copies := messageSet{}
+	sizes := map[MessageID]uint32{}
 	err = filterDatabase(io.Discard, database, func(c chunk) (bool, error) {
 		if c.kind == chunkMessage && len(sizes) < maxCopies {
 			sizes[c.message] = c.size

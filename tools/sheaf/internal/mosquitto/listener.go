@@ -123,9 +123,11 @@ func (c *Config) Listeners(sockets []netip.AddrPort) []Listener {
 			current[o.File] = len(all)
 			all = append(all, Listener{Port: uint16(port), Host: host})
 		case o.Name == "port":
-			all[0].Port, all[0].origin = uint16(port), declared
+			all[0].Port = uint16(port)
+			all[0].origin = declared
 		case o.Name == "bind_address":
-			all[0].Host, all[0].origin = first, declared
+			all[0].Host = first
+			all[0].origin = declared
 		case slices.Contains(own, o.Name):
 			l := &all[current[o.File]]
 			l.Options = append(l.Options, o)

@@ -85,9 +85,13 @@ func (r Recipe) Render(s Setting) string {
 }
 
 func (r Recipe) renderQueue(t *recipeText, s Setting) {
-	interval, messages, size := "30", "100000", "20000000"
+	interval := "30"
+	messages := "100000"
+	size := "20000000"
 	if s.OnFlash { // Each save writes a second copy of the whole queue.
-		interval, messages, size = "300", "10000", "1000000"
+		interval = "300"
+		messages = "10000"
+		size = "1000000"
 	}
 	t.line("\n# The queue is saved this often, in seconds. A power cut loses what has arrived since.")
 	t.global("persistence", "true")

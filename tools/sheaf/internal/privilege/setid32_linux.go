@@ -5,4 +5,7 @@ package privilege
 import "golang.org/x/sys/unix"
 
 // On these architectures the original system calls take 16-bit IDs.
-const sysSetresuid, sysSetresgid = unix.SYS_SETRESUID32, unix.SYS_SETRESGID32
+const (
+	sysSetresuid = unix.SYS_SETRESUID32
+	sysSetresgid = unix.SYS_SETRESGID32
+)

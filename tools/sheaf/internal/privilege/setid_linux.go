@@ -4,4 +4,7 @@ package privilege
 
 import "golang.org/x/sys/unix"
 
-const sysSetresuid, sysSetresgid = unix.SYS_SETRESUID, unix.SYS_SETRESGID
+const (
+	sysSetresuid = unix.SYS_SETRESUID
+	sysSetresgid = unix.SYS_SETRESGID
+)

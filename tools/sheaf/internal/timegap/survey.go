@@ -45,7 +45,8 @@ const (
 	// lateGap exceeds the wait for a daily report.
 	lateGap = 36 * time.Hour
 	// monthGap is longer than what is forecast, and maxGap is the longest recording that can be scaled to that.
-	monthGap, maxGap = 32 * 24 * time.Hour, 366 * 24 * time.Hour
+	monthGap = 32 * 24 * time.Hour
+	maxGap   = 366 * 24 * time.Hour
 )
 
 // A Policy is the user's decision about the dominant gaps.
@@ -86,7 +87,8 @@ func (c *cursor) step(number int, t time.Time) Gap {
 	if g.Length() < 0 && g.Length() > -minGap {
 		g.To = g.From
 	}
-	c.latest, c.number = g.To, number
+	c.latest = g.To
+	c.number = number
 	c.count++
 	return g
 }
@@ -213,7 +215,8 @@ func (s *Survey) gapsToClose(p Policy) (closed int) {
 // areDoubtful reports whether the n longest gaps would decide a forecast, although a wrong clock or a break in the
 // recording explains them as well as the traffic does.
 func (s *Survey) areDoubtful(n int) bool {
-	gap, rest := s.longest[n-1].Length(), s.seconds
+	gap := s.longest[n-1].Length()
+	rest := s.seconds
 	for _, g := range s.longest[:n] {
 		rest -= g.Length().Seconds()
 	}
@@ -238,7 +241,8 @@ func (s *Survey) largestPart(gaps []Gap) (records, before int) {
 			end = gaps[i].position
 		}
 		if end-start > records {
-			records, before = end-start, i
+			records = end - start
+			before = i
 		}
 		start = end
 	}

@@ -52,10 +52,12 @@ func (t *Timeline) At(number int, at time.Time) time.Time {
 	t.seen.collect(g)
 	switch {
 	case g.position == 0:
-		t.start, t.movedStart = at, t.begin(at)
+		t.start = at
+		t.movedStart = t.begin(at)
 	case t.closes(g):
 		t.met = append(t.met, g)
-		t.start, t.movedStart = at, t.last.Add(t.replacement(g))
+		t.start = at
+		t.movedStart = t.last.Add(t.replacement(g))
 	}
 	t.last = t.movedStart.Add(t.seen.latest.Sub(t.start))
 	return t.movedStart.Add(at.Sub(t.start))

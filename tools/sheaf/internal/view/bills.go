@@ -46,7 +46,8 @@ func countedSince(f *engine.FleetBill) string {
 
 // WriteFleetBill writes the sum of all peers' bills. A month that has ended has no forecast.
 func WriteFleetBill(w io.Writer, f *engine.FleetBill, ended bool) {
-	used, forecast := display.Size(float64(f.Link)), display.Size(float64(f.Forecast))
+	used := display.Size(float64(f.Link))
+	forecast := display.Size(float64(f.Forecast))
 	for _, c := range f.Costs {
 		used += ", " + Money(c.Cost, bill.Tariff{Currency: c.Currency})
 		forecast += ", " + Money(c.ForecastCost, bill.Tariff{Currency: c.Currency})

@@ -81,7 +81,8 @@ func writeMonth(w io.Writer, s *engine.Status, allPeers bool) {
 // writeLink divides the bytes on the link by purpose.
 func writeLink(w io.Writer, p *engine.PeerStatus) {
 	t := display.NewTable("on the link", "\tsent", "\treceived", "\tshare")
-	back, total := maps.Collect(p.Received.Link.All), p.Sent.BytesWire+p.Received.BytesWire
+	back := maps.Collect(p.Received.Link.All)
+	total := p.Sent.BytesWire + p.Received.BytesWire
 	for kind, n := range p.Sent.Link.All {
 		if both := n + back[kind]; both > 0 {
 			t.Add(kind, display.Size(float64(n)), display.Size(float64(back[kind])), fmt.Sprintf("%.0f%%", 100*float64(both)/float64(max(total, 1))))

@@ -24,18 +24,24 @@ type Portion struct {
 }
 
 // Add adds the counters of o to s.
-func (s *Portion) Add(o Portion) { s.Count, s.In, s.Link = s.Count+o.Count, s.In+o.In, s.Link+o.Link }
+func (s *Portion) Add(o Portion) {
+	s.Count = s.Count + o.Count
+	s.In = s.In + o.In
+	s.Link = s.Link + o.Link
+}
 
 // Top returns the first limit named portions, followed by the sum of the others.
 func Top(all []Portion, limit int) (out []Portion) {
 	var rest Portion
-	more, uncounted := uint64(0), false
+	more := uint64(0)
+	uncounted := false
 	for _, s := range all {
 		if s.Name != "" && len(out) < limit {
 			out = append(out, s)
 			continue
 		}
-		more, uncounted = more+1, uncounted || s.Name == ""
+		more = more + 1
+		uncounted = uncounted || s.Name == ""
 		rest.Add(s)
 	}
 	rest.Name = OthersLabel(more, uncounted)
@@ -48,12 +54,16 @@ func Top(all []Portion, limit int) (out []Portion) {
 // ranked returns a copy of rows sorted by one of SortKeys. Ties are broken by original bytes, then
 // by count, then by position.
 func ranked[T any](rows []T, key string, of func(*T) Portion) []T {
-	portions, order := make([]Portion, len(rows)), make([]int, len(rows))
+	portions := make([]Portion, len(rows))
+	order := make([]int, len(rows))
 	for i := range rows {
-		portions[i], order[i] = of(&rows[i]), i
+		portions[i] = of(&rows[i])
+		order[i] = i
 	}
 	slices.SortFunc(order, func(i, j int) int {
-		a, b, first := &portions[i], &portions[j], 0
+		a := &portions[i]
+		b := &portions[j]
+		first := 0
 		switch key {
 		case "link":
 			first = cmp.Compare(b.Link, a.Link)

@@ -11,7 +11,10 @@ import (
 
 // writeMessages writes the messages of one direction by type and by topic.
 func writeMessages(w io.Writer, direction string, rows []engine.EventStatus, v *Options) {
-	kinds := sumEvents(rows, v.Sort, func(e *engine.EventStatus) { e.Event, e.Rest = "", false })
+	kinds := sumEvents(rows, v.Sort, func(e *engine.EventStatus) {
+		e.Event = ""
+		e.Rest = false
+	})
 	writeSums(w, direction+" by type", kinds, len(kinds), false)
 	events := slices.DeleteFunc(sumEvents(rows, v.Sort, nil), func(e engine.EventStatus) bool { return e.Event == "" && !e.Rest })
 	writeSums(w, direction+" by topic", events, v.Topics, true)

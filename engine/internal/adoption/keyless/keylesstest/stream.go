@@ -41,7 +41,8 @@ type End struct {
 // NewStream returns the two ends of a stream.
 func NewStream() (site, hub *End) {
 	l := &link{changed: make(chan struct{})}
-	site, hub = &End{link: l, readable: make(chan struct{}, 1)}, &End{link: l, readable: make(chan struct{}, 1)}
+	site = &End{link: l, readable: make(chan struct{}, 1)}
+	hub = &End{link: l, readable: make(chan struct{}, 1)}
 	site.peer, hub.peer = hub, site
 	return site, hub
 }
@@ -121,7 +122,8 @@ func (e *End) CloseWrite() error {
 func (e *End) Reset() {
 	e.change(func() {
 		if !e.isReset {
-			e.isReset, e.peer.isAbandoned = true, len(e.peer.received) == 0 && !e.peer.hasEOF
+			e.isReset = true
+			e.peer.isAbandoned = len(e.peer.received) == 0 && !e.peer.hasEOF
 		}
 	})
 }
@@ -187,7 +189,8 @@ func (e *End) CanImitate() bool { return !e.IsOld }
 func (e *End) ReportHandshake(report []byte) {
 	e.change(func() {
 		if to := e.peer; len(to.received) == 0 && !to.hasEOF && !e.isReset {
-			to.messages, e.hasReported = append(to.messages, append([]byte{}, report...)), true
+			to.messages = append(to.messages, append([]byte{}, report...))
+			e.hasReported = true
 		}
 	})
 }

@@ -50,10 +50,13 @@ type clock struct {
 }
 
 func (c *clock) stamp(f *fields) (Stamp, error) {
-	v, date := f.values[roleTime], strings.TrimSpace(f.values[roleDate].text)
+	v := f.values[roleTime]
+	date := strings.TrimSpace(f.values[roleDate].text)
 	text := strings.TrimSpace(v.text)
 	if text == "" {
-		v, text, date = f.values[roleDate], date, ""
+		v = f.values[roleDate]
+		text = date
+		date = ""
 	}
 	if text == "" {
 		return Stamp{}, fmt.Errorf("no time: give the messages per second with --rate, or %s", cmp.Or(f.untimed, "name the field that has the time with --fields time=NAME"))
@@ -125,8 +128,11 @@ var epochUnits = []struct {
 
 func (c *clock) fromNumber(text string, n float64, unit time.Duration, spreadsheet bool) (Stamp, error) {
 	const (
-		firstDay, lastDay, unixDay = 36526, 73051, 25569 // These are the years 2000, 2100 and 1970 in a spreadsheet.
-		firstEpoch                 = 1e8
+		// These are the years 2000, 2100 and 1970 in a spreadsheet.
+		firstDay   = 36526
+		lastDay    = 73051
+		unixDay    = 25569
+		firstEpoch = 1e8
 	)
 	micros := func(n float64, unit time.Duration) int64 {
 		n *= float64(unit) / 1e3
@@ -153,7 +159,8 @@ func (c *clock) fromNumber(text string, n float64, unit time.Duration, spreadshe
 	s := exactly(micros(n, time.Second))
 	s.Unitless = true
 	if spreadsheet && n < firstEpoch {
-		s.Ambiguity, s.Readings[0] = DaysOrSeconds, NoReading
+		s.Ambiguity = DaysOrSeconds
+		s.Readings[0] = NoReading
 		if n >= firstDay && n < lastDay {
 			s.Readings[0] = micros(math.Round((n-unixDay)*86400e3), time.Millisecond)
 		}
@@ -186,9 +193,15 @@ func (c *clock) fromCalendar(text string) (Stamp, error) {
 		return Stamp{}, errTime
 	}
 	number := func(i int) time.Duration { n, _ := strconv.Atoi(m[i]); return time.Duration(n) }
-	hour, minute, second, period := number(1), number(2), number(3), 24*time.Hour
+	hour := number(1)
+	minute := number(2)
+	second := number(3)
+	period := 24 * time.Hour
 	if m[3] == "" && m[4] != "" { // A spreadsheet shows a time with a fraction as 30:14.2.
-		hour, minute, second, period = 0, hour, minute, time.Hour
+		second = minute
+		minute = hour
+		hour = 0
+		period = time.Hour
 	}
 	if hour > 23 || minute > 59 || second > 60 || m[5] != "" && hour > 12 {
 		return Stamp{}, errTime

@@ -66,7 +66,8 @@ func (j *jsonFormat) next() (*fields, error) {
 func (j *jsonFormat) message() (*fields, error) {
 	for {
 		c, err := j.skipSpace()
-		j.start, j.size = j.line, 0
+		j.start = j.line
+		j.size = 0
 		inObject := bytes.HasSuffix(j.open, []byte("{"))
 		switch {
 		case err == io.EOF && len(j.open) > 0:
@@ -135,7 +136,8 @@ func (j *jsonFormat) skipSpace() (byte, error) {
 			if !j.lineHasValue && len(j.open) == 0 {
 				j.blank++
 			}
-			j.line, j.lineHasValue = j.line+1, false
+			j.line = j.line + 1
+			j.lineHasValue = false
 		case strings.IndexByte(" \t\r,\x00", b[0]) < 0:
 			j.lineHasValue = true
 			return b[0], nil
@@ -315,7 +317,8 @@ func (j *jsonFormat) value() (string, error) {
 		case escaped:
 			escaped = false
 		case quoted:
-			quoted, escaped = c != '"', c == '\\'
+			quoted = c != '"'
+			escaped = c == '\\'
 		case c == '"':
 			quoted = true
 		case c == '{' || c == '[':
@@ -359,7 +362,8 @@ func (j *jsonFormat) decode(f *fields) (*fields, error) {
 			json.Unmarshal([]byte(j.toUTF8(v.text)), &s) // The value is a valid string.
 			v.text = s
 		case v.text == "null":
-			v.text, v.present = "", r == rolePayload
+			v.text = ""
+			v.present = r == rolePayload
 		case r == roleClient && (v.text[0] == '{' || v.text[0] == '['):
 			*v = value{}
 		}
@@ -378,7 +382,8 @@ func (j *jsonFormat) decodePayload(f *fields, raw string) {
 	if raw[0] == '"' || raw == "null" {
 		// A string may also be shorter because %j cuts it at a NUL, so %J needs other evidence.
 		if stated && length == len(raw) && (j.embedded || raw == "null") {
-			v.text, j.embedded = raw, true
+			v.text = raw
+			j.embedded = true
 		} else if strings.EqualFold(f.values[roleTopic].name, "subject") && strings.EqualFold(v.name, "data") && !f.has(roleEncoding) {
 			if _, err := base64.StdEncoding.DecodeString(v.text); err == nil {
 				j.notes.add(`"data" was read as base64 where it is valid, as NATS tools write it`)

@@ -61,12 +61,14 @@ func detectLines(t *text, lines []string) (best *linesFormat, likely bool) {
 			}
 			l := &linesFormat{text: t, separator: string(separator), time: place}
 			// A few lines without a time must not turn the time of the others into a topic.
-			f, keepsTime := l.fit(lines), best.time != timeAbsent && place == timeAbsent
+			f := l.fit(lines)
+			keepsTime := best.time != timeAbsent && place == timeAbsent
 			fitsMost := 2*f.lines > len(lines)
 			tied := f.lines == bestFit.lines && place == best.time
 			better := f.lines > bestFit.lines || tied && f.topicBytes < bestFit.topicBytes
 			if fitsMost && !keepsTime && better {
-				best, bestFit = l, f
+				best = l
+				bestFit = f
 			}
 		}
 	}
@@ -141,12 +143,15 @@ func (l *linesFormat) fit(lines []string) (f fit) {
 		if !ok || l.separator != " " && strings.ContainsAny(topic, `{"`) {
 			continue
 		}
-		f.lines, f.topicBytes, f.payloadBytes = f.lines+1, f.topicBytes+len(topic), f.payloadBytes+len(payload)
+		f.lines = f.lines + 1
+		f.topicBytes = f.topicBytes + len(topic)
+		f.payloadBytes = f.payloadBytes + len(payload)
 		if strings.ContainsAny(strings.Trim(topic, "./"), "./") {
 			f.paths++
 		}
 		if hexPayload().MatchString(payload) {
-			f.hex, f.hexLetters = f.hex+1, f.hexLetters || strings.ContainsFunc(payload, unicode.IsLetter)
+			f.hex = f.hex + 1
+			f.hexLetters = f.hexLetters || strings.ContainsFunc(payload, unicode.IsLetter)
 		}
 	}
 	return f
@@ -167,11 +172,13 @@ func (l *linesFormat) split(line string) (at, topic, payload string, ok bool) {
 		ok = ok && isAbsolute(at)
 	case ok && l.time == timeLast:
 		i := strings.LastIndex(payload, l.separator)
-		at, payload = unquote(payload[i+1:]), payload[:max(i, 0)]
+		at = unquote(payload[i+1:])
+		payload = payload[:max(i, 0)]
 		ok = i >= 0 && isTime(at) && isAbsolute(at)
 	}
 	if l.separator != " " {
-		topic, payload = unquote(strings.TrimSpace(topic)), unquote(strings.TrimLeft(payload, " "))
+		topic = unquote(strings.TrimSpace(topic))
+		payload = unquote(strings.TrimLeft(payload, " "))
 	}
 	return at, topic, payload, ok && topic != "" && utf8.ValidString(topic) && !strings.ContainsFunc(topic, unicode.IsControl)
 }
@@ -186,7 +193,9 @@ func cutTime(line, separator string) (at, rest string, ok bool) {
 		}
 		end += i + 1
 		if text := strings.Trim(line[:end-1], `[]": `); isTime(text) && (!ok || !strings.Contains(line[len(at):end], "/")) {
-			at, rest, ok = text, strings.TrimLeft(line[end:], " "), true
+			at = text
+			rest = strings.TrimLeft(line[end:], " ")
+			ok = true
 		}
 	}
 	return at, rest, ok
@@ -231,7 +240,8 @@ func (l *linesFormat) next() (*fields, error) {
 	if l.separator == " " && strings.Contains(payload, ` {"`) {
 		if m := spacedTopic().FindStringSubmatch(payload); m != nil {
 			l.notes.add("words before a JSON payload were read as part of the topic")
-			topic, payload = topic+" "+m[1], m[2]
+			topic = topic + " " + m[1]
+			payload = m[2]
 		}
 	}
 	if payload == "(null)" { // This is how mosquitto_sub -v prints an empty payload.

@@ -63,11 +63,13 @@ func (n *natsFormat) next() (*fields, error) {
 	if err != nil {
 		return nil, err
 	}
-	subject, at := "", cmp.Or(m[2], m[1])
+	subject := ""
+	at := cmp.Or(m[2], m[1])
 	if s := natsSubject().FindStringSubmatch(m[3]); s != nil {
 		subject, _ = strconv.Unquote(s[1]) // An empty subject is reported later.
 	} else if s := natsInline().FindStringSubmatch(m[3]); s != nil {
-		subject, body = s[1], s[2]+"\n"
+		subject = s[1]
+		body = s[2] + "\n"
 	} else if s := natsJetStream().FindStringSubmatch(m[3]); s != nil {
 		// For a stored message, --delta-time prints its age instead of its time.
 		subject = s[1]

@@ -53,7 +53,8 @@ func newMessageFilter(t *text, f format, l *ledger) *messageFilter {
 	for len(m.ahead) < shapeSample && m.best < fullShape {
 		record, line, err := m.read()
 		if err != nil {
-			m.err, m.errLine = err, line
+			m.err = err
+			m.errLine = line
 			break
 		}
 		m.ahead = append(m.ahead, record)
@@ -88,7 +89,8 @@ func (m *messageFilter) read() (f *fields, line int, err error) {
 func (m *messageFilter) take() (f *fields, line int, err error) {
 	switch {
 	case len(m.ahead) > 0:
-		f, m.ahead = m.ahead[0], m.ahead[1:]
+		f = m.ahead[0]
+		m.ahead = m.ahead[1:]
 		return f, f.line, nil
 	case m.err != nil:
 		return nil, m.errLine, m.err

@@ -36,7 +36,8 @@ func FitHelp(help string, width int) string {
 
 // fitExample lays out the command or comment with which the lines begin, and returns the lines after it.
 func fitExample(lines []string, width int) (block string, rest []string) {
-	command, rest := lines[0], lines[1:]
+	command := lines[0]
+	rest = lines[1:]
 	if margin := command[:indentOf(command)] + "# "; strings.HasPrefix(command, margin) {
 		comment := wrapProse(command[len(margin):], 0, width-len(margin))
 		return margin + strings.ReplaceAll(comment, "\n", "\n"+margin), rest

@@ -39,7 +39,11 @@ func (s *Screen) Redraw(text string) error {
 	if err == nil {
 		text = clip(text, width, height)
 	}
-	const home, eraseLine, eraseBelow = "\x1b[H", "\x1b[K", "\x1b[J"
+	const (
+		home       = "\x1b[H"
+		eraseLine  = "\x1b[K"
+		eraseBelow = "\x1b[J"
+	)
 	_, err = io.WriteString(s.w, home+strings.ReplaceAll(text, "\n", eraseLine+"\n")+eraseBelow)
 	return err
 }
@@ -73,7 +77,10 @@ func (s *Screen) SetLine(line string) {
 		fmt.Fprintln(s, line)
 		return
 	}
-	const noWrap, wrap = "\x1b[?7l", "\x1b[?7h"
+	const (
+		noWrap = "\x1b[?7l"
+		wrap   = "\x1b[?7h"
+	)
 	s.ClearLine()
 	fmt.Fprint(s.w, noWrap, Escape(line), wrap)
 }

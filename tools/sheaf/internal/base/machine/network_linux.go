@@ -86,7 +86,10 @@ func readMarkRules() (found []MarkRule) {
 // readAddressAges returns how long the host has had each address, as far as that can be read.
 func readAddressAges() map[netip.Addr]time.Duration {
 	// The third field of struct ifa_cacheinfo is the time of creation, in hundredths of a second since boot.
-	const createdAt, tick = 8, 10 * time.Millisecond
+	const (
+		createdAt = 8
+		tick      = 10 * time.Millisecond
+	)
 	request := nl.NewNetlinkRequest(unix.RTM_GETADDR, unix.NLM_F_DUMP)
 	request.AddData(nl.NewIfAddrmsg(netlink.FAMILY_ALL))
 	messages, _ := request.Execute(unix.NETLINK_ROUTE, unix.RTM_NEWADDR)

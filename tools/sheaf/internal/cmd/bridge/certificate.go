@@ -90,7 +90,8 @@ func (c *command) addCertificates(r *mosquitto.Recipe, b broker, plan *hostsetup
 	}
 	certificate, certificateErr := filepath.Abs(c.given.Certificate)
 	key, keyErr := filepath.Abs(c.given.Key)
-	r.Certificate, r.Key = certificate, key
+	r.Certificate = certificate
+	r.Key = key
 	return cmp.Or(certificateErr, keyErr)
 }
 

@@ -177,17 +177,27 @@ func (c *command) recipe(s *site, plan *hostsetup.BridgePlan, argument string) (
 	}
 	isSameBroker := s.isSameBroker(b, previous)
 	if !isSameBroker { // These belong to the previous broker.
-		r.User, r.Password, r.CA, r.Certificate, r.Key, r.MaxSize = "", "", "", "", "", 0
+		r.User = ""
+		r.Password = ""
+		r.CA = ""
+		r.Certificate = ""
+		r.Key = ""
+		r.MaxSize = 0
 		r.Refused = mosquitto.Refusals{}
 	}
 	if b, err = s.route(b, cmp.Or(c.given.Certificate, r.Certificate) != ""); err != nil {
 		return r, err
 	}
-	r.Site, r.Address, r.TLS, r.IsLocalTLS, r.Managed = s.facts.Name, b.address, b.tls, b.localChain != "", b.managed
+	r.Site = s.facts.Name
+	r.Address = b.address
+	r.TLS = b.tls
+	r.IsLocalTLS = b.localChain != ""
+	r.Managed = b.managed
 	if err := c.addCertificates(&r, b, plan); err != nil {
 		return r, err
 	}
-	r.ClientID, r.MaxSize = cmp.Or(c.given.ClientID, r.ClientID), cmp.Or(c.given.MaxSize, r.MaxSize)
+	r.ClientID = cmp.Or(c.given.ClientID, r.ClientID)
+	r.MaxSize = cmp.Or(c.given.MaxSize, r.MaxSize)
 	c.applyTopics(&r, plan.Previous, isSameBroker)
 	if r.Identifier() == "" {
 		return r, fmt.Errorf("%s does not say what the hub calls this site; add --client-id with a name that no other site has", c.config)

@@ -21,7 +21,8 @@ const (
 	longRoundTrip = 200 * time.Millisecond
 	lowRate       = 100
 	// The suggested limit carries ampleRate messages a second, and is a multiple of limitStep.
-	ampleRate, limitStep = 200, 50
+	ampleRate = 200
+	limitStep = 50
 )
 
 // describeRate warns in advance if few messages in flight and a long round trip make the bridge slow.
@@ -45,9 +46,11 @@ func rateAdvice(roundTrip time.Duration, in mosquitto.Inflight, isConfirmed bool
 	if in.Limit == 0 || roundTrip < longRoundTrip || rate >= lowRate {
 		return ""
 	}
-	limit, where := "the site sends", "the site's mosquitto.conf, and repeat this command"
+	limit := "the site sends"
+	where := "the site's mosquitto.conf, and repeat this command"
 	if in.IsCentral {
-		limit, where = "the central broker permits", "the central mosquitto, and restart it"
+		limit = "the central broker permits"
+		where = "the central mosquitto, and restart it"
 	}
 	if in.IsCentral && !isConfirmed {
 		limit = "a central mosquitto by default permits"

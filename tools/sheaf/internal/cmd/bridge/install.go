@@ -181,7 +181,8 @@ func (in *installer) apply(ctx context.Context, change hostsetup.BridgeChange) (
 	if written == nil {
 		return o, errors.Join(err, bridgerecord.Write(in.site.cfg.BridgePath(), in.check.Record))
 	}
-	in.recipe, in.check.Record = change.Recipe, record
+	in.recipe = change.Recipe
+	in.check.Record = record
 	in.site.storeFacts(in.config)
 	for _, what := range written {
 		fmt.Fprintf(in.OutOrStdout(), "Wrote %s.\n", what)

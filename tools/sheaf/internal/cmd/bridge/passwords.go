@@ -33,7 +33,8 @@ func (c *command) readAccount(r *mosquitto.Recipe) (err error) {
 		user = cmp.Or(strings.TrimSpace(user), r.User)
 	}
 	if user != r.User {
-		r.User, r.Password = user, ""
+		r.User = user
+		r.Password = ""
 	}
 	switch {
 	case c.passwordFile != "":

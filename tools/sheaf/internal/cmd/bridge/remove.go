@@ -41,7 +41,8 @@ func (c *command) removeBridge(s *site, plan *hostsetup.BridgePlan) error {
 	if err := plan.CheckRemoval(); err != nil {
 		return err
 	}
-	w, r := c.OutOrStdout(), plan.Previous
+	w := c.OutOrStdout()
+	r := plan.Previous
 	if r.Address == "" {
 		fmt.Fprintf(w, "There is no bridge in %s.\n", plan.File)
 		return bridgerecord.Write(s.cfg.BridgePath(), nil)

@@ -24,7 +24,11 @@ import (
 const sessionTimeout = 20 * time.Second
 
 // These are the packet identifiers of a session's requests.
-const stateID, copyID, subscribeID = 1, 2, 3
+const (
+	stateID     = 1
+	copyID      = 2
+	subscribeID = 3
+)
 
 // A session is a connection to the central broker in the bridge's name. It ends the bridge's own connection. It
 // acknowledges no command, so the central broker sends those again.
@@ -100,7 +104,8 @@ func (c *command) tlsConfig(r mosquitto.Recipe) (*tls.Config, error) {
 }
 
 func (s *session) login(flags uint8) error {
-	r, keepalive := s.recipe, uint16(30)
+	r := s.recipe
+	keepalive := uint16(30)
 	if flags&mqttpacket.FlagClean != 0 { // In MQTT 3.1.1, mosquitto refuses a keepalive above its max_keepalive.
 		keepalive = 10
 	}
@@ -109,10 +114,12 @@ func (s *session) login(flags uint8) error {
 		c.Rest = mqttpacket.AppendString(mqttpacket.AppendString(s.appendNoProperties(nil), r.StateTopic()), "0")
 	}
 	if r.User != "" {
-		c.Flags, c.Rest = c.Flags|mqttpacket.FlagUser, mqttpacket.AppendString(c.Rest, r.User)
+		c.Flags = c.Flags | mqttpacket.FlagUser
+		c.Rest = mqttpacket.AppendString(c.Rest, r.User)
 	}
 	if r.Password != "" {
-		c.Flags, c.Rest = c.Flags|mqttpacket.FlagPassword, mqttpacket.AppendString(c.Rest, r.Password)
+		c.Flags = c.Flags | mqttpacket.FlagPassword
+		c.Rest = mqttpacket.AppendString(c.Rest, r.Password)
 	}
 	if _, err := s.Write(mqttpacket.AppendConnect(nil, c)); err != nil {
 		return err
@@ -146,7 +153,10 @@ func (s *session) appendRetained(dst []byte, id uint8, topic, payload string) []
 func (s *session) tryState() error {
 	packets := s.appendRetained(nil, stateID, s.recipe.StateTopic(), "0")
 	if _, in := s.recipe.Topics(); len(in) > 0 {
-		const requiredFlags, qos1 = 2, 1
+		const (
+			requiredFlags = 2
+			qos1          = 1
+		)
 		body := append(mqttpacket.AppendString(s.appendNoProperties([]byte{0, subscribeID}), in[0]), qos1)
 		packets = mqttpacket.Append(packets, mqttpacket.SUBSCRIBE, requiredFlags, body...)
 	}
@@ -181,7 +191,10 @@ func (s *session) leave(packets []byte) {
 
 // try logs in as a recipe's bridge would, and returns the central broker's objection.
 func (c *command) try(ctx context.Context, r mosquitto.Recipe, setting mosquitto.Setting) error {
-	var level, flags uint8 = mqttpacket.Level311, 0
+	var (
+		level uint8 = mqttpacket.Level311
+		flags uint8 = 0
+	)
 	if r.UsesMQTT5(setting) {
 		level = mqttpacket.Level5
 	}
@@ -210,7 +223,8 @@ func (c *command) findRefusals(ctx context.Context, r mosquitto.Recipe, setting 
 	seen := map[features]bool{}
 	for _, r.Refused = range []mosquitto.Refusals{{}, {State: true}, {MQTT5: true}, {MQTT5: true, State: true}} {
 		if f := (features{r.UsesMQTT5(setting), r.ReportsState(setting)}); !seen[f] {
-			seen[f], choices = true, append(choices, r)
+			seen[f] = true
+			choices = append(choices, r)
 		}
 	}
 	plainest := choices[len(choices)-1]

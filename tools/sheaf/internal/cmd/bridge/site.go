@@ -152,10 +152,12 @@ func (s *site) route(b broker, hasCertificate bool) (broker, error) {
 	server := s.serverAt(b.address)
 	backend := s.backendOf(server)
 	if own := s.tlsServerFor(backend); hasCertificate && !b.tls && own.IsValid() {
-		b.address, server = own.String(), own
+		b.address = own.String()
+		server = own
 	}
 	if table := s.tlsTableAt(server); table != nil {
-		b.tls, b.localChain = true, table.Certificate
+		b.tls = true
+		b.localChain = table.Certificate
 	}
 	if hasCertificate && !b.tls {
 		return b, errors.New(`--certificate needs a site that has joined with --tls, or a BROKER that begins with mqtts://; ` +
@@ -184,13 +186,15 @@ func parseBroker(text string) (b broker, err error) {
 	text = strings.ToLower(strings.TrimSpace(text))
 	scheme, host, isURL := strings.Cut(text, "://")
 	if !isURL {
-		scheme, host = "mqtt", text
+		scheme = "mqtt"
+		host = text
 	}
 	known, ok := brokeraddr.LookupScheme(scheme)
 	if !ok || known.Port != brokeraddr.MQTT && !known.Generic {
 		return b, errors.New("BROKER: a bridge needs an MQTT broker, as HOST[:PORT] or mqtts://HOST[:PORT]")
 	}
-	scheme, b.tls = "mqtt", known.TLS == brokeraddr.TLSOn
+	scheme = "mqtt"
+	b.tls = known.TLS == brokeraddr.TLSOn
 	if b.tls {
 		scheme = "mqtts"
 	}

@@ -240,7 +240,8 @@ func (c *initCommand) parseBrokers(args []string) (brokers []broker, err error) 
 	var values []string
 	for _, text := range c.brokers {
 		if text == fmt.Sprint(mqttPort) && len(args) > 0 {
-			text, args = args[0], args[1:]
+			text = args[0]
+			args = args[1:]
 		}
 		values = append(values, strings.Split(text, ",")...)
 	}
@@ -362,7 +363,8 @@ func parseMetrics(text string) (string, error) {
 func guessAddress(attached, tunnelled []netip.Prefix) (best string) {
 	bestRank := 0
 	for _, own := range attached {
-		a, rank := own.Addr(), 1
+		a := own.Addr()
+		rank := 1
 		if a.Is4() {
 			rank += 2
 		}
@@ -370,7 +372,8 @@ func guessAddress(attached, tunnelled []netip.Prefix) (best string) {
 			rank++
 		}
 		if rank > bestRank && !slices.ContainsFunc(tunnelled, func(p netip.Prefix) bool { return p.Contains(a) }) {
-			best, bestRank = a.String(), rank
+			best = a.String()
+			bestRank = rank
 		}
 	}
 	return best

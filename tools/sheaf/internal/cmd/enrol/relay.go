@@ -119,7 +119,8 @@ func (f *relayFlags) checkFlags(brokers []broker) error {
 func (f *relayFlags) upstream(b broker, pools []netip.Prefix) engine.Upstream {
 	u := engine.Upstream{Servers: serversOnHub(pools, b.relayPort), To: b.address(), Plaintext: !f.usesTLS(b)}
 	if !u.Plaintext {
-		u.CA, u.ALPN = f.ca, f.alpn
+		u.CA = f.ca
+		u.ALPN = f.alpn
 	}
 	return u
 }
@@ -138,7 +139,8 @@ func tryUpstream(cmd *cobra.Command, u *engine.Upstream, b broker, endpoint stri
 	// A host behind a NAT often cannot reach its own public address. The certificate shows whether
 	// the server on loopback is the broker.
 	local := *u
-	local.To, local.ServerName = joinAddress("localhost", b.port), b.host
+	local.To = joinAddress("localhost", b.port)
+	local.ServerName = b.host
 	if second := brokercheck.Try(cmd.Context(), &local); second.Outcome != brokercheck.Unreachable {
 		*u = local
 		return second

@@ -20,14 +20,19 @@ import (
 const maxTokenInput = 4 << 10
 
 // These environment variables hold a token, or name its file.
-const tokenVariable, tokenFileVariable = "SHEAF_TOKEN", "SHEAF_TOKEN_FILE"
+const (
+	tokenVariable     = "SHEAF_TOKEN"
+	tokenFileVariable = "SHEAF_TOKEN_FILE"
+)
 
 var errNoToken = errors.New("there is no token")
 
 // readToken takes the token from the arguments, into which a shell may have split it, from the
 // environment, or from standard input. With --up, only "-" selects standard input.
 func (c *joinCommand) readToken(cmd *cobra.Command, args []string) (engine.Token, error) {
-	text, variable, path := strings.Join(args, ""), os.Getenv(tokenVariable), os.Getenv(tokenFileVariable)
+	text := strings.Join(args, "")
+	variable := os.Getenv(tokenVariable)
+	path := os.Getenv(tokenFileVariable)
 	switch {
 	case c.refresh && len(args) > 0:
 		return engine.Token{}, errors.New("--refresh takes no token")

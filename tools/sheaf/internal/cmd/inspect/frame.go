@@ -119,7 +119,8 @@ func writeCost(w io.Writer, cost float64, label string, lines ...string) {
 func writeRow(w io.Writer, cost, label string, lines []string) {
 	for _, line := range lines {
 		fmt.Fprintln(w, strings.TrimRight(fmt.Sprintf("%9s  %-13s  %s", cost, label, fit(line)), " "))
-		cost, label = "", ""
+		cost = ""
+		label = ""
 	}
 }
 

@@ -131,7 +131,8 @@ func (c *topicCost) shareLink(p *replay.Report) {
 	carried := [...]replay.Carried{replay.Up: p.Directions.Up.Carried, replay.Down: p.Directions.Down.Carried}
 	for i := range c.rows {
 		r := &c.rows[i]
-		all, link := c.all[r.direction], carried[r.direction]
+		all := c.all[r.direction]
+		link := carried[r.direction]
 		share := r.linkPackets / all.linkPackets
 		r.link = share * (float64(link.BytesWire) - all.bytes)
 		r.keepalives = share * float64(link.BytesKeepalives)

@@ -21,14 +21,17 @@ import (
 // writeBills writes the bill of each listed peer, and the sum of all bills.
 func writeBills(w io.Writer, list *engine.PeerList, q *engine.PeerQuery, shell advice.Shell) {
 	t := display.NewTable("peer", "state", "last seen", "\twith sheaf", "\tsaved", "\tcost", "\tper 30 days", "\tforecast", "\tbudget", "")
-	total, early := &list.Bills.Current, false
+	total := &list.Bills.Current
+	early := false
 	if q.Previous {
 		total = &list.Bills.Previous
 	}
 	for i := range list.Peers {
 		p := &list.Peers[i]
 		b := q.BillOf(p)
-		cost, forecast, budget := "-", "-", "-"
+		cost := "-"
+		forecast := "-"
+		budget := "-"
 		if b.Budget > 0 {
 			budget = display.Size(float64(b.Budget))
 		}
@@ -43,7 +46,8 @@ func writeBills(w io.Writer, list *engine.PeerList, q *engine.PeerQuery, shell a
 			forecast = display.Size(float64(b.Forecast))
 		}
 		if b.Early && !b.Pending {
-			forecast, early = forecast+"*", true
+			forecast = forecast + "*"
+			early = true
 		}
 		t.Add(p.Name, stateOf(list, p), lastSeen(list, p), display.Size(float64(b.Link)), view.Saved(b.Usage), cost, formatRate(b.Rate, b.Early), forecast, budget, budgetNote(b))
 	}
@@ -98,7 +102,9 @@ func writeCSV(w io.Writer, list *engine.PeerList, q *engine.PeerQuery) {
 	for i := range list.Peers {
 		p := &list.Peers[i]
 		b := q.BillOf(p)
-		seen, budget, money := "", "", ",,,"
+		seen := ""
+		budget := ""
+		money := ",,,"
 		if !p.Heard.IsZero() {
 			seen = p.Heard.UTC().Format(time.RFC3339)
 		}

@@ -112,8 +112,10 @@ func writeList(w io.Writer, list *engine.PeerList, shell advice.Shell) {
 	t := display.NewTable("peer", "state", "last seen", "version", "subnets", "\twithout sheaf", "\twith sheaf", "\tratio")
 	for i := range list.Peers {
 		p := &list.Peers[i]
-		seen, ratio := lastSeen(list, p), display.SummaryRatio(p.Plain, p.Link)
-		plain, link := display.Size(float64(p.Plain)), display.Size(float64(p.Link))
+		seen := lastSeen(list, p)
+		ratio := display.SummaryRatio(p.Plain, p.Link)
+		plain := display.Size(float64(p.Plain))
+		link := display.Size(float64(p.Link))
 		if isUnknownHere(list, p.Link) {
 			plain = unknownHere
 			link = unknownHere
@@ -189,7 +191,8 @@ func writeTable(w io.Writer, t *display.Table, list *engine.PeerList, shell advi
 	var states []string
 	for _, state := range slices.Backward(append([]string{engine.StateRemoved}, engine.PeerStates...)) {
 		if n := list.States[state]; n > 0 {
-			total, states = total+n, append(states, display.Number(uint64(n))+" "+view.StateAtHub(state, list.OtherReplicas))
+			total = total + n
+			states = append(states, display.Number(uint64(n))+" "+view.StateAtHub(state, list.OtherReplicas))
 		}
 	}
 	if total == 0 {

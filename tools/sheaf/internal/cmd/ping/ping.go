@@ -136,7 +136,8 @@ type roundTrips struct {
 
 // add takes those of a ping, and returns them as a line.
 func (r *roundTrips) add(p *engine.Ping, shell advice.Shell) string {
-	r.asked, r.last = r.asked+1, *p
+	r.asked = r.asked + 1
+	r.last = *p
 	var parts []string
 	if p.Carrier == "" {
 		parts = append(parts, fmt.Sprintf(`not connected (run "%s" for the reason)`, shell.Here("sheaf doctor")))

@@ -76,7 +76,8 @@ func windowCharts(windows []replay.WindowReport) []chart {
 	waits := chart{Title: "Mean added delay per packet", Axis: bytes.Axis, Class: "wait"}
 	place := func(w replay.WindowReport) float64 { return math.Log1p(1000 * w.Window.Seconds()) }
 	for _, w := range windows {
-		x, text := scaled(place(w), place(windows[len(windows)-1]), chartWidth), windowText(w.Window)
+		x := scaled(place(w), place(windows[len(windows)-1]), chartWidth)
+		text := windowText(w.Window)
 		if n := len(bytes.XTicks); n == 0 || x-bytes.XTicks[n-1].X > 20 {
 			bytes.XTicks = append(bytes.XTicks, chartMark{X: x, Text: text})
 		}
@@ -92,7 +93,8 @@ func windowCharts(windows []replay.WindowReport) []chart {
 // timelineCharts plots the byte rate over time, without and with sheaf.
 func timelineCharts(t *replay.Timeline) []chart {
 	steps := float64(max(len(t.Steps), 1))
-	length, unit := steps*t.Step.Seconds(), "seconds"
+	length := steps * t.Step.Seconds()
+	unit := "seconds"
 	for _, larger := range []struct {
 		unit string
 		of   float64
@@ -100,16 +102,19 @@ func timelineCharts(t *replay.Timeline) []chart {
 		if length < 3*larger.of {
 			break
 		}
-		length, unit = length/larger.of, larger.unit
+		length = length / larger.of
+		unit = larger.unit
 	}
 	before := chart{Title: "Without sheaf", Axis: unit, Class: "before", BarWidth: scaled(0.85, steps, chartWidth)}
 	for at := 0.0; at <= length; at += tickStep(length) {
 		before.XTicks = append(before.XTicks, chartMark{X: scaled(at, length, chartWidth), Text: fmt.Sprintf("%.6g", at)})
 	}
 	after := before
-	after.Title, after.Class = "With sheaf", "after"
+	after.Title = "With sheaf"
+	after.Class = "after"
 	for i, s := range t.Steps {
-		x, text := scaled(float64(i), steps, chartWidth), fmt.Sprintf("at %.4g %s", length*float64(i)/steps, unit)
+		x := scaled(float64(i), steps, chartWidth)
+		text := fmt.Sprintf("at %.4g %s", length*float64(i)/steps, unit)
 		before.Bars = append(before.Bars, chartMark{X: x, Y: float64(s.BytesIn) / t.Step.Seconds(), Text: text})
 		after.Bars = append(after.Bars, chartMark{X: x, Y: s.BytesWire / t.Step.Seconds(), Text: text})
 	}

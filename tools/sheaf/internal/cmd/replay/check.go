@@ -60,9 +60,11 @@ func checkBudget(res result, o *options) (passed bool, remark string) {
 	if v == nil {
 		return false, "the budget could not be checked: " + res.NoVerdict
 	}
-	budget, worst := uint64(o.gateway.Tariff().Budget), v.Sites[0]
+	budget := uint64(o.gateway.Tariff().Budget)
+	worst := v.Sites[0]
 	over := slices.DeleteFunc(slices.Clone(v.Sites), func(s forecast.Site) bool { return s.With <= budget })
-	month, relation := "a month", "within"
+	month := "a month"
+	relation := "within"
 	if o.sites != "" {
 		month = "a month of the site " + display.Escape(worst.Name)
 	}

@@ -81,11 +81,13 @@ func (o *options) forecastConfig() (forecast.Config, error) {
 	link := replay.Config{Lane: all.Lane, Link: all.Link, Overhead: all.Overhead, Broker: all.Broker}
 	if site.gateway.Split != nil {
 		gateway := *site.gateway
-		gateway.Window.Duration, gateway.Window.Set = site.window, true
+		gateway.Window.Duration = site.window
+		gateway.Window.Set = true
 		window, confirmWindow := gateway.SplitWindows()
 		link.Split = all.Split
 		link.Split.Windows = []replay.SplitWindows{{Window: window, ConfirmWindow: confirmWindow}}
-		link.Split.TerminateTLS, link.Split.Only = true, true
+		link.Split.TerminateTLS = true
+		link.Split.Only = true
 		// Without a configuration, the verdict advises an adoption. A check advises nothing, and may be for a routed broker.
 		link.Split.Adopts = adopts(site.gateway) || o.path == "" && !o.check
 	}
@@ -145,10 +147,13 @@ func (r *runner) startForecast(main *replay.Config, in *input, bar *progress) (f
 		cfg.Pause = in.unusualPause
 		cfg.SampleSilence = in.isSparse
 	}
-	cfg.Replay.MaxFlows, cfg.Replay.Lane.Limits = main.MaxFlows, main.Lane.Limits
+	cfg.Replay.MaxFlows = main.MaxFlows
+	cfg.Replay.Lane.Limits = main.Lane.Limits
 	secrets := struct{ seal.Source }{main.Secrets} // This hides Forget, because both replays need the keys.
 	if r.opts.sites != "" {                        // The main replay then only counts and verifies the input.
-		main.Split, main.Secrets, keepalive = nil, secrets, 0
+		main.Split = nil
+		main.Secrets = secrets
+		keepalive = 0
 	}
 	if in != nil && in.log != nil {
 		cfg.Replay.Split = withoutServers(cfg.Replay.Split)

@@ -41,7 +41,9 @@ func (r *runner) listen(name string) (result, error) {
 		}
 	}
 	cfg := r.cfg
-	cfg.Secrets, cfg.MaxFlows, cfg.Progress = secrets, 2*liveFlows, func() { in.Idle() }
+	cfg.Secrets = secrets
+	cfg.MaxFlows = 2 * liveFlows
+	cfg.Progress = func() { in.Idle() }
 	cfg.Lane.Limits = wire.DefaultLimits
 	cfg.Lane.Limits.Flows = liveFlows
 	bar := newProgress(r.stderr, name)

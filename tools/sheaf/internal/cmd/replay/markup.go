@@ -221,7 +221,8 @@ The delays include ACKs and pings, which have their own limits.</p>
 	d.beginTable("Windows")
 	d.add("<thead><tr><th>window<th>with sheaf<th>difference<th>mean delay<th>max delay<th>projected month</thead>\n")
 	for _, w := range res.Survey.Windows {
-		window, link := windowText(w.Window)+" ms", float64(w.BytesWire)
+		window := windowText(w.Window) + " ms"
+		link := float64(w.BytesWire)
 		if w.Chosen {
 			d.add(`<tr><th scope="row">%s, as in the other sections<td>%s<td>`, window, display.Size(link))
 		} else {

@@ -38,7 +38,8 @@ func play(cmd *cobra.Command, o *options, name string, v frameview.Viewer) error
 	}
 	defer r.keyLogs.clear()
 	r.framesOnly = true
-	r.cfg.Split, r.cfg.Lane.Observer = nil, v
+	r.cfg.Split = nil
+	r.cfg.Lane.Observer = v
 	var stopped error
 	r.cfg.Flushed = func(at time.Duration, d replay.Direction, why aggregate.Reason) error {
 		if stopped == nil {

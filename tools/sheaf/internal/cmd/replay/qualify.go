@@ -40,7 +40,8 @@ func (r *runner) qualify(res *result, capture *forecast.Capture) {
 	if r.forecast.Replay.Lane.Registry.IsServerPort(b.Address.Port()) {
 		v.Assumptions = append(v.Assumptions, "Replay cannot tell the bill with the certificate, because "+reason+".")
 	} else {
-		res.Verdict, res.NoVerdict = nil, doubt
+		res.Verdict = nil
+		res.NoVerdict = doubt
 	}
 }
 

@@ -137,7 +137,9 @@ func writeBreakdown(w io.Writer, p *replay.Report) {
 	t := display.NewTable("breakdown", "\tup: without sheaf", "\twith sheaf", "\tdown: without sheaf", "\twith sheaf", "\tshare", "\tper message")
 	messages := p.Directions.Up.EventMessages + p.Directions.Down.EventMessages
 	for _, part := range replay.Parts() {
-		up, down, both := p.Directions.Up.Where[part], p.Directions.Down.Where[part], p.Where[part]
+		up := p.Directions.Up.Where[part]
+		down := p.Directions.Down.Where[part]
+		both := p.Where[part]
 		if both == (replay.Share{}) {
 			continue
 		}
@@ -151,7 +153,10 @@ func writeBreakdown(w io.Writer, p *replay.Report) {
 
 // writeKinds writes the traffic by message type.
 func writeKinds(w io.Writer, p *replay.Report) {
-	kinds := replay.SumRows(p.Rows, func(r *replay.Row) { r.Event, r.Rest = "", false })
+	kinds := replay.SumRows(p.Rows, func(r *replay.Row) {
+		r.Event = ""
+		r.Rest = false
+	})
 	if len(kinds) == 0 {
 		return
 	}
@@ -192,7 +197,8 @@ const topicHint = "To see why a topic costs what it does, run: sheaf inspect --t
 // writeTopics writes the topics with the most bytes, and sums the rest in one row.
 func writeTopics(w io.Writer, p *replay.Report, limit int) {
 	var rest replay.Row
-	more, uncounted := 0, false
+	more := 0
+	uncounted := false
 	t := display.NewTable("by topic", "protocol", "message", "topic", "\tmessages", "\twithout sheaf", "\twith sheaf", "\tper message", "\tratio")
 	t.SetKeys(0, 3)
 	for i := range p.Rows {

@@ -373,7 +373,8 @@ func (s *summary) exitCode() error {
 func (s *summary) write(w io.Writer, l layout) {
 	fmt.Fprintf(w, "\n%s: %s of %s packets came out identical", display.Count(uint64(s.files), "file"), display.Number(s.identical), display.Number(s.replayed))
 	if l == full {
-		in, link := float64(s.bytesIn), float64(s.bytesWire)
+		in := float64(s.bytesIn)
+		link := float64(s.bytesWire)
 		fmt.Fprintf(w, "; %s without sheaf, %s with sheaf, %s", display.Size(in), display.Size(link), display.Ratio(in, link))
 	}
 	fmt.Fprintln(w)

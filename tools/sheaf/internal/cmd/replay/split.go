@@ -40,7 +40,8 @@ func (o *options) splitConfig() (*replay.SplitConfig, error) {
 	table := o.gateway.Split
 	if table == nil {
 		if !o.split {
-			cfg.MaxPackets, cfg.MaxLargeBytes = maxSplitPackets, maxSplitLargeBytes
+			cfg.MaxPackets = maxSplitPackets
+			cfg.MaxLargeBytes = maxSplitLargeBytes
 		}
 		return cfg, nil
 	}
@@ -50,7 +51,8 @@ func (o *options) splitConfig() (*replay.SplitConfig, error) {
 		cfg.Windows = append(cfg.Windows, own)
 	}
 	var err error
-	cfg.Urgent, cfg.Heartbeat = table.Urgent, table.Heartbeat.Duration
+	cfg.Urgent = table.Urgent
+	cfg.Heartbeat = table.Heartbeat.Duration
 	cfg.Servers, err = config.SplitServers(table)
 	return cfg, err
 }
@@ -158,7 +160,8 @@ func writeModes(w io.Writer, res result, o *options) {
 	t := display.NewTable("mode", "\twindow", "\tconfirm_window", "\tlink packets", "\twith sheaf", "\tper message", "\tin 30 days", "\tratio", "")
 	t.SetKeys(0, 1, 2)
 	for _, m := range modesOf(res) {
-		link, month := float64(m.BytesWire), "-"
+		link := float64(m.BytesWire)
+		month := "-"
 		if bytes, ok := p.Monthly(link); ok {
 			month = display.Size(float64(bytes))
 		}

@@ -25,7 +25,8 @@ func preview(file io.Reader) (start, whole io.Reader, isRegular bool) {
 			return io.NewSectionReader(f, offset, math.MaxInt64-offset), f, true
 		}
 	}
-	pipe, kept := &countingReader{r: file}, new(bytes.Buffer)
+	pipe := &countingReader{r: file}
+	kept := new(bytes.Buffer)
 	return io.TeeReader(io.LimitReader(pipe, maxPreview), kept), io.MultiReader(kept, pipe), false
 }
 

@@ -100,9 +100,11 @@ func assumptions(fleet *forecast.Fleet, res result, cfg *forecast.Config) (all [
 		}
 	}
 	isLog := p.Synthesised != nil
-	record, rule := "packet", "address/24"
+	record := "packet"
+	rule := "address/24"
 	if isLog {
-		record, rule = "message", "topic:LEVEL"
+		record = "message"
+		rule = "topic:LEVEL"
 	}
 	add(cfg.Rule == forecast.Rule{}, "All traffic crosses one link. For several sites, add --sites %s.", rule)
 	add(fleet.Unassigned > 0, "Traffic without a site (%s) crosses no link.", display.Count(fleet.Unassigned, record))
@@ -133,7 +135,8 @@ func writeVerdict(w io.Writer, res result, o *options) {
 		}
 		return
 	}
-	scope, format := o.monthLabel(), view.Monthly
+	scope := o.monthLabel()
+	format := view.Monthly
 	if o.sites != "" { // A budget is for one site, so writeSites compares with it.
 		format = view.Priced
 	}

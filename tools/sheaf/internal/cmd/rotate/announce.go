@@ -49,7 +49,8 @@ func announce(path string, cfg *engine.Config, previous []tunnel.Fingerprint, cu
 	if cfg.Sites != nil && len(cfg.Sites.Hubs) > 0 {
 		name = nameOf(cfg.Sites.Hubs, keys)
 	} else if cfg.Enrol != nil {
-		name, a.created = cfg.Enrol.HubName(), true
+		name = cfg.Enrol.HubName()
+		a.created = true
 	}
 	a.listed = name != ""
 	if a.listed {

@@ -14,7 +14,10 @@ import (
 type consent func(question string) bool
 
 // These are two of the states that "sheaf invite --list" shows.
-const tokenOpen, tokenOldKey = "open", "old-key"
+const (
+	tokenOpen   = "open"
+	tokenOldKey = "old-key"
+)
 
 // tokens describes each token that is in a state, given the hub's current key.
 func (r *rotation) tokens(state string) (lines []string) {

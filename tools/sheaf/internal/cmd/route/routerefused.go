@@ -33,7 +33,8 @@ func writeRefused(w io.Writer, refused []engine.RefusedSubnet) error {
 	}
 	t := display.NewTable("subnet", "reason", "until")
 	for _, r := range refused {
-		reason, until := string(r.Reason), "-"
+		reason := string(r.Reason)
+		until := "-"
 		switch {
 		case r.Reason == status.RefusedPool:
 			reason = "enrolment pool"

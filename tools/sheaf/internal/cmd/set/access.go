@@ -74,7 +74,8 @@ func (c *command) findRemainingSteps(ctx context.Context, host *hostsetup.Host, 
 	if len(added)+len(g.Brokers) == 0 || c.cfg.TUN == nil {
 		return remainingSteps{}
 	}
-	tunnel, members := c.tunnelPrefixes(), c.members()
+	tunnel := c.tunnelPrefixes()
+	members := c.members()
 	g.Tunnel, g.Protocols, g.Remote = c.cfg.TUN.Name, c.cfg.Bindings(), c.sitePrefixes(tunnel)
 	for _, destination := range added {
 		route := setkeys.RouteTo(destination)

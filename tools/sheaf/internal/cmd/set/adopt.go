@@ -92,7 +92,8 @@ func (c *command) edit(ctx context.Context, changes []setkeys.Change) error {
 		if err != nil {
 			return err
 		}
-		c.adoptees, tables = append(c.adoptees, a), append(tables, a.table)
+		c.adoptees = append(c.adoptees, a)
+		tables = append(tables, a.table)
 	}
 	return c.file.UpdateAdoptions(c.gateway.ConfigPath(), tables, peers, len(faults) == 0)
 }

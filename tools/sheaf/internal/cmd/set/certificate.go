@@ -54,7 +54,8 @@ func (f pairFlags) absolute() (certificate, key string, _ error) {
 
 // checkCertificateFlags returns an error if the flags and the keys of [[adoption]] tables make no sense with the changes.
 func (c *command) checkCertificateFlags(changes []setkeys.Change, isGiven func(flag string) bool) error {
-	namesBroker, namesCA := isGiven("certificate") || isGiven("key"), isGiven("client-ca") || isGiven("client-ca-key")
+	namesBroker := isGiven("certificate") || isGiven("key")
+	namesCA := isGiven("client-ca") || isGiven("client-ca-key")
 	switch adopts := len(adoptedBy(changes)) > 0; {
 	case !namesBroker && !namesCA && c.tableChanges == nil:
 		return nil

@@ -21,7 +21,8 @@ import (
 // change edits the file, applies it and reports the result. It reports false if the change is saved,
 // but is not in effect everywhere that it could be.
 func (c *command) change(ctx context.Context, changes []setkeys.Change) (complete bool, err error) {
-	before, earlier := c.file.Settings(), c.file.Access()
+	before := c.file.Settings()
+	earlier := c.file.Access()
 	adopted := c.file.Adopted()
 	if err := c.edit(ctx, changes); err != nil {
 		return false, fmt.Errorf("%w; nothing has changed", err)
@@ -69,7 +70,8 @@ func (c *command) change(ctx context.Context, changes []setkeys.Change) (complet
 	applied := c.checkNotOverruled(shown, changes) && c.agreesWithFile(inEffect) && isServed
 	complete = applied && len(unapplied) == 0
 
-	keys, host := sentKeys(shown, changes), hostsetup.Local()
+	keys := sentKeys(shown, changes)
+	host := hostsetup.Local()
 	c.remaining = c.findRemainingSteps(ctx, host, added)
 	c.remaining.terminate = unterminated
 	switch {

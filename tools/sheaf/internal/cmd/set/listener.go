@@ -161,7 +161,8 @@ func (n network) forwardedTo(server netip.AddrPort, c *connection) (to netip.Add
 	}
 	for _, target := range targets {
 		if !ok || target.Compare(to) < 0 {
-			to, ok = target, true
+			to = target
+			ok = true
 		}
 	}
 	return to, ok

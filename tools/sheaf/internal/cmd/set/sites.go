@@ -52,7 +52,8 @@ func (c *command) awaitSites(ctx context.Context, peers []engine.PeerSummary) (_
 			c.lastUp[peers[i].Name] = time.Now()
 		}
 	}
-	fewest, progressed := len(peers)+1, time.Now()
+	fewest := len(peers) + 1
+	progressed := time.Now()
 	for {
 		if peers, err = c.peers(ctx); err != nil {
 			return nil, err
@@ -69,7 +70,8 @@ func (c *command) awaitSites(ctx context.Context, peers []engine.PeerSummary) (_
 			}
 		}
 		if awaited < fewest {
-			fewest, progressed = awaited, time.Now()
+			fewest = awaited
+			progressed = time.Now()
 		}
 		if awaited == 0 || time.Since(progressed) >= c.timeout {
 			return peers, nil
@@ -167,7 +169,10 @@ func describeKept(kept []string, why sitekeys.Reasons) string {
 	return strings.Join(clauses, " and ")
 }
 
-const inEffectText, offlineText = "In effect", "Offline, and updated at the next connection"
+const (
+	inEffectText = "In effect"
+	offlineText  = "Offline, and updated at the next connection"
+)
 
 // elsewhereText replaces offlineText at a replica, which sees only its own sites.
 const elsewhereText = "Not connected to this hub, and updated by the replica that the site uses"
@@ -176,7 +181,8 @@ const elsewhereText = "Not connected to this hub, and updated by the replica tha
 func (c *command) writeSites(peers []engine.PeerSummary, keys []string) (complete bool) {
 	complete = true
 	groups := map[string][]string{}
-	overrides, limits := c.overrides(keys), c.limits(keys)
+	overrides := c.overrides(keys)
+	limits := c.limits(keys)
 	for i := range peers {
 		text, ok := c.outcome(&peers[i], keys)
 		if text == inEffectText || text == offlineText || text == elsewhereText {

@@ -131,10 +131,12 @@ func (c *command) writeObstacles() {
 			continue
 		}
 		heading := "The hub keeps its own address for " + a.table.Server
-		advice, change := "Once that has changed, let the broker see each device's address", useDeviceAddresses
+		advice := "Once that has changed, let the broker see each device's address"
+		change := useDeviceAddresses
 		if a.table.DeviceAddresses {
 			heading = "Warning: the devices may not reach " + a.table.Server + " through the tunnel"
-			advice, change = "If they take the direct path, use the hub's address", useHubAddress
+			advice = "If they take the direct path, use the hub's address"
+			change = useHubAddress
 		}
 		fmt.Fprintf(c.out, "\n%s, because %s.\n", heading, display.OneLine(a.sourceFault.Error()))
 		if a.obstacle != nil {

@@ -92,7 +92,8 @@ func (c *certificateCopier) load() error {
 		fmt.Fprintln(c.stderr, "sheaf: warning: the previous configuration stays:", display.OneLine(err.Error()))
 		return nil
 	}
-	c.brokers, c.failures = setkeys.Certificates(cfg), map[string]int{}
+	c.brokers = setkeys.Certificates(cfg)
+	c.failures = map[string]int{}
 	if err := brokercert.CopiesFor(c.path).Prune(c.brokers); err != nil {
 		fmt.Fprintln(c.stderr, "sheaf: warning: cannot delete an unused copy:", display.OneLine(err.Error()))
 	}
