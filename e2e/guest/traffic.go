@@ -89,7 +89,8 @@ func ping(a order.Ping) (*order.Pinged, error) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	result.Got, result.Took = len(p.took), quantiles(p.took)
+	result.Got = len(p.took)
+	result.Took = quantiles(p.took)
 	if result.Got > 0 {
 		result.First = p.when.Sub(begin)
 	}

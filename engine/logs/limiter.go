@@ -117,7 +117,9 @@ func (l *Limiter) Handle(ctx context.Context, r slog.Record) error {
 			s.release()
 		})
 	}
-	s.held, s.last, s.next = s.held+1, r.Clone(), l.next
+	s.held = s.held + 1
+	s.last = r.Clone()
+	s.next = l.next
 	return nil
 }
 

@@ -147,7 +147,9 @@ func (q *PeerQuery) Values() url.Values {
 
 // ParsePeerQuery is the inverse of [PeerQuery.Values]. Missing parameters take their zero values.
 func ParsePeerQuery(v url.Values) (q PeerQuery, err error) {
-	q.Search, q.State, q.Sort = v.Get("search"), usertext.Keyword(v.Get("state")), usertext.Keyword(v.Get("sort"))
+	q.Search = v.Get("search")
+	q.State = usertext.Keyword(v.Get("state"))
+	q.Sort = usertext.Keyword(v.Get("sort"))
 	for name, flag := range map[string]*bool{"reverse": &q.Reverse, "over_budget": &q.OverBudget, "previous": &q.Previous, "removed": &q.Removed} {
 		if *flag, err = strconv.ParseBool(cmp.Or(v.Get(name), "false")); err != nil {
 			return q, fmt.Errorf("%s %q: expected true or false", name, v.Get(name))

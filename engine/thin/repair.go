@@ -12,7 +12,8 @@ const maxRepeats = 4
 // resendLost sends the datagrams in flight again if one is known or presumed to be lost. It reports whether
 // they went on the stream.
 func (e *End) resendLost(out *Output, now time.Duration) (streamed bool) {
-	lacked, late := e.lackedAt() <= now, e.unansweredAt() <= now
+	lacked := e.lackedAt() <= now
+	late := e.unansweredAt() <= now
 	if !lacked && !late && e.missedAnswerAt() > now {
 		return false
 	}

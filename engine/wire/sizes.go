@@ -52,7 +52,9 @@ func (h Hello) packedLimits() Limits {
 func (l Limits) unpack(version uint8) Limits {
 	if version >= SizesVersion {
 		size := func(code uint32) uint32 { return 1 << code / 2 * MinSize }
-		l.Bodies, l.Model, l.History = l.Bodies&^0xff, size(l.Bodies>>4&15), size(l.Bodies&15)
+		l.Model = size(l.Bodies >> 4 & 15)
+		l.History = size(l.Bodies & 15)
+		l.Bodies = l.Bodies &^ 0xff
 	}
 	return l
 }

@@ -92,7 +92,8 @@ func measureGuests(o options) ([]Guest, error) {
 	for i := range all {
 		for d := range 2 {
 			// The allocations are counted for the whole process, so the lowest count is the most accurate.
-			all[i].Time[d], all[i].Allocs[d] = spread(times[i][d]), spread(allocs[i][d]).Min
+			all[i].Time[d] = spread(times[i][d])
+			all[i].Allocs[d] = spread(allocs[i][d]).Min
 		}
 	}
 	return all, nil

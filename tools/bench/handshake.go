@@ -91,7 +91,8 @@ func (s *securer) keys(c *secureConn, client, server []byte) error {
 		if f.keys, err = seal.NewKeys(s.suite, material); err != nil {
 			return err
 		}
-		f.next, f.nonce = 0, s.random.Uint64()
+		f.next = 0
+		f.nonce = s.random.Uint64()
 	}
 	return nil
 }

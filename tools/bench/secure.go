@@ -169,7 +169,8 @@ func (s *securer) write(p *packet, r rewrite) {
 		from = securePort
 	}
 	if r.back {
-		dir, from, to = 1-dir, to, from
+		dir = 1 - dir
+		from, to = to, from
 		src, dst := h.SourceAddress(), h.DestinationAddress()
 		h.SetSourceAddress(dst)
 		h.SetDestinationAddress(src)

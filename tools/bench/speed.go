@@ -129,7 +129,9 @@ func speedOf(name string, t *trace, passes int) (*Speed, error) {
 		decode = append(decode, c.each(c.decode))
 		rival = append(rival, z.each(z.encode))
 	}
-	r.Encode, r.Decode, r.Zstd = spread(encode), spread(decode), spread(rival)
+	r.Encode = spread(encode)
+	r.Decode = spread(decode)
+	r.Zstd = spread(rival)
 	r.Ratio = r.Encode.Median / r.Zstd.Median
 	ends, err := s.lanes()
 	if err != nil {

@@ -101,7 +101,8 @@ func newBridge(cfg *Config, window time.Duration) (*bridge, error) {
 // add forwards the messages in a packet, which is borrowed for the call.
 func (b *bridge) add(at time.Duration, f *flow, packet []byte) error {
 	err := b.flush(at)
-	way, payload := &b.ways[f.dir], b.scan(f, packet)
+	way := &b.ways[f.dir]
+	payload := b.scan(f, packet)
 	for i := range b.spans {
 		span := &b.spans[i]
 		record := b.recordOf(span, payload[:span.Len])

@@ -203,7 +203,9 @@ func (v *view) showPeer(p status.Peer, nameless bool) {
 		l.Events = nil
 		l.ReceivedEvents = nil
 	}
-	v.Peers, v.Events, v.ReceivedEvents = []status.Peer{p}, topEvents(sent, nameless), topEvents(received, nameless)
+	v.Peers = []status.Peer{p}
+	v.Events = topEvents(sent, nameless)
+	v.ReceivedEvents = topEvents(received, nameless)
 }
 
 // topEvents merges the rows of several lanes, and returns the viewRows that cost most on the link.

@@ -108,7 +108,8 @@ func (r *relay) accept(offered mqttpacket.Properties, roundTrip time.Duration) {
 	if r.isLevel5() { // MQTT 3.1.1 has no way to refuse a message.
 		r.site.maxPacket = r.record.Relay.MaxCommand
 	}
-	r.connectedAt, r.firstCrossing = time.Now(), r.retained.nextSerial()
+	r.connectedAt = time.Now()
+	r.firstCrossing = r.retained.nextSerial()
 	r.held = r.retained.latest()
 	for _, to := range []*receiver{&r.centre, &r.site} {
 		hasRefusedRetain, hasJustEnded := to.blame.recall(r.connectedAt)

@@ -60,7 +60,8 @@ func spanOf(n *unstable.Node) span {
 func (l *layout) addHeader(n *unstable.Node) *entry {
 	e := new(entry)
 	for parts := n.Key(); parts.Next(); {
-		e.path, e.span = join(e.path, strings.ToLower(string(parts.Node().Data))), spanOf(parts.Node())
+		e.path = join(e.path, strings.ToLower(string(parts.Node().Data)))
+		e.span = spanOf(parts.Node())
 		if parts.IsLast() && n.Kind == unstable.ArrayTable {
 			l.lengths[e.path]++
 		}
@@ -83,7 +84,8 @@ func (l *layout) addKey(parent *entry, n *unstable.Node) {
 		e.path = parent.path
 	}
 	for parts := n.Key(); parts.Next(); {
-		e.path, e.value = join(e.path, strings.ToLower(string(parts.Node().Data))), spanOf(parts.Node()).to
+		e.path = join(e.path, strings.ToLower(string(parts.Node().Data)))
+		e.value = spanOf(parts.Node()).to
 	}
 	e.value = len(l.text) - len(strings.TrimLeft(l.text[e.value:], " \t="))
 	l.entries = append(l.entries, e)

@@ -193,7 +193,8 @@ func sitesLayer(source string, s *config.Sites) layer {
 }
 
 func (l layer) putBill(budget bill.Budget, price bill.Price, day *bill.Day) {
-	l.values[keyBudget], l.values[keyPrice] = text(budget), text(price)
+	l.values[keyBudget] = text(budget)
+	l.values[keyPrice] = text(price)
 	if day != nil {
 		l.values[keyDay] = fmt.Sprint(int(*day))
 	}

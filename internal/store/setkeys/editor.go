@@ -84,7 +84,8 @@ func (e *editor) unset(path string) {
 }
 
 func (e *editor) apply(c Change) {
-	scope, key := e.file.scope, find(c.Key)
+	scope := e.file.scope
+	key := find(c.Key)
 	switch {
 	case scope.Site != "" && key.FleetOnly:
 		e.fail(fmt.Errorf("%s is the same for all sites: leave out --site", c.Key))

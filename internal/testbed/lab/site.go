@@ -36,7 +36,8 @@ func (l *Lab) addSite(i int) {
 		lan = "broker"
 		s.Net4 = netip.PrefixFrom(s.Net4.Addr(), 24)
 	}
-	s.LAN, s.Router = l.AddNode(fmt.Sprintf("%s%d", lan, i)), l.AddNode(fmt.Sprintf("gw%d", i))
+	s.LAN = l.AddNode(fmt.Sprintf("%s%d", lan, i))
+	s.Router = l.AddNode(fmt.Sprintf("gw%d", i))
 	l.Sites = append(l.Sites, s)
 
 	s.Router.IP(fmt.Sprintf("link add wan0 type veth peer name %s netns %s", s.Port, l.WAN.Namespace),

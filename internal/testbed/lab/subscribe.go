@@ -61,7 +61,9 @@ func subscribe(a Subscribers) ([]check.Log, error) {
 	logs := make([]check.Log, a.Count)
 	locks := make([]sync.Mutex, a.Count)
 	err := InParallel(a.Count, func(i int) error {
-		log, mu, from := &logs[i], &locks[i], AddressAfter(a.First, i)
+		log := &logs[i]
+		mu := &locks[i]
+		from := AddressAfter(a.First, i)
 		log.Name = fmt.Sprintf("subscriber-%s", from)
 		config, err := a.TLS.Config(log.Name)
 		if err != nil {

@@ -268,7 +268,8 @@ func (l *Listener) forget(f flow) (successor []byte) {
 
 // offerTCP reports whether a segment is a SYN for a listener, and if so starts to serve it.
 func (s *Stack) offerTCP(id stack.TransportEndpointID, p *stack.PacketBuffer) bool {
-	segment, f := header.TCP(p.TransportHeader().Slice()), flowOfID(id)
+	segment := header.TCP(p.TransportHeader().Slice())
+	f := flowOfID(id)
 	l := s.listener(f.local.Addr())
 	if l == nil || !isSYN(segment) {
 		return false

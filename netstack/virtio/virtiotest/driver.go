@@ -104,7 +104,8 @@ func (d *Driver) add(n int, flags uint16, size func(i int) int, fill func(i int,
 	for i, id := range heads {
 		d.fits(size(i))
 		desc := Descriptor{Addr: d.slotAt(id), Len: uint32(size(i)), Flags: flags}
-		d.next[id], d.sizes[id] = id, size(i)
+		d.next[id] = id
+		d.sizes[id] = size(i)
 		if i < n-1 {
 			desc.Flags |= Next
 			desc.Next = heads[i+1]

@@ -120,6 +120,7 @@ func (h History) Report() *Report {
 		r.add(c)
 		r.Subscribers = append(r.Subscribers, Subscriber{s.Name, c, s.Breaks})
 	}
-	r.Latency, r.Last = NewQuantiles(all), NewQuantiles(slices.Collect(maps.Values(last)))
+	r.Latency = NewQuantiles(all)
+	r.Last = NewQuantiles(slices.Collect(maps.Values(last)))
 	return r
 }

@@ -123,7 +123,9 @@ func (d *Describer) Describe(at time.Duration, direction replay.Direction, why a
 		f.BytesIn += f.Groups[i].BytesIn
 	}
 	o := &f.Overhead
-	o.Framing, o.Head, o.Padding = float64(t.Framing), costs.add(t.Head), float64(t.Padding)
+	o.Framing = float64(t.Framing)
+	o.Head = costs.add(t.Head)
+	o.Padding = float64(t.Padding)
 	if rest := round(float64(t.Control+t.Literals) - costs.shown); t.WorkPadded {
 		o.Padding = round(o.Padding + rest)
 	} else {

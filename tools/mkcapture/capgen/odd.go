@@ -93,7 +93,9 @@ func (o *oddWriter) talk(port uint16, ipv6 bool) *talk {
 		ip: o.ip(ipv6), srcPort: port, dstPort: t.up.srcPort,
 		seq: o.rng.Uint32(), flags: flagACK, window: 64,
 	}
-	t.down.ip.src, t.down.ip.dst, t.down.ip.ttl = t.up.ip.dst, t.up.ip.src, 64
+	t.down.ip.src = t.up.ip.dst
+	t.down.ip.dst = t.up.ip.src
+	t.down.ip.ttl = 64
 	t.up.ack, t.down.ack = t.down.seq, t.up.seq
 	return t
 }

@@ -122,7 +122,8 @@ func (r *Reader) Next() (Message, error) {
 		err = fmt.Errorf("more than %d clients", maxClients)
 	}
 	if err != nil {
-		r.window, r.err = nil, fmt.Errorf("line %d: %w", rec.Line, err)
+		r.window = nil
+		r.err = fmt.Errorf("line %d: %w", rec.Line, err)
 		return Message{}, r.err
 	}
 	r.messages++

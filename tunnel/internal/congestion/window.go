@@ -194,7 +194,9 @@ func (w *window) rebase(rtt time.Duration, size int) {
 	if step.Abs() < w.noise() {
 		step /= 4
 	}
-	*previous, w.base, w.draining = rtt, w.base+step, false
+	w.base = w.base + step
+	*previous = rtt
+	w.draining = false
 }
 
 // adjust resizes the window at the end of a round.

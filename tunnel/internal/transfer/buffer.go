@@ -57,5 +57,6 @@ func (f *buffer) release(offset int64, empty bool) {
 			freePages.Put(p)
 		}
 	}
-	f.first, f.pages = offset/pageSize, slices.Delete(f.pages, 0, n)
+	f.first = offset / pageSize
+	f.pages = slices.Delete(f.pages, 0, n)
 }

@@ -68,7 +68,8 @@ func (m *marker) take(now time.Time, path Path, chunks []chunk) (_ span, ok bool
 	if m.state != markerDue || len(chunks) == 0 || m.offset < chunks[0].from {
 		return span{}, false
 	}
-	m.state, m.datagram = markerSent, path.RecordDatagram(now, 0)
+	m.state = markerSent
+	m.datagram = path.RecordDatagram(now, 0)
 	return span{m.offset, m.offset + 1}, true
 }
 

@@ -170,7 +170,8 @@ func (s *sender) nextChunk(now time.Time, p congestion.Path) (_ span, again, ok 
 	}
 	s.paced = s.paced.Add(time.Duration(size) * time.Second / time.Duration(p.Pace))
 	again = !c.datagram.Sent().IsZero()
-	c.state, c.datagram = inFlight, s.path.RecordDatagram(now, size)
+	c.state = inFlight
+	c.datagram = s.path.RecordDatagram(now, size)
 	s.waiting--
 	s.inFlight += c.len()
 	return c.span, again, true

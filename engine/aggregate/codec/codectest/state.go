@@ -138,7 +138,8 @@ func planOf(t reflect.Type) *plan {
 	p := &plan{flat: flat(t), size: t.Size()}
 	switch t.Kind() {
 	case reflect.Slice:
-		p.flat, p.size = flat(t.Elem()), t.Elem().Size()
+		p.flat = flat(t.Elem())
+		p.size = t.Elem().Size()
 	case reflect.Struct:
 		for i := range t.NumField() {
 			f := t.Field(i)

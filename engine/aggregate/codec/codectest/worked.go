@@ -24,7 +24,10 @@ func Worked() []Sending {
 		for i := range down {
 			s := &down[i]
 			id := 7 + 10*i + round
-			s.Down, s.Flags, s.Window, s.Payload = true, 0x18, 501, Publish("plant/7", body, id)
+			s.Down = true
+			s.Flags = 0x18
+			s.Window = 501
+			s.Payload = Publish("plant/7", body, id)
 			messages.Packets = append(messages.Packets, s.Packet())
 			up := Segment{
 				Client: s.Client, Port: s.Port, ID: s.ID + 4000, Flags: 0x18, Window: 500,

@@ -144,8 +144,12 @@ func (m *mixer) code(c *model.Coder, s *selection, w *weights, node uint32, logi
 	w.train(3, c3, step)
 	w.train(4, c4, step)
 	w.train(5, c5, step)
-	s[0][node], s[1][node], s[2][node] = c0.updated(v), c1.updated(v), c2.updated(v)
-	s[3][node], s[4][node], s[5][node] = c3.updated(v), c4.updated(v), c5.updated(v)
+	s[0][node] = c0.updated(v)
+	s[1][node] = c1.updated(v)
+	s[2][node] = c2.updated(v)
+	s[3][node] = c3.updated(v)
+	s[4][node] = c4.updated(v)
+	s[5][node] = c5.updated(v)
 	return uint32(v), step
 }
 

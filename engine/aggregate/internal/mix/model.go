@@ -125,8 +125,10 @@ func (m *Model) resize(c *model.Coder, target int) {
 func (m *Model) allocate(size int) {
 	m.size = size
 	m.mixer.buckets = resized(m.mixer.buckets, size/2)
-	m.window.bytes, m.window.index = resized(m.window.bytes, size/4), resized(m.window.index, size/8)
-	m.gates, m.trends = resized(m.gates, size/16), resized(m.trends, size/16)
+	m.window.bytes = resized(m.window.bytes, size/4)
+	m.window.index = resized(m.window.index, size/8)
+	m.gates = resized(m.gates, size/16)
+	m.trends = resized(m.trends, size/16)
 }
 
 // resized returns a table of size bytes that holds the first half of old, or two copies of it. Tables are indexed

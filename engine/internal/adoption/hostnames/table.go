@@ -129,7 +129,8 @@ func (t *Table) refresh(ctx context.Context, host string) {
 
 func (n *name) update(v4, v6 answer, now time.Time) {
 	found := slices.Concat(v4.addresses, v6.addresses)
-	n.asked, n.fault = true, cmp.Or(v4.err, v6.err)
+	n.asked = true
+	n.fault = cmp.Or(v4.err, v6.err)
 	if len(found) == 0 {
 		return
 	}

@@ -39,7 +39,8 @@ func (p Profile) CanAnswer(hello *tls.ClientHelloInfo, certificate *tls.Certific
 // accept the device.
 func (p Profile) Apply(cfg *tls.Config, hello *tls.ClientHelloInfo, names Authorities) {
 	if p.AsksForCertificate {
-		cfg.ClientAuth, cfg.ClientCAs = tls.RequestClientCert, names.pool()
+		cfg.ClientAuth = tls.RequestClientCert
+		cfg.ClientCAs = names.pool()
 	}
 	if p.StopsAtTLS12 {
 		cfg.MaxVersion = tls.VersionTLS12

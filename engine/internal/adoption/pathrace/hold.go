@@ -91,7 +91,8 @@ func (c *conn) isUploading() bool {
 	if isRelayed && held == 0 {
 		return false
 	}
-	s, now := c.server, c.server.now()
+	s := c.server
+	now := c.server.now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if held != c.upload.held || c.upload.movedAt == 0 {

@@ -250,7 +250,8 @@ func (s *Site) sendKeepalives(v *server, w *watch) {
 	for _, packet := range keepalives {
 		s.cfg.ToClient(packet)
 	}
-	w.state, w.pollAt = watchAsking, s.now()+keepaliveTimeout
+	w.state = watchAsking
+	w.pollAt = s.now() + keepaliveTimeout
 }
 
 // isMasqueraded reports whether a connection from a prefix has come through with the gateway's tunnel address.

@@ -53,7 +53,8 @@ type Paths struct {
 // newRaces returns the [pathrace.Server] for a newly adopted server, or nil if the selector must choose one path for all its
 // connections.
 func (s *Site) newRaces(v *server) *pathrace.Server {
-	paths, log := s.cfg.Paths, s.cfg.Log.With("server", v.address)
+	paths := s.cfg.Paths
+	log := s.cfg.Log.With("server", v.address)
 	if paths == nil || paths.Streams.TerminatesTLS(v.address) {
 		return nil
 	}

@@ -201,7 +201,8 @@ func (s *Site) Run(ctx context.Context) {
 	defer timer.Stop()
 	for done := ctx.Done(); ; {
 		s.mu.Lock()
-		s.ctx, s.stopped = ctx, ctx.Err() != nil
+		s.ctx = ctx
+		s.stopped = ctx.Err() != nil
 		deadline := s.step()
 		s.mu.Unlock()
 		if s.stopped && deadline == never {

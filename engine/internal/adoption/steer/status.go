@@ -25,7 +25,8 @@ func (s *Site) Status() []status.Steering {
 }
 
 func (s *Site) status() (all []status.Steering) {
-	servers, start := *s.servers.Load(), time.Now().Add(-s.now())
+	servers := *s.servers.Load()
+	start := time.Now().Add(-s.now())
 	for _, address := range slices.SortedFunc(maps.Keys(servers), netip.AddrPort.Compare) {
 		v := servers[address]
 		if v.retired != 0 {

@@ -60,7 +60,8 @@ func (u *upstream) forClient(client, server netip.AddrPort) *netstack.Upstream {
 	if u.originOf == nil {
 		return &u.relay
 	}
-	relay, origin := u.relay, u.originOf(client, server)
+	relay := u.relay
+	origin := u.originOf(client, server)
 	relay.AwaitTLS = origin.AwaitTLS
 	if origin.AwaitTLS != nil && slices.Contains(clientFirstPorts, server.Port()) {
 		relay.GreetingDelay = clientFirstDelay

@@ -103,7 +103,8 @@ func (s *Side) turnInward(h *ip.Header, k key, segment header.TCP) (isForKernel,
 		return false, false
 	}
 	if segment != nil {
-		f.lastSeen, f.isReset = time.Now(), f.isReset || flags.Contains(header.TCPFlagRst)
+		f.lastSeen = time.Now()
+		f.isReset = f.isReset || flags.Contains(header.TCPFlagRst)
 		follow(segment, &f.inward, &f.outward)
 	}
 	if f.hasEnded() {
@@ -128,7 +129,8 @@ func hasLeft(f *flow, segment header.TCP) bool {
 // hold begins a request for a client's SYN. Past a limit it does nothing, and the client repeats its SYN. The caller
 // holds the reflector's lock.
 func (s *Side) hold(k key, h *ip.Header, syn header.TCP) {
-	r, family := s.reflector, s.reflector.familyOf(k.local.Addr())
+	r := s.reflector
+	family := s.reflector.familyOf(k.local.Addr())
 	if s.cfg.Serve == nil || family == nil || r.pending == maxPending {
 		return
 	}
@@ -143,7 +145,8 @@ func (s *Side) hold(k key, h *ip.Header, syn header.TCP) {
 
 // Dial opens a TCP connection from any address and port.
 func (s *Side) Dial(ctx context.Context, source, server netip.AddrPort) (netstack.Stream, error) {
-	r, family := s.reflector, s.reflector.familyOf(server.Addr())
+	r := s.reflector
+	family := s.reflector.familyOf(server.Addr())
 	if family == nil {
 		return nil, ErrNoAddress
 	}

@@ -99,7 +99,8 @@ func (s *serverDials) grantSlots() {
 		d := s.ready.Front().Value.(*peerDials)
 		s.ready.MoveToBack(d.inReady)
 		t := d.waiting.Remove(d.waiting.Front()).(*dialSlot)
-		t.inWaiting, t.timer = nil, time.AfterFunc(synTime, t.end)
+		t.inWaiting = nil
+		t.timer = time.AfterFunc(synTime, t.end)
 		close(t.begun)
 		s.active++
 		d.active++

@@ -84,7 +84,8 @@ func (c *conn) countImpatience(resent, abandoned uint64) {
 	p.impatience.expire(p.now(), p.proxy.policy().Settings().ConfirmWindow)
 	p.impatience.Resent += resent
 	p.impatience.Abandoned += abandoned
-	p.impatience.Host, p.impatience.at = c.stream.Key().Local.Addr(), p.now()
+	p.impatience.Host = c.stream.Key().Local.Addr()
+	p.impatience.at = p.now()
 }
 
 // recordOutcome records the result of the client's attempt to connect, if the connection still awaits one.

@@ -151,7 +151,9 @@ func (s *Keys) Status() *status.Secrets {
 	out.Asked = n.Asked
 	out.Known = n.Kept
 	out.Evicted = n.Evicted
-	out.Lines, out.Bad, out.FirstBadLine = n.Lines, n.Bad, s.store.FirstBadLine()
+	out.Lines = n.Lines
+	out.Bad = n.Bad
+	out.FirstBadLine = s.store.FirstBadLine()
 	for _, f := range s.logs {
 		file := f.Status()
 		k := status.KeyLog{Path: file.Path, Grew: file.Grew, Bytes: file.Bytes, OnDisk: file.OnDisk}

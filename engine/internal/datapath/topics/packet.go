@@ -53,6 +53,7 @@ func (p *packet) take(end int) (in int, out float64) {
 		}
 		out += p.before
 	}
-	in, out, p.in, p.out = in-p.in, out-p.out, in, out
+	in, p.in = in-p.in, in
+	out, p.out = out-p.out, out
 	return in, max(out, 0) / float64(len(a.Group.Members))
 }

@@ -194,7 +194,8 @@ func (c *siteConfig) edit(o *JoinOptions, g *Grant, key tunnel.Key) siteEdit {
 		e.set(configedit.PeerTable(c.hub), "endpoint", []string{hub.Endpoint}, t.Endpoint)
 	}
 	if !o.hasToken() {
-		e.facts.Name, e.facts.Note = g.Name, g.facts(t, key).Note
+		e.facts.Name = g.Name
+		e.facts.Note = g.facts(t, key).Note
 		e.text = e.facts.Note.Update(e.text)
 		return e
 	}

@@ -56,7 +56,9 @@ func (inv Invitation) grantOf(cfg *config.Config, p *config.Peer) (*Grant, error
 	a := Assignment{Name: p.Name}
 	pool := config.List(cfg.Enrol.Pool)
 	access := setkeys.AccessOf(cfg, p.Site).At(p)
-	inv.Reach, inv.Routes, inv.Subnets = access.Reach(p.Reach), access.ExtendRoutes(inv.Routes), nil
+	inv.Reach = access.Reach(p.Reach)
+	inv.Routes = access.ExtendRoutes(inv.Routes)
+	inv.Subnets = nil
 	for _, subnet := range slices.Sorted(maps.Keys(p.Map)) {
 		inv.Subnets = append(inv.Subnets, parsedPrefix(subnet))
 		a.Mapped = append(a.Mapped, parsedPrefix(p.Map[subnet]))

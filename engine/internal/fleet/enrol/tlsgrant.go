@@ -54,7 +54,8 @@ func namedBroker(cfg *config.Config, reaches func(netip.AddrPort) bool) *NamedBr
 			}
 		}
 		if b.check() == nil {
-			b.ALPN, b.Passthrough = u.ALPN, b.passthroughIn(cfg, reaches)
+			b.Passthrough = b.passthroughIn(cfg, reaches)
+			b.ALPN = u.ALPN
 			return b
 		}
 	}

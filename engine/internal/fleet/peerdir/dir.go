@@ -183,7 +183,8 @@ func (d *Dir) scan(final bool) Change {
 		present, d.err = tabledir.List(d.path, maxFiles)
 	}
 	// A second change within the resolution of the directory's timestamp would go unnoticed.
-	d.scanned, d.unsettled = time.Now(), !tabledir.Unchanged(previous, d.info)
+	d.scanned = time.Now()
+	d.unsettled = !tabledir.Unchanged(previous, d.info)
 	if d.err != nil {
 		return d.resolve()
 	}

@@ -91,10 +91,13 @@ func Open(local *config.Config, host func() Host, log *slog.Logger) (*Site, erro
 	if r.Version == 0 {
 		s.saved = s.record() // There is nothing to write yet.
 	}
-	s.applied, s.effect = s.machine.good, s.mergeValid(local, s.machine.good)
+	s.effect = s.mergeValid(local, s.machine.good)
+	s.applied = s.machine.good
 	if unfit := s.effect.check(); unfit != nil {
 		err = fmt.Errorf("%s does not fit the configuration: %w", s.path, unfit)
-		s.machine, s.applied, s.effect = machine{}, nil, s.mergeValid(local, nil)
+		s.effect = s.mergeValid(local, nil)
+		s.machine = machine{}
+		s.applied = nil
 		if s.effect.check() != nil { // The learned hubs go last, because the file may have a retired key.
 			s.learned = nil
 			s.effect = s.mergeValid(local, nil)

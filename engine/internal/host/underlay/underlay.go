@@ -143,9 +143,11 @@ func (u *Network) directResolver(lookup context.Context, server netip.AddrPort) 
 	return &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
 		// The exemption needs the source port before the socket connects.
 		local := netip.AddrPortFrom(netip.Addr{}, 1<<15+rand.N[uint16](1<<15))
-		e, d := netstack.Exemption{Proto: ip.UDP, Local: local, Remote: server}, net.Dialer{LocalAddr: net.UDPAddrFromAddrPort(local)}
+		e := netstack.Exemption{Proto: ip.UDP, Local: local, Remote: server}
+		d := net.Dialer{LocalAddr: net.UDPAddrFromAddrPort(local)}
 		if network == "tcp" {
-			e.Proto, d.LocalAddr = ip.TCP, net.TCPAddrFromAddrPort(local)
+			e.Proto = ip.TCP
+			d.LocalAddr = net.TCPAddrFromAddrPort(local)
 		}
 		u.tun.Exempt(e)
 		context.AfterFunc(lookup, func() { u.tun.Unexempt(e) })

@@ -126,7 +126,9 @@ func (a *Advisor) Add(now time.Duration, d tunnel.Direction, f Frame, link Link)
 		for i := range a.models {
 			a.models[i] = model{sentAt: [2]time.Duration{now, now}, acks: confirmations{askedAt: now}}
 		}
-		a.started, a.inSplit, a.from = true, link.Split, a.read(now)
+		a.from = a.read(now)
+		a.started = true
+		a.inSplit = link.Split
 		a.next = a.from
 		a.round = a.from
 		a.beginRound(a.from)

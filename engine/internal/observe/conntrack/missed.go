@@ -46,7 +46,8 @@ func (t *Table) Missed(now, lastSplit time.Duration, covered Filter) (here, ther
 		}
 		m := &here
 		if !e.clientIsLocal {
-			m, client, server = &there, server, client
+			m = &there
+			client, server = server, client
 		}
 		m.Count++
 		m.Began = max(m.Began, time.Duration(e.beganSecond)*time.Second)

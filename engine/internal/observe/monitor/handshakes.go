@@ -49,7 +49,8 @@ func (t *Attempts) Observe(now time.Duration, d tunnel.Direction, h *ip.Header) 
 	}
 	client, server := endpoints(h)
 	if step != Pending {
-		d, client, server = 1-d, server, client
+		d = 1 - d
+		client, server = server, client
 	}
 	path := Path{d, client.Addr(), server}
 	t.mu.Lock()

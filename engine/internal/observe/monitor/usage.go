@@ -89,7 +89,8 @@ func (u *Usage) Restart(r Reading) {
 func (u *Usage) Sample(now time.Duration, r Reading) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	age, added := now-u.current.at, r.minus(u.current.from)
+	age := now - u.current.at
+	added := r.minus(u.current.from)
 	switch {
 	case !u.started:
 		u.previous.from = r

@@ -139,7 +139,8 @@ func (g Gateway) asHub(host *bypass.Host, members map[*peers.Peer]*bypass.Member
 		if route == nil || route.NextHop == nil {
 			return nil, false
 		}
-		p, reach := route.NextHop, route.NextHop.Reach.Load()
+		p := route.NextHop
+		reach := route.NextHop.Reach.Load()
 		inReach := reach == nil || slices.Contains(reach.Services, server) || g.Router.Locate(server.Addr()).Within(reach, server.Addr())
 		return members[p], inReach || p.Adopted.Has(server) || !addrscope.IsPublic(server.Addr())
 	}

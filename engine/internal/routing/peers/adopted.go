@@ -29,7 +29,8 @@ func (s *Set) siteTable(cfg *config.Config, table *config.Peer, p *Peer, delay t
 		return table.Site
 	}
 	site := *cmp.Or(table.Site, new(config.Sites))
-	site.Adopted, site.AdoptedFrom = adopted, ownSubnets(table)
+	site.Adopted = adopted
+	site.AdoptedFrom = ownSubnets(table)
 	if len(site.AdoptedFrom) > settings.MaxAdoptedFrom {
 		s.log.Warn("the site has too many subnets; devices in the last ones keep their direct path", "peer", p.Name, "limit", settings.MaxAdoptedFrom)
 	}

@@ -81,7 +81,9 @@ func addProblems(row *status.PeerSummary, verdicts []status.Verdict) {
 // ReportCounters adds the peer's counters and lanes to s. It stops waiting for busy lanes when
 // timeout is closed.
 func (p *Peer) ReportCounters(s *status.Peer, timeout <-chan struct{}) {
-	s.Refusals, s.Throttled, s.Memory = p.Refused.Load(), p.Meter.Throttled(), p.Budget.Status()
+	s.Refusals = p.Refused.Load()
+	s.Throttled = p.Meter.Throttled()
+	s.Memory = p.Budget.Status()
 	s.Refused = s.Refusals.Source + s.Refusals.Reach + s.Refusals.Rate
 	var lanes [tunnel.NumClasses]*lanestatus.Snapshot
 	for class, l := range p.Lanes {
@@ -156,7 +158,9 @@ func (p *Peer) reportLink(s *status.Peer, link tunnel.PeerStatus) {
 	s.Loss = link.Path.Loss
 	s.Rate = 8 * uint64(link.Path.Rate)
 	if link.Connected {
-		s.Carrier, s.Remote, s.RTT = link.Carrier.String(), link.Remote.String(), link.RTT
+		s.Carrier = link.Carrier.String()
+		s.Remote = link.Remote.String()
+		s.RTT = link.RTT
 	}
 	err := link.LastError
 	switch mismatch, fault := p.Mismatch.Err(), p.Fault(); {
@@ -249,12 +253,15 @@ func (set *Set) Statuses(peers []*Peer, tun *config.TUN, omitUnusedLanes bool) [
 			s.Recent = set.reportGrowth(p)
 		}
 		s.Bill, s.PreviousBill = p.bills.BillsOf(&p.billMeter)
-		s.Symptoms, s.Devices = p.Symptoms.Status(p.Clock.Now()), p.Devices.Status()
+		s.Symptoms = p.Symptoms.Status(p.Clock.Now())
+		s.Devices = p.Devices.Status()
 		p.Attempts.Report(p.Clock.Now(), &s.Symptoms)
 		if s.Up {
 			reachability := p.reachability()
 			s.Ways = p.ways(reachability.Logins)
-			s.Verdicts, s.Clients, s.Servers = p.verdicts(reachability, s.Split, s.Ways), reachability.Clients(), p.servers()
+			s.Verdicts = p.verdicts(reachability, s.Split, s.Ways)
+			s.Clients = reachability.Clients()
+			s.Servers = p.servers()
 			s.Reached = reachability.Reached()
 		}
 		if link := p.Tunnel.Status(); link.Rival != nil { // A clone that waits sends no more Hellos.

@@ -97,7 +97,8 @@ func (t *trial) tryThrough(ctx context.Context, p *peers.Peer) {
 		case p.Symptoms.RejectedSince(start, t.Server):
 			t.Outcome = status.OutcomeDenied
 		case fault != nil:
-			t.Outcome, t.Error = status.OutcomePeerDown, fault.Error()
+			t.Outcome = status.OutcomePeerDown
+			t.Error = fault.Error()
 		case t.Outcome == status.OutcomeSilent && ctx.Err() == nil:
 			continue
 		}
@@ -217,7 +218,8 @@ func (t *trial) dial(ctx context.Context, timeout time.Duration, connect func(co
 	case ctx.Err() != nil || os.IsTimeout(err):
 		t.Outcome = status.OutcomeSilent
 	default:
-		t.Outcome, t.Error = status.OutcomeUnreachable, cmp.Or(errors.Unwrap(err), err).Error()
+		t.Outcome = status.OutcomeUnreachable
+		t.Error = cmp.Or(errors.Unwrap(err), err).Error()
 	}
 }
 

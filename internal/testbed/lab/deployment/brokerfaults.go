@@ -82,7 +82,8 @@ func publishForbidden(l *Lab) {
 }
 
 func shareIdentifier(l *Lab) {
-	host, line := l.Route.Devices.Host, "exec mosquitto_sub -t x"+l.deviceFlags(l.tlsFlags())
+	host := l.Route.Devices.Host
+	line := "exec mosquitto_sub -t x" + l.deviceFlags(l.tlsFlags())
 	first, second := host.Start(line), host.Start(line)
 	l.wantObjection(named + ".*taking over each other's session")
 	l.stop(second)

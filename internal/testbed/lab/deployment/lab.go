@@ -181,7 +181,9 @@ func (l *Lab) setUpHub() (broker string) {
 		broker = net.JoinHostPort(l.pick("10.99.0.1", "fd00:99::1"), l.Port())
 		flags = "--broker " + l.Port()
 	case BrokerAdopted:
-		host, broker, flags = l.Hub, l.publicBroker(), "--broker "+l.Port()
+		host = l.Hub
+		broker = l.publicBroker()
+		flags = "--broker " + l.Port()
 	case BrokerInSubnet:
 		flags = "--subnet " + l.pick("10.2.0.0/24", "fd00:2::/64")
 	}

@@ -133,7 +133,8 @@ func (d *device) mosquitto(program string, args ...string) *exec.Cmd {
 
 // startMosquittoPub publishes at QoS 0, whether or not the program is connected.
 func (d *device) startMosquittoPub() {
-	l, readings := d.node.Lab, d.addReadings(0)
+	l := d.node.Lab
+	readings := d.addReadings(0)
 	cmd := d.mosquitto("mosquitto_pub", "-l", "-t", readingTopic+d.id)
 	lines, err := cmd.StdinPipe()
 	l.OrFatal(err)
@@ -146,7 +147,8 @@ func (d *device) startMosquittoPub() {
 
 // startMosquittoSub takes commands with a clean session.
 func (d *device) startMosquittoSub() {
-	l, commands := d.node.Lab, d.addCommands()
+	l := d.node.Lab
+	commands := d.addCommands()
 	r, w, err := os.Pipe()
 	l.OrFatal(err)
 	defer w.Close()

@@ -55,7 +55,8 @@ func New(t *testing.T, s Setup) *Lab {
 		chain gap { type filter hook forward priority 0; }
 		chain private { type filter hook forward priority 1; ip saddr 10.0.0.0/8 drop; }
 	}`)
-	l.Gateway, l.Hub = userhost.New(l.Lab, "adopted"), userhost.New(l.Lab, "hub")
+	l.Gateway = userhost.New(l.Lab, "adopted")
+	l.Hub = userhost.New(l.Lab, "hub")
 	l.Gateway.Peer = l.Hub
 	l.Hub.Peer = l.Gateway
 	l.Gateway.LAN = userhost.New(l.Lab, "adopted-lan")

@@ -51,7 +51,8 @@ func (l *Lab) Compare(name string, event func()) *Comparison {
 	outcomes := map[*Site]*Outcome{l.Adopted: &c.Adopted, l.Control: &c.Control}
 	begin := time.Now()
 	for s, o := range outcomes {
-		o.Bill, o.Logins = -s.bill(), -l.logins(s)
+		o.Bill = -s.bill()
+		o.Logins = -l.logins(s)
 	}
 	event()
 	l.AwaitDevices()

@@ -107,7 +107,8 @@ var QueuedKinds = []string{"QoS 1", "QoS 2", "retained", "will"}
 // WantBridged checks that the subscriber gets QueuedKinds across a bridge. The retained message must
 // arrive in its place. It can also arrive earlier and later, because a bridge repeats it whenever it connects.
 func (s OfflineSession) WantBridged() {
-	t, c := s.Host.Lab.T, s.Resume()
+	t := s.Host.Lab.T
+	c := s.Resume()
 	var got []string
 	lab.Eventually(t, lab.HangGuard, func() string {
 		for _, payload := range c.Take() {

@@ -20,7 +20,8 @@ func (d *doctor) checkForwardChains(ctx context.Context) {
 		return
 	}
 	c := forwardChains{doctor: d, transit: t, rules: d.host.firewall().Read(ctx), network: d.outsideNetwork()}
-	c.ports, c.brokers = binding.Ports(d.cfg.Bindings()), d.invitedBrokers()
+	c.ports = binding.Ports(d.cfg.Bindings())
+	c.brokers = d.invitedBrokers()
 	_, c.isSite = d.joinNote()
 	before := d.failures + d.warnings + d.skipped
 	for _, lan := range t.lans {

@@ -39,7 +39,9 @@ func parsePacket(client netip.Addr, b []byte) packet {
 	server := h.Dst()
 	// On a loopback interface, only the ports tell the two ends apart.
 	if h.Src() != client || server == client && clientPort < serverPort {
-		p.from, server, clientPort, serverPort = tlsshape.Server, h.Src(), serverPort, clientPort
+		p.from = tlsshape.Server
+		server = h.Src()
+		clientPort, serverPort = serverPort, clientPort
 	}
 	p.client = client
 	p.clientPort = clientPort

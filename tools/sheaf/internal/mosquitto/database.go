@@ -111,7 +111,8 @@ func parseChunk(kind uint32, b []byte) (c chunk, err error) {
 	case chunkMessage:
 		copy(c.message[:], text(0, 8))
 		c.size = uint32(number(16))<<16 | uint32(number(18))
-		c.client, c.topic = text(32, number(22)), text(32+number(22)+number(24), number(26))
+		c.client = text(32, number(22))
+		c.topic = text(32+number(22)+number(24), number(26))
 	case chunkQueued:
 		copy(c.message[:], text(0, 8))
 		c.client = text(16, number(10))

@@ -295,7 +295,9 @@ func (j *jsonFormat) unescapedTopic(c column) (string, bool) {
 // value reads one value and checks that it is valid.
 func (j *jsonFormat) value() (string, error) {
 	var b []byte
-	for depth, quoted, escaped := 0, false, false; ; {
+	var depth int
+	var quoted, escaped bool
+	for {
 		c, err := j.in.ReadByte()
 		if err == io.EOF {
 			return "", endError(b)

@@ -16,7 +16,9 @@ func (c *command) applyTopics(r *mosquitto.Recipe, previous mosquitto.Recipe, is
 	if c.given.In != nil {
 		r.In = c.readFilters("--in", c.given.In)
 	}
-	r.Out, r.In, r.Retired = withoutCovered(r.Out), withoutCovered(r.In), nil
+	r.Out = withoutCovered(r.Out)
+	r.In = withoutCovered(r.In)
+	r.Retired = nil
 	_, earlier := previous.Topics()
 	_, in := r.Topics()
 	switch {

@@ -197,7 +197,8 @@ func (c *initCommand) create(cmd *cobra.Command, args []string) error {
 	}
 	if !created {
 		r := reloader{config: c.config}
-		g.Reload, g.Running = r.reload, r.isRunning(cmd.Context())
+		g.Reload = r.reload
+		g.Running = r.isRunning(cmd.Context())
 	}
 	_, err = c.host.Prepare(cmd.Context(), g, consent(cmd, c.yes), w)
 	c.offerAdoption(w, g.Brokers, o.Endpoint)
@@ -342,7 +343,9 @@ func (c *initCommand) parseAddresses(o *engine.InitOptions, g *hostsetup.Gateway
 		return errors.New("cannot tell at which address sites reach this host: add --endpoint HOST")
 	}
 	g.Endpoint, _ = netip.ParseAddr(public) // A name leaves it zero.
-	o.Listen, o.Endpoint, g.Listen = joinAddress(local, port), joinAddress(public, cmp.Or(publicPort, port)), port
+	o.Listen = joinAddress(local, port)
+	o.Endpoint = joinAddress(public, cmp.Or(publicPort, port))
+	g.Listen = port
 	return nil
 }
 

@@ -35,7 +35,8 @@ func (c *joinCommand) explainTLS(w io.Writer, g *engine.Grant) error {
 	if err != nil {
 		return err
 	}
-	name, servers := g.NamedBroker.Name, g.TLSServers()
+	name := g.NamedBroker.Name
+	servers := g.TLSServers()
 	fmt.Fprintf(w, "\nThis site answers TLS for %s at %s.\n", name, display.List(servers))
 	fmt.Fprintf(w, "Add this file to the CAs that the devices trust, and keep the provider's CA. It is valid only for that name, and does not expire:\n    %s\n",
 		filepath.Join(filepath.Dir(c.config), "tls-ca.crt"))
@@ -82,7 +83,8 @@ func explainOtherPorts(w io.Writer, g *engine.Grant) {
 
 // explainTLSForward says how devices reach the broker's name at a site without a TUN interface.
 func (c *joinCommand) explainTLSForward(w io.Writer, forwards []engine.Forward, g *engine.Grant) {
-	name, servers := g.NamedBroker.Name, g.TLSServers()
+	name := g.NamedBroker.Name
+	servers := g.TLSServers()
 	i := slices.IndexFunc(forwards, func(f engine.Forward) bool {
 		return slices.ContainsFunc(servers, func(s netip.AddrPort) bool { return leadsTo(f, s) })
 	})

@@ -62,7 +62,8 @@ func (c *chart) fit(marks []chartMark, least float64, text func(float64) string)
 		c.YTicks = append(c.YTicks, chartMark{Y: -scaled(i, ticks, chartHeight), Text: strings.Replace(text(i*step), ".0 ", " ", 1)})
 	}
 	for i, m := range marks {
-		marks[i].Y, marks[i].Text = -scaled(m.Y, ticks*step, chartHeight), m.Text+": "+text(m.Y)
+		marks[i].Y = -scaled(m.Y, ticks*step, chartHeight)
+		marks[i].Text = m.Text + ": " + text(m.Y)
 	}
 }
 

@@ -53,7 +53,8 @@ func (o *linkOptions) addFlags(cmd *cobra.Command) {
 // inherit fills in the options that were not given, from a configuration and the profile.
 func (o *options) inherit(c *engine.Config) (err error) {
 	given := o.given
-	o.gateway, o.flat = c, given("carrier-overhead")
+	o.gateway = c
+	o.flat = given("carrier-overhead")
 	if given("profile") {
 		c.Profile = engine.Profile(o.profile)
 		err = c.Profile.Check()

@@ -67,7 +67,8 @@ func (r *runner) listen(name string) (result, error) {
 	}
 	_, _, err = replayed.Run(in)
 	report := replayed.Report(name, err)
-	report.Secrets, report.Live = secretsOf(secrets), new(in.Stats())
+	report.Secrets = secretsOf(secrets)
+	report.Live = new(in.Stats())
 	line.ClearLine()
 	return r.conclude(result{Report: report}, month, bar)
 }

@@ -12,7 +12,8 @@ import (
 // qualify adds what a capture shows about its broker and its LAN to the verdict. If the verdict would recommend
 // an adoption whose bill replay cannot predict, it sets the text that says so.
 func (r *runner) qualify(res *result, capture *forecast.Capture) {
-	v, b := res.Verdict, capture.Broker()
+	v := res.Verdict
+	b := capture.Broker()
 	scope := scopeOf(b, capture.Local(), res.BytesIn)
 	v.Assumptions = append(v.Assumptions, scope...)
 	crossing := res.BytesIn - capture.Local().Bytes

@@ -178,7 +178,8 @@ func (r *runner) replayFile(name string) (res result, err error) {
 	var in *input
 	defer func() {
 		if v := recover(); v != nil {
-			res, err = result{}, panicError(in, v)
+			res = result{}
+			err = panicError(in, v)
 		}
 	}()
 	file, size, err := r.open(name)

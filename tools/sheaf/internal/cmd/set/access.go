@@ -76,7 +76,9 @@ func (c *command) findRemainingSteps(ctx context.Context, host *hostsetup.Host, 
 	}
 	tunnel := c.tunnelPrefixes()
 	members := c.members()
-	g.Tunnel, g.Protocols, g.Remote = c.cfg.TUN.Name, c.cfg.Bindings(), c.sitePrefixes(tunnel)
+	g.Tunnel = c.cfg.TUN.Name
+	g.Protocols = c.cfg.Bindings()
+	g.Remote = c.sitePrefixes(tunnel)
 	for _, destination := range added {
 		route := setkeys.RouteTo(destination)
 		isForServers := slices.ContainsFunc(slices.Concat(host.Attached, tunnel), route.Overlaps)

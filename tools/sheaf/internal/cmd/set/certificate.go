@@ -164,7 +164,8 @@ func (c *command) noteTermination(ctx context.Context, a *adoptee, leaf *x509.Ce
 	if name := brokercert.SoleName(leaf); name != "" {
 		soleAddresses, _ = c.network.resolve(ctx, name) // Without addresses, the name counts as a further one.
 	}
-	server, broad := a.table.Server, brokercert.CheckNames(leaf, c.adoptedServers(a), soleAddresses)
+	server := a.table.Server
+	broad := brokercert.CheckNames(leaf, c.adoptedServers(a), soleAddresses)
 	if *cmp.Or(a.table.Sign, new(broad == nil)) {
 		a.note("In split mode, each site terminates TLS for %s, and the hub signs its handshakes. The key stays on the hub.", server)
 		if broad != nil {

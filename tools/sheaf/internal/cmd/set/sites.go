@@ -187,7 +187,8 @@ func (c *command) writeSites(peers []engine.PeerSummary, keys []string) (complet
 		text, ok := c.outcome(&peers[i], keys)
 		if text == inEffectText || text == offlineText || text == elsewhereText {
 			p := &peers[i]
-			own, reasons := overrides[p.Name], slices.Concat(limits[p.Name], c.firewallLimits(p, keys), tlsLimits(p, keys), c.lanLimits(p))
+			own := overrides[p.Name]
+			reasons := slices.Concat(limits[p.Name], c.firewallLimits(p, keys), tlsLimits(p, keys), c.lanLimits(p))
 			if len(reasons) > 0 && text == inEffectText {
 				text = "Accepted"
 			}
