@@ -52,7 +52,7 @@ func newRouting(path *packetPath, roster *roster.Roster, site *siteRole) (*routi
 func (r *routing) openHost() (err error) {
 	tun := r.path.local.tun
 	terminatesSubnet := r.cfg.Terminate != nil && slices.ContainsFunc(r.cfg.Terminate.Prefixes, func(p Prefix) bool { return !p.IsSingleIP() })
-	r.needsHost = tun != nil || terminatesSubnet && r.network.local.IsHost()
+	r.needsHost = tun != nil || (terminatesSubnet && r.network.local.IsHost())
 
 	var networks netstack.HostNetworks
 	switch {

@@ -91,7 +91,7 @@ func (s *steering) open() {
 			Terminator: t.hosts, Streams: t.split,
 			Tunnel:     legs.Tunnel{Hubs: s.hubs, Keyless: &s.keyless, Packets: s.packets},
 			Direct:     legs.Direct{Port: port, TUN: local.tun, Hosts: t.hosts},
-			IsConfined: func(client netip.Addr) bool { return !hasDirectPath || s.guests.Has(client) && !path.cfg.VM.Host },
+			IsConfined: func(client netip.Addr) bool { return !hasDirectPath || (s.guests.Has(client) && !path.cfg.VM.Host) },
 		}
 	}
 

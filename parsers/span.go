@@ -35,7 +35,7 @@ const (
 
 // Identifies reports whether a span at this offset in its message is the one that has the message's type and
 // topic. Counting these spans counts each message once.
-func (f Front) Identifies(at int) bool { return f == FrontResumed || f == FrontWhole && at == 0 }
+func (f Front) Identifies(at int) bool { return f == FrontResumed || (f == FrontWhole && at == 0) }
 
 // MaxHoles is the maximum number of per-flow fields in one span.
 const MaxHoles = 6

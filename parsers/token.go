@@ -55,7 +55,7 @@ func DecimalEnd(b []byte, at int) int {
 	for end < len(b) && b[end]-'0' <= 9 {
 		end++
 	}
-	if n := end - at; n > MaxHoleDigits || n > 1 && b[at] == '0' {
+	if n := end - at; n > MaxHoleDigits || (n > 1 && b[at] == '0') {
 		return at
 	}
 	return end

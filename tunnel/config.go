@@ -260,7 +260,7 @@ func checkAddress(s string, listen bool) error {
 	}
 
 	n, err := strconv.ParseUint(port, 10, 16)
-	if err != nil || n == 0 && !listen {
+	if err != nil || (n == 0 && !listen) {
 		return fmt.Errorf("%w %q: port %q is not a number from 1 to 65535", ErrAddress, s, port)
 	}
 

@@ -51,7 +51,7 @@ func isStuck(c connection) bool {
 	i := c.info()
 	path := c.path()
 	recovering := time.Since(i.silentAt) < recoveryTime+recoveryTrips*path.RTT
-	return i.silent.Load() || recovering && path.InFlight > 0
+	return i.silent.Load() || (recovering && path.InFlight > 0)
 }
 
 // closeReplaced ends the connections that c replaces, and those that are stuck.

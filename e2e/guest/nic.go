@@ -175,7 +175,7 @@ func awaitRouter(l netlink.Link, up *order.Up) error {
 
 func defaultRouter(routes []netlink.Route) netip.Addr {
 	for _, r := range routes {
-		if r.Dst == nil || r.Dst.IP.IsUnspecified() && len(r.Gw) > 0 {
+		if r.Dst == nil || (r.Dst.IP.IsUnspecified() && len(r.Gw) > 0) {
 			if a, ok := netip.AddrFromSlice(r.Gw); ok {
 				return a
 			}

@@ -83,7 +83,7 @@ func ping(a order.Ping) (*order.Pinged, error) {
 		result.Sent++
 	}
 	for end := time.Now().Add(a.Wait); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
-		if p.count() == result.Sent || a.First && p.answered() {
+		if p.count() == result.Sent || (a.First && p.answered()) {
 			break
 		}
 	}

@@ -92,7 +92,7 @@ func (c *Config) Privacy() wire.Privacy {
 // prefixes are unknown. An end without prefixes of its own therefore isolates every flow, which is at least as
 // strict as any list.
 func (c *Config) Grant(p wire.Privacy) {
-	if p.Flows || p.Isolate && !c.Isolation.on() {
+	if p.Flows || (p.Isolate && !c.Isolation.on()) {
 		c.Isolation = Isolation{Flows: true}
 	}
 	c.Pad = max(c.Pad, p.Pad)

@@ -27,7 +27,7 @@ const minLiterals = 64
 // compress returns the groups' literals as they are sent, borrowed until the next call. It starts a new zstd frame
 // wherever the isolation domain changes, so that no domain refers to another's bytes.
 func (c *compressor) compress(literals []byte, groups []codec.Group) ([]byte, wire.Coding) {
-	if c.level < 0 || len(literals) < minLiterals || c.residue && incompressible(literals) {
+	if c.level < 0 || len(literals) < minLiterals || (c.residue && incompressible(literals)) {
 		return literals, 0
 	}
 

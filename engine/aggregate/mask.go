@@ -65,7 +65,7 @@ const maskKeyLen = 4
 
 // validMask reports whether h describes the mask of the span b correctly, so that the peer can apply it again.
 func validMask(h *parsers.Hole, b []byte) bool {
-	if h.Off < 0 || h.Len != 0 && h.Len != maskKeyLen || h.Off > len(b)-h.Len {
+	if h.Off < 0 || (h.Len != 0 && h.Len != maskKeyLen) || h.Off > len(b)-h.Len {
 		return false
 	}
 	if h.Len == 0 {

@@ -84,7 +84,7 @@ func (e *Enrol) check() error {
 	switch {
 	case e.Directory == "":
 		return errors.New(`directory is missing: name one for the invitations, such as "/var/lib/sheaf/invitations"`)
-	case len(e.Pool) == 0 || len(e.Pool) > 2 || len(e.Pool) == 2 && e.Pool[0].Addr().Is4() == e.Pool[1].Addr().Is4():
+	case len(e.Pool) == 0 || len(e.Pool) > 2 || (len(e.Pool) == 2 && e.Pool[0].Addr().Is4() == e.Pool[1].Addr().Is4()):
 		return errors.New(`pool: expected a prefix for the sites' tunnel addresses, such as "10.99.0.0/16", or one for each IP version`)
 	case len(e.Routes) == 0:
 		return errors.New("routes is missing: list the prefixes that sites send to this hub")

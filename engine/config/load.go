@@ -104,7 +104,7 @@ func readTrusted(path string, limit int64) ([]byte, error) {
 	}
 	mode := info.Mode().Perm()
 	_, gid, hasOwner := system.Owner(info)
-	ownGroup := gid == os.Getegid() || os.Geteuid() == 0 && strconv.Itoa(gid) == os.Getenv("SUDO_GID")
+	ownGroup := gid == os.Getegid() || (os.Geteuid() == 0 && strconv.Itoa(gid) == os.Getenv("SUDO_GID"))
 	switch {
 	case !hasOwner, mode&0o002 == 0 && (mode&0o020 == 0 || ownGroup):
 		return boundedfile.ReadOpen(f, limit)

@@ -79,7 +79,7 @@ func (o *outline) find(word string) *outline {
 	}
 	found := o.keys[name]
 	for i, item := range o.items {
-		if n := item.keys["name"]; word == strconv.Itoa(i+1) || err == nil && n != nil && n.text == name {
+		if n := item.keys["name"]; word == strconv.Itoa(i+1) || (err == nil && n != nil && n.text == name) {
 			found = item
 		}
 	}

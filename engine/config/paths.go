@@ -178,7 +178,7 @@ func (c *Config) MonthPath() string {
 	}
 	// A host's further gateway keeps the file with its other state, and so does an ordinary user's.
 	isFurther := c.Control == controlpath.BesideShared(DefaultControlPath(), c.file)
-	if isFurther || isDenied(shared) && controlpath.CheckDir(c.stateDir) == nil {
+	if isFurther || (isDenied(shared) && controlpath.CheckDir(c.stateDir) == nil) {
 		return filepath.Join(c.stateDir, c.baseName+".month")
 	}
 	return shared

@@ -66,7 +66,7 @@ func (c *Config) clearSiteKeys() {
 // fixedSplit returns the part of the [split] table that is in use from start-up on, or nil. That is the
 // port for redirected clients, and the table itself if it decides where a [[tls]] table decrypts.
 func (c *Config) fixedSplit() *Split {
-	if c.Split == nil || c.Split.Redirect == 0 && !slices.ContainsFunc(c.TLS, func(t TLS) bool { return c.isSiteTLS(&t) }) {
+	if c.Split == nil || (c.Split.Redirect == 0 && !slices.ContainsFunc(c.TLS, func(t TLS) bool { return c.isSiteTLS(&t) })) {
 		return nil
 	}
 	return &Split{Redirect: c.Split.Redirect}
@@ -79,7 +79,7 @@ var errStaleCredential = errors.New("the old key stays in use: the key file has 
 // Deprecated: Only sheaf itself needs this.
 func CheckCredential(start, now *Config) error {
 	a, b := start.KeyOriginal, now.KeyOriginal
-	if a == nil || b == nil || os.SameFile(a, b) && a.ModTime().Equal(b.ModTime()) {
+	if a == nil || b == nil || (os.SameFile(a, b) && a.ModTime().Equal(b.ModTime())) {
 		return nil
 	}
 	return errStaleCredential

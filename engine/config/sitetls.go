@@ -28,7 +28,7 @@ func (c *Config) isSiteTLS(t *TLS) bool {
 	servers, _ := TLSServers(t)
 	return c.Split != nil && t.Certificate != "" && slices.ContainsFunc(servers, func(s netip.AddrPort) bool {
 		bits := c.peerPrefixBits(s.Addr())
-		return bits > 0 || bits == 0 && c.behindPeer(t.backendAddress().Addr())
+		return bits > 0 || (bits == 0 && c.behindPeer(t.backendAddress().Addr()))
 	})
 }
 
@@ -38,8 +38,8 @@ func (c *Config) behindPeer(a netip.Addr) bool { return c.peerPrefixBits(a) >= 0
 // It returns a negative number if there is none, or if the address is the gateway's own.
 func (c *Config) peerPrefixBits(a netip.Addr) int {
 	bits := -1
-	if a.IsLoopback() || c.Terminate != nil && c.Terminate.Prefixes.contains(a) ||
-		c.TUN != nil && slices.ContainsFunc(c.TUN.Address, func(p Prefix) bool { return p.Addr() == a }) {
+	if a.IsLoopback() || (c.Terminate != nil && c.Terminate.Prefixes.contains(a)) ||
+		(c.TUN != nil && slices.ContainsFunc(c.TUN.Address, func(p Prefix) bool { return p.Addr() == a })) {
 		return bits
 	}
 	for i := range c.Peers {

@@ -150,7 +150,7 @@ func (l lists) check(chain []*x509.Certificate, now time.Time) error {
 				return fmt.Errorf("%w: serial number %x", ErrRevoked, c.SerialNumber)
 			}
 			current = current || of.current(now)
-			covered = covered || of.current(now) && of.scope.covers(c)
+			covered = covered || (of.current(now) && of.scope.covers(c))
 		}
 		switch {
 		case i > 0 || covered:

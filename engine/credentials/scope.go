@@ -63,7 +63,7 @@ func sameName(a, b asn1.RawValue) bool { return bytes.Equal(a.FullBytes, b.FullB
 // applies. A certificate that names no distribution point is covered by any list of its issuer.
 // step-ca issues such certificates by default, although its one list has a name.
 func (s scope) covers(c *x509.Certificate) bool {
-	if s.OnlyUsers && c.IsCA || s.OnlyCAs && !c.IsCA {
+	if (s.OnlyUsers && c.IsCA) || (s.OnlyCAs && !c.IsCA) {
 		return false
 	}
 	for _, e := range c.Extensions {

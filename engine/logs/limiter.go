@@ -72,7 +72,7 @@ func NewLimiter(next slog.Handler) *Limiter {
 // "". These names come from the configuration, so an attacker cannot choose
 // them. Numeric ports are ignored.
 func subject(a slog.Attr) string {
-	if a.Key == "peer" || a.Key == "server" || a.Key == "port" && a.Value.Kind() == slog.KindString {
+	if a.Key == "peer" || a.Key == "server" || (a.Key == "port" && a.Value.Kind() == slog.KindString) {
 		return a.Value.String()
 	}
 	return ""

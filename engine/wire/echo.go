@@ -48,7 +48,7 @@ func AppendEcho(dst []byte, e Echo) []byte {
 // matches ErrFrame.
 func ParseEcho(b []byte) (e Echo, n int, err error) {
 	switch {
-	case len(b) == 0 || b[0] != recordtype.EchoRequest && b[0] != recordtype.EchoReply:
+	case len(b) == 0 || (b[0] != recordtype.EchoRequest && b[0] != recordtype.EchoReply):
 		return Echo{}, 0, nil
 	case b[0] == recordtype.EchoRequest && len(b) >= requestLen:
 		return Echo{ID: binary.BigEndian.Uint32(b[1:])}, requestLen, nil

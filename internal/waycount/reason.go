@@ -73,7 +73,7 @@ func IsTurnedAway(reason string) bool { return Clause(reason) == TurnedAway }
 // JoinReasons returns one reason for two groups of devices on the direct path. It prefers the first, and says that the
 // devices are turned away only if that holds for both groups. A group without devices has the reason "".
 func JoinReasons(first, second string) string {
-	if first == "" || IsTurnedAway(first) && second != "" {
+	if first == "" || (IsTurnedAway(first) && second != "") {
 		return second
 	}
 	return first

@@ -147,7 +147,7 @@ func (r *Router) keepStored(f *leaseFile, loaded uint64) {
 			isLast = true
 		}
 		text, ports := r.marshalBindings()
-		if bytes.Equal(text, f.written) || ports == 0 && f.written == nil {
+		if bytes.Equal(text, f.written) || (ports == 0 && f.written == nil) {
 			continue
 		}
 		err := f.write(text)

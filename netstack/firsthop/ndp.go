@@ -73,7 +73,7 @@ func (p *port) handleNDP(h *ip.Header) {
 // checkNDPAddress reports whether the guest may present a as its own in an NDP message. The address must be
 // unspecified, link-local, or one that the guest owns or can claim. Any other is counted as spoofed.
 func (p *port) checkNDPAddress(a netip.Addr) bool {
-	if a.IsUnspecified() || a.IsLinkLocalUnicast() && a != routerLocal || p.identity.Load().owns(a) || p.adopt(a) {
+	if a.IsUnspecified() || (a.IsLinkLocalUnicast() && a != routerLocal) || p.identity.Load().owns(a) || p.adopt(a) {
 		return true
 	}
 	p.refuseAddress(spoofNDP, a)
@@ -171,7 +171,7 @@ func (p *port) advertiseTo(dst netip.Addr) {
 func (p *port) usesSLAAC() bool {
 	p.router.mu.Lock()
 	defer p.router.mu.Unlock()
-	return p.claims6() || p.router.prefix6.Bits() == 64 && p.known && p.identity.Load().owns(autoconfigured(p.router.prefix6, p.mac))
+	return p.claims6() || (p.router.prefix6.Bits() == 64 && p.known && p.identity.Load().owns(autoconfigured(p.router.prefix6, p.mac)))
 }
 
 // advertised returns the options of a router advertisement.

@@ -167,7 +167,7 @@ func (p *port) receive() {
 				packets = append(packets, packet)
 			}
 		}
-		if len(packets) > 0 && !p.handOff(packets) || err != nil {
+		if (len(packets) > 0 && !p.handOff(packets)) || err != nil {
 			return
 		}
 	}

@@ -115,7 +115,7 @@ func (r *Router) holder(a netip.Addr) *port {
 
 // inPrefix reports whether an address is in the guests' prefix of its family.
 func (r *Router) inPrefix(a netip.Addr) bool {
-	return r.prefix4.IsValid() && r.prefix4.Contains(a) || r.prefix6.IsValid() && r.prefix6.Contains(a)
+	return (r.prefix4.IsValid() && r.prefix4.Contains(a)) || (r.prefix6.IsValid() && r.prefix6.Contains(a))
 }
 
 // assign routes a to port p, and release removes that route. Their callers must hold r.mu.
@@ -135,7 +135,7 @@ func (r *Router) checkPort(cfg PortConfig) error {
 	for i, a := range cfg.Addresses {
 		to := r.lookup(a)
 		switch {
-		case !a.IsValid() || a.Zone() != "" || !r.inPrefix(a) || to != nil && to.kind != toGuest:
+		case !a.IsValid() || a.Zone() != "" || !r.inPrefix(a) || (to != nil && to.kind != toGuest):
 			return fmt.Errorf("address %s: %w: use a host address in the guest subnet other than the router's", a, ErrAddress)
 		case slices.Contains(cfg.Addresses[:i], a):
 			return fmt.Errorf("address %s is listed twice: %w: remove one", a, ErrAddress)
@@ -168,7 +168,7 @@ func (p *port) learn(mac [6]byte) bool {
 	p.router.mu.Lock()
 	defer p.router.mu.Unlock()
 	q := p.router.macs[mac]
-	if p.unplugged || mac != p.mac && q != nil && q.defendsMAC() {
+	if p.unplugged || (mac != p.mac && q != nil && q.defendsMAC()) {
 		return false
 	}
 	if mac != p.mac {

@@ -36,7 +36,7 @@ func (l *load) sample(now, used time.Duration) bool {
 	}
 	l.samples = min(l.samples+1, steady)
 	l.ahead = min(max(l.ahead+used-l.used-(now-l.at)/share, 0), maxAhead)
-	l.heavy = l.ahead > burst || l.heavy && l.ahead > 0
+	l.heavy = l.ahead > burst || (l.heavy && l.ahead > 0)
 	l.at = now
 	l.used = used
 	return l.samples == steady && !l.heavy

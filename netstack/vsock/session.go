@@ -92,7 +92,7 @@ func (s *session) receiveLoop(tx *vhostuser.Ring) {
 			empty, err = s.take(q, &buf.header, buf.payload[:])
 			return err
 		})
-		if err == vhostuser.ErrDisabled || err == nil && empty {
+		if err == vhostuser.ErrDisabled || (err == nil && empty) {
 			err = tx.Wait()
 		}
 		if err != nil || !s.awaitRoom(tx) {
@@ -153,7 +153,7 @@ func (s *session) sendLoop(rx *vhostuser.Ring) {
 			full, err = s.give(q, &header)
 			return err
 		})
-		if err == vhostuser.ErrDisabled || err == nil && full {
+		if err == vhostuser.ErrDisabled || (err == nil && full) {
 			err = rx.Wait()
 		}
 		if err != nil {

@@ -76,7 +76,7 @@ func (s *stream) credit() uint32 {
 
 // hasPacket reports whether the stream has a packet to send.
 func (s *stream) hasPacket() bool {
-	hasControl := s.phase == broken || s.phase < broken && s.needs != 0
+	hasControl := s.phase == broken || (s.phase < broken && s.needs != 0)
 	hasData := s.phase == open && len(s.out) > 0 && s.credit() > 0
 	return hasControl || hasData
 }

@@ -77,7 +77,7 @@ func (t *table) receive(h *header, payload []byte) (s *stream) {
 	}
 	s = t.streams[key{h.dstPort, h.srcPort}]
 	switch {
-	case h.kind != typeStream || h.dstCID != hostCID || s == nil && h.op != opRequest:
+	case h.kind != typeStream || h.dstCID != hostCID || (s == nil && h.op != opRequest):
 		t.queueReset(h)
 		return nil
 	case s == nil:

@@ -80,7 +80,7 @@ func parseHeader(b []byte, hdr *header) fault {
 	}
 	hdr.channel = binary.BigEndian.Uint16(b[1:])
 	payload := binary.BigEndian.Uint32(b[3:])
-	if payload > maxFrame || payload > maxNonBody && hdr.kind != typeBody {
+	if payload > maxFrame || (payload > maxNonBody && hdr.kind != typeBody) {
 		return faultSize
 	}
 	hdr.size = int(payload) + frameOverhead

@@ -37,7 +37,7 @@ func (hdr *header) readFieldsFast(b []byte) bool {
 
 	case hdr.name == Disposition && hdr.fields.count >= 3:
 		var first, last extent
-		if at >= len(b) || b[at] != codeTrue && b[at] != codeFalse {
+		if at >= len(b) || (b[at] != codeTrue && b[at] != codeFalse) {
 			return false
 		}
 		_, at = quickNumber(b, at+1, &first)

@@ -38,7 +38,7 @@ func weigh(b []byte, hdr *header) (weight int) {
 			return 0
 		}
 		k := &knownOptions[o.number]
-		if k.where&where == 0 || o.value.len < k.min || o.value.len > k.max || o.number == before && !k.repeatable {
+		if k.where&where == 0 || o.value.len < k.min || o.value.len > k.max || (o.number == before && !k.repeatable) {
 			return 0
 		}
 		weight += optionWeight

@@ -49,7 +49,7 @@ func (h *Header) walk(b []byte, shallow bool) error {
 		if err := h.step(b[h.Len:]); err != nil {
 			return err
 		}
-		if h.Fragment == Later || shallow && h.Fragment != Whole {
+		if h.Fragment == Later || (shallow && h.Fragment != Whole) {
 			return nil
 		}
 	}

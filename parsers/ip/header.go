@@ -146,7 +146,7 @@ func (h *Header) Total() int {
 // the ports.
 func (h *Header) Ports() (src, dst uint16) {
 	b := h.Payload()
-	if h.Proto != TCP && h.Proto != UDP || h.Fragment == Later || len(b) < 4 {
+	if (h.Proto != TCP && h.Proto != UDP) || h.Fragment == Later || len(b) < 4 {
 		return 0, 0
 	}
 	return binary.BigEndian.Uint16(b), binary.BigEndian.Uint16(b[2:])

@@ -138,7 +138,7 @@ func (hdr *header) request(b []byte) fault {
 // produce reads a Produce request as far as its first topic.
 func (hdr *header) produce(r *reader) fault {
 	compact := hdr.version >= produceCompact
-	if compact && r.tags() || r.bad != ok {
+	if (compact && r.tags()) || r.bad != ok {
 		return r.bad
 	}
 	if hdr.version >= 3 {
@@ -154,7 +154,7 @@ func (hdr *header) produce(r *reader) fault {
 	}
 	acks := binary.BigEndian.Uint16(p)
 	timeout := p[2:]
-	if acks > 1 && acks != 0xffff || timeout[0] >= 0x80 {
+	if (acks > 1 && acks != 0xffff) || timeout[0] >= 0x80 {
 		return faultNumber
 	}
 	n := r.count(compact)
@@ -167,7 +167,7 @@ func (hdr *header) produce(r *reader) fault {
 // fetch reads a Fetch request as far as its first topic.
 func (hdr *header) fetch(r *reader) fault {
 	compact := hdr.version >= fetchCompact
-	if compact && r.tags() || r.bad != ok {
+	if (compact && r.tags()) || r.bad != ok {
 		return r.bad
 	}
 	// The fixed-size fields, depending on the version, are replica_id, max_wait_ms, min_bytes, max_bytes,

@@ -73,7 +73,7 @@ func (m *Message) partitions(r *reader) {
 			return
 		}
 		m.batches(r, r.at-n)
-		if compact && r.tags() || r.bad != ok {
+		if (compact && r.tags()) || r.bad != ok {
 			return
 		}
 	}
@@ -110,7 +110,7 @@ func (m *Message) batches(r *reader, at int) {
 			batch.Codec = b[22] & 7
 			batch.Records = int(binary.BigEndian.Uint32(b[57:]))
 		}
-		if n > int64(len(b)) || n < least || batch.Magic > 2 || batch.Magic == 2 && n < least2 {
+		if n > int64(len(b)) || n < least || batch.Magic > 2 || (batch.Magic == 2 && n < least2) {
 			r.bad = faultBatch
 			return
 		}

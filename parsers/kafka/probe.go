@@ -39,7 +39,7 @@ func Probe(payload []byte) parsers.Confidence {
 		return parsers.None
 	case c.side == requests && c.exact && c.typical && c.weight >= strongWeight:
 		return parsers.Strong
-	case c.exact || c.side == requests && c.weight > 0:
+	case c.exact || (c.side == requests && c.weight > 0):
 		return parsers.Weak
 	}
 	return parsers.None
@@ -105,7 +105,7 @@ func weigh(b []byte, s side, budget *int) (c chain) {
 		if hdr.size > len(b) {
 			return c
 		}
-		c.typical = c.typical || c.side == requests && hdr.typical(b[:hdr.size])
+		c.typical = c.typical || (c.side == requests && hdr.typical(b[:hdr.size]))
 		c.whole++
 		b = b[hdr.size:]
 	}

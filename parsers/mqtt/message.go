@@ -242,7 +242,7 @@ func (r *reader) filters(name Name, v5 bool) {
 		options := r.b[r.at-1]
 		badQoS := options&3 == 3
 		badRetainHandling := options&0x30 == 0x30
-		reservedBits := options&0xc0 != 0 || !v5 && options > 3
+		reservedBits := options&0xc0 != 0 || (!v5 && options > 3)
 		if badQoS || badRetainHandling || reservedBits {
 			r.bad = faultOptions
 		}

@@ -37,7 +37,7 @@ func Probe(payload []byte) parsers.Confidence {
 	switch {
 	case !c.good:
 		return parsers.None
-	case c.connect || c.exact && c.weight >= strongWeight:
+	case c.connect || (c.exact && c.weight >= strongWeight):
 		return parsers.Strong
 	case c.begins():
 		return parsers.Weak
@@ -105,7 +105,7 @@ func weigh(b []byte, version uint8, budget *int) (c chain) {
 		if hdr.version != 0 {
 			version = hdr.version
 		}
-		if hdr.size > maxGuess || hdr.name == PUBLISH && hdr.qos() == 0 && hdr.flags&8 != 0 { // [MQTT-3.3.1-2]
+		if hdr.size > maxGuess || (hdr.name == PUBLISH && hdr.qos() == 0 && hdr.flags&8 != 0) { // [MQTT-3.3.1-2]
 			return chain{}
 		}
 		whole := hdr.size <= len(b)

@@ -77,7 +77,7 @@ func parseHeader(b []byte, hdr *header) fault {
 func (hdr *header) fields(b []byte, at int) fault {
 	k := &kinds[hdr.name]
 	end := at + int(k.fixed)
-	if end > len(b) || k.rest == nothing && end < len(b) {
+	if end > len(b) || (k.rest == nothing && end < len(b)) {
 		return faultSize
 	}
 	hdr.body = end

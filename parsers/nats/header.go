@@ -206,7 +206,7 @@ func (hdr *header) unbounded(b []byte, n int) fault {
 		return short
 	case at == n || at == maxHeader:
 		return faultVerb
-	case b[at] < ' ' || hdr.name != ERR && b[at] != '{':
+	case b[at] < ' ' || (hdr.name != ERR && b[at] != '{'):
 		return faultLine
 	}
 	hdr.body = at

@@ -120,7 +120,7 @@ func addAck(sp *parsers.Span, b []byte, a arg) (name []byte) {
 			return b[from:]
 		}
 		at = k.read(b, token(b, token(b, at)+1)+1)
-		if at == 0 || at < end && b[at] != '.' {
+		if at == 0 || (at < end && b[at] != '.') {
 			return b[from:]
 		}
 	}

@@ -71,7 +71,7 @@ func connections(segs []parsers.Segment) (list [][]parsers.Segment) {
 			continue
 		}
 		i, known := newest[seg.Key]
-		if !known || seg.Flags&2 != 0 && list[i][0].Seq != seg.Seq {
+		if !known || (seg.Flags&2 != 0 && list[i][0].Seq != seg.Seq) {
 			i = len(list)
 			newest[seg.Key] = i
 			list = append(list, nil)

@@ -88,7 +88,7 @@ func (u *Suite[B]) CheckSpans(t TB, spans []parsers.Span, p B) {
 		if (sp.Protocol == parsers.Opaque) != (sp.Key == 0) {
 			t.Fatalf("key and protocol disagree: %+v", sp)
 		}
-		if u.Datagrams && sp.At != 0 || u.Span != nil && !u.Span(sp) {
+		if (u.Datagrams && sp.At != 0) || (u.Span != nil && !u.Span(sp)) {
 			t.Fatalf("no span of the protocol: %+v", sp)
 		}
 		checkHoles(t, sp, string(p[sum-sp.Len:sum]))
@@ -104,7 +104,7 @@ func checkHoles(t TB, sp parsers.Span, b string) {
 	at := 0
 	for i, h := range sp.Holes[:sp.NumHoles] {
 		outside := h.Off < at || h.Off+h.Len > sp.Len
-		empty := h.Len < 0 || h.Len == 0 && h.Kind != parsers.HoleMask
+		empty := h.Len < 0 || (h.Len == 0 && h.Kind != parsers.HoleMask)
 		badCounter := h.Counter >= parsers.NumCounters || h.Step > 1
 		if outside || empty || badCounter {
 			t.Fatalf("hole out of bounds: %+v", sp)
@@ -116,7 +116,7 @@ func checkHoles(t TB, sp parsers.Span, b string) {
 				t.Fatalf("%q is no number: %+v", field, sp)
 			}
 		case parsers.HoleDecimal:
-			if strings.Trim(field, "0123456789") != "" || len(field) > 19 || len(field) > 1 && field[0] == '0' {
+			if strings.Trim(field, "0123456789") != "" || len(field) > 19 || (len(field) > 1 && field[0] == '0') {
 				t.Fatalf("%q is no decimal number: %+v", field, sp)
 			}
 		case parsers.HoleText:

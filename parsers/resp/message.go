@@ -99,7 +99,7 @@ func (m *Message) list(b []byte, hdr *header) {
 		}
 		return
 	}
-	worded := m.Name >= COMMAND && m.Name <= Push || m.Name == Pong && b[0] != '+'
+	worded := (m.Name >= COMMAND && m.Name <= Push) || (m.Name == Pong && b[0] != '+')
 	var open []int // values still to come, by depth
 	for at := 0; at < len(b); {
 		h, n, _ := element(b[at:])
@@ -127,7 +127,7 @@ func (m *Message) list(b []byte, hdr *header) {
 			field.Kind = FieldWord
 		case hdr.topic > 0 && field.Off == hdr.topic:
 			field.Kind = FieldEvent
-		case field.Off == hdr.body && (m.Name >= PUBLISH && m.Name <= SPUBLISH || m.Name >= Msg && m.Name <= SMsg):
+		case field.Off == hdr.body && ((m.Name >= PUBLISH && m.Name <= SPUBLISH) || (m.Name >= Msg && m.Name <= SMsg)):
 			field.Kind = FieldPayload
 		}
 		m.Fields = append(m.Fields, field)

@@ -46,7 +46,7 @@ func resync(p []byte, from side, begin bool, budget *int) int {
 	for i := 0; i < len(p); {
 		first := begin && i == 0
 		startsArray := i+1 < len(p) && (p[i] == '*' || p[i] == '>') && p[i+1]-'0' <= 9
-		if first || i > 0 && startsArray {
+		if first || (i > 0 && startsArray) {
 			if *budget <= 0 {
 				break
 			}
@@ -80,7 +80,7 @@ type chain struct {
 
 // begins reports whether there is enough evidence for a position where a message is expected, such as the start of
 // a segment. Many small values in a row are more likely to be the elements of one large reply.
-func (c *chain) begins() bool { return c.exact || c.cut && c.whole < maxChain || c.first }
+func (c *chain) begins() bool { return c.exact || (c.cut && c.whole < maxChain) || c.first }
 
 func weigh(b []byte, from side, budget *int) (c chain) {
 	generic := false
@@ -109,7 +109,7 @@ func weigh(b []byte, from side, budget *int) (c chain) {
 		}
 		from = hdr.side
 		c.validStrings += w.validStrings
-		named := !hdr.inline && (hdr.side == client || hdr.name >= Msg && hdr.name <= Push) || hdr.name == Stream
+		named := (!hdr.inline && (hdr.side == client || (hdr.name >= Msg && hdr.name <= Push))) || hdr.name == Stream
 		if c.whole == 0 {
 			c.named = named
 			c.first = b[0] == '*' || b[0] == '>' || b[0] == '%' || hdr.name == OK

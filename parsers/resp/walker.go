@@ -71,7 +71,7 @@ func (w *walker) walk(p []byte) (n int, done bool, bad fault) {
 				}
 				return at, false, ok
 			}
-			if p[at-1] != '\n' || k > 1 && p[at-2] != '\r' {
+			if p[at-1] != '\n' || (k > 1 && p[at-2] != '\r') {
 				return 0, false, faultEnd
 			}
 			w.validStrings++
@@ -233,7 +233,7 @@ func element(p []byte) (h elementHeader, n int, bad fault) {
 		return elementHeader{}, 0, short
 	case p[at+1] != '\n':
 		return elementHeader{}, 0, faultLine
-	case negative && (v != 1 || p[0] != '$' && p[0] != '*'):
+	case negative && (v != 1 || (p[0] != '$' && p[0] != '*')):
 		return elementHeader{}, 0, faultLength
 	case negative:
 		return elementHeader{}, at + 2, ok // RESP2's null

@@ -93,13 +93,13 @@ func weigh(b []byte, budget *int) (c chain) {
 		}
 		c.good = true
 		if size == hdr.body || size > len(b) { // The frame continues beyond the input.
-			c.conclusive = c.conclusive || typical && !hdr.lower
+			c.conclusive = c.conclusive || (typical && !hdr.lower)
 			return c
 		}
 		if b[size-1] != 0 {
 			return chain{}
 		}
-		c.conclusive = c.conclusive || typical || hdr.count > 0 && !hdr.lower
+		c.conclusive = c.conclusive || typical || (hdr.count > 0 && !hdr.lower)
 		b = b[size:]
 	}
 	return c

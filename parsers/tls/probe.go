@@ -88,9 +88,9 @@ func resync(p []byte, minor byte) int {
 			continue
 		}
 		c := follow(p[i:])
-		confirmed := c.whole > 1 || c.whole == 1 && (c.open || c.exact)
-		expected := i == 0 || h.name == ApplicationData && h.minor == minor
-		if confirmed || c.open && expected {
+		confirmed := c.whole > 1 || (c.whole == 1 && (c.open || c.exact))
+		expected := i == 0 || (h.name == ApplicationData && h.minor == minor)
+		if confirmed || (c.open && expected) {
 			return i
 		}
 	}

@@ -36,7 +36,7 @@ func firstByte(b byte, h *header) fault {
 	switch {
 	case h.name == Upgrade:
 		return faultOpcode
-	case b&flagReserved != 0 || h.compressed && (h.name.control() || h.name == Continuation):
+	case b&flagReserved != 0 || (h.compressed && (h.name.control() || h.name == Continuation)):
 		return faultReserved
 	case h.name.control() && !h.fin:
 		return faultControl

@@ -49,7 +49,7 @@ func probeUpgrade(payload []byte, inner *parsers.Protocol) parsers.Confidence {
 	var u upgrade
 	bad := parseUpgrade(payload, &u)
 	switch {
-	case !u.websocket || inner == nil && bad != ok, inner != nil && !u.hasSubprotocol(inner.Name):
+	case !u.websocket || (inner == nil && bad != ok), inner != nil && !u.hasSubprotocol(inner.Name):
 		return parsers.None
 	}
 	return parsers.Strong
@@ -60,7 +60,7 @@ func probeUpgrade(payload []byte, inner *parsers.Protocol) parsers.Confidence {
 func (s *Scanner) resync(p []byte, begin bool, budget *int) int {
 	if begin && (p[0] == 'G' || p[0] == 'H') {
 		var u upgrade
-		if bad := parseUpgrade(p, &u); bad == ok || bad == short && u.websocket {
+		if bad := parseUpgrade(p, &u); bad == ok || (bad == short && u.websocket) {
 			return 0
 		}
 	}
@@ -69,11 +69,11 @@ func (s *Scanner) resync(p []byte, begin bool, budget *int) int {
 			break
 		}
 		var h header
-		if firstByte(p[i], &h) != ok || i > 0 && !fits(p[i:]) {
+		if firstByte(p[i], &h) != ok || (i > 0 && !fits(p[i:])) {
 			continue
 		}
 		c := weigh(p[i:], s.innerProtocol, &s.unmasked, budget)
-		if begin && i == 0 && c.begins() || c.reaches(insideWeight) {
+		if (begin && i == 0 && c.begins()) || c.reaches(insideWeight) {
 			return i
 		}
 	}
@@ -163,7 +163,7 @@ func weigh(b []byte, inner *parsers.Protocol, unmasked *[]byte, budget *int) (c 
 func (h *header) weigh(data []byte, inner *parsers.Protocol) (weight int, fits bool) {
 	switch {
 	case h.name == Close: // a status code and a reason (5.5.1)
-		return 1, len(data) == 0 || len(data) >= 2 && data[0]>>4 == 0 && data[0] >= 3
+		return 1, len(data) == 0 || (len(data) >= 2 && data[0]>>4 == 0 && data[0] >= 3)
 	case h.name.control():
 		return 1, true
 	case h.compressed || h.name == Continuation || len(data) == 0:

@@ -48,7 +48,7 @@ func parseFrame(b []byte) (f frame, bad fault) {
 		return f, short
 	}
 	f.flags = b[0]
-	if f.flags > flagCommand|flagLong || f.flags&flagCommand != 0 && f.flags&flagMore != 0 {
+	if f.flags > flagCommand|flagLong || (f.flags&flagCommand != 0 && f.flags&flagMore != 0) {
 		return f, faultFlags
 	}
 	if f.flags&flagLong == 0 {

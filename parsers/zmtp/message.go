@@ -54,5 +54,5 @@ func Parse(b []byte, subscriber bool) (Unit, int, error) {
 // continues reports whether more frames of the message follow this one. A command between the frames of a message,
 // such as a libzmq heartbeat, does not end the message.
 func (h *frame) continues(first bool) bool {
-	return h.flags&flagMore != 0 || !first && h.flags&flagCommand != 0
+	return h.flags&flagMore != 0 || (!first && h.flags&flagCommand != 0)
 }

@@ -59,7 +59,7 @@ func resync(p []byte, subscriber, begin bool, budget *int) int {
 		}
 		c := weigh(p[i:], subscriber, budget)
 		atStart := begin && i == 0 && c.begins()
-		convincing := c.conclusive || c.weight >= insideWeight && c.exact
+		convincing := c.conclusive || (c.weight >= insideWeight && c.exact)
 		if c.good && (atStart || convincing) {
 			return i
 		}
@@ -130,7 +130,7 @@ func (c *chain) first(b []byte, hdr *header) bool {
 		if c.whole == 0 {
 			metadata := b[min(len(b), hdr.body):min(len(b), hdr.size, hdr.body+maxLook)]
 			c.conclusive = b[0]&flagCommand != 0 && (hdr.name == Subscribe || hdr.name == Cancel ||
-				hdr.name == Ready && bytes.HasPrefix(metadata, []byte("\x0bSocket-Type")))
+				(hdr.name == Ready && bytes.HasPrefix(metadata, []byte("\x0bSocket-Type"))))
 		}
 	case hdr.name == Command:
 		c.weight += nameWeight

@@ -56,7 +56,7 @@ func (w *ringWay) carry(dir int) error {
 	driver := w.drivers[dir]
 	queue := w.queues[dir]
 	for range guestBatch {
-		if dir == up && !driver.Send(w.parts[:]...) || dir == down && !driver.Post(len(w.buf)) {
+		if (dir == up && !driver.Send(w.parts[:]...)) || (dir == down && !driver.Post(len(w.buf))) {
 			return errors.New("the ring is full")
 		}
 	}

@@ -72,7 +72,7 @@ func newSchedule(src source, known secrets) (*schedule, error) {
 			why := aggregate.FlushEnd
 			for d := range ends {
 				due, reason, ok := ends[d].Merger.Deadline()
-				if ok && (due < next || inclusive && due <= next && dir < 0) {
+				if ok && (due < next || (inclusive && due <= next && dir < 0)) {
 					next = due
 					dir = d
 					why = reason

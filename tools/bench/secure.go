@@ -133,7 +133,7 @@ func (s *securer) packet(p *packet) error {
 	}
 	shift, known := f.shift[seg.Seq]
 	ackShift, acked := back.shift[seg.Ack]
-	if !known || !acked && seg.Flags&parsers.FlagACK != 0 {
+	if !known || (!acked && seg.Flags&parsers.FlagACK != 0) {
 		return fmt.Errorf("it begins or acknowledges where no segment ended")
 	}
 	f.shift[end] = shift + uint32(len(payload)-len(seg.Payload()))

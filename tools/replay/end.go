@@ -70,7 +70,7 @@ func (r *Replay) endOf(f *flow) *end { return r.ends[f.of.class][f.dir] }
 // it decrypts as brokers. A SYN does not show which those are, so with session keys, all TCP counts.
 func (r *Replay) classify(f *flow, packet []byte) tunnel.Class {
 	mayDecrypt := r.cfg.Secrets != nil && f.key.Proto == ip.TCP
-	if mayDecrypt || r.split != nil && r.split.covers(f) {
+	if mayDecrypt || (r.split != nil && r.split.covers(f)) {
 		return tunnel.ClassMessages
 	}
 	var h ip.Header

@@ -221,7 +221,7 @@ func (r *Replay) Add(at time.Duration, packet []byte) error {
 	}
 	if r.split != nil {
 		isSplit, err := r.split.add(at, f, packet)
-		if err != nil || isSplit && r.cfg.Split.Only {
+		if err != nil || (isSplit && r.cfg.Split.Only) {
 			return err
 		}
 	}
@@ -334,7 +334,7 @@ func (r *Replay) advance(at time.Duration, inclusive bool) error {
 			break
 		}
 		e, due, why := r.nextDue()
-		if isDue := due < at || inclusive && due == at; !isDue {
+		if isDue := due < at || (inclusive && due == at); !isDue {
 			return nil
 		}
 		r.now = max(r.now, due)

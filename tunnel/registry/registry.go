@@ -59,7 +59,7 @@ func (r *Registry[K, P]) Put(name string, keys []K, peer P) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e := r.entries[peer]
-	if other, taken := r.byName[name]; taken && other != peer || e != nil && e.name != name {
+	if other, taken := r.byName[name]; (taken && other != peer) || (e != nil && e.name != name) {
 		return fmt.Errorf("peer %q is %w", name, ErrConflict)
 	}
 	for _, key := range keys {

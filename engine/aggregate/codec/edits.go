@@ -104,7 +104,7 @@ func (e *Encoder) rejectEdit(g *Group, s *Span) bool {
 	}
 
 	long := s.Protocol == parsers.Opaque || len(body) > 4*model.MaxLiterals
-	if len(base) == 0 || long && !similar(base, body) || e.editBytes > maxEditBytes {
+	if len(base) == 0 || (long && !similar(base, body)) || e.editBytes > maxEditBytes {
 		return true
 	}
 

@@ -111,7 +111,7 @@ func (s *state) learnWindow(f *context, window uint16, flags uint8) {
 // were absent from setMisses groups in a row.
 func (x *codec) learnSet(g *Group) {
 	// A later span of the group may have evicted the template of the first.
-	if len(g.Members) < setMinimum || len(g.Spans) > 0 && !x.templates.holds(g.Spans[0].template) {
+	if len(g.Members) < setMinimum || (len(g.Spans) > 0 && !x.templates.holds(g.Spans[0].template)) {
 		return
 	}
 

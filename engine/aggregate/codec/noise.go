@@ -15,7 +15,7 @@ func (s *Span) looksRandom() bool {
 	payload := s.Body[min(s.Split, len(s.Body)):]
 	// A message of one segment stays with the model, because zstd's table of codes would be a large part of it.
 	mayBeTransfer := s.At >= fullSegment || s.Protocol == parsers.Opaque
-	return model.Noise(payload) || mayBeTransfer && isEncodedNoise(payload)
+	return model.Noise(payload) || (mayBeTransfer && isEncodedNoise(payload))
 }
 
 // isEncodedNoise reports whether a full segment is the Base64 of bytes that look random. The model would take its
@@ -30,7 +30,7 @@ func isEncodedNoise(b []byte) bool {
 		var decoded [sample]byte
 		for _, at := range [...]int{len(b) / 8, len(b) / 2, len(b) - sample} {
 			n, err := encoding.Decode(decoded[:], b[at:at+sample])
-			if err != nil || at == len(b)/2 && !model.Noise(decoded[:n]) {
+			if err != nil || (at == len(b)/2 && !model.Noise(decoded[:n])) {
 				return false
 			}
 		}

@@ -56,7 +56,7 @@ func appendRuns(dst []run, h []byte, ip int, tcp bool) []run {
 		case optionWindow:
 			known = n == 3
 		case optionSACK:
-			known = known || sackBlocks(n) > 0 && !sacked
+			known = known || (sackBlocks(n) > 0 && !sacked)
 			sacked = sacked || sackBlocks(n) > 0
 		case optionTimestamps:
 			known = n == 10 && !stamped

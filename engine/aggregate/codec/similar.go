@@ -215,7 +215,7 @@ func (e *Encoder) chooseTemplate(g *Group, s *Span) {
 // baseKeys returns the keys under which to look for the base of a new template: by message type and length, by
 // type, and by length. A key is 0 if its criterion does not apply.
 func (e *Encoder) baseKeys(s *Span) (keys [3]uint64) {
-	if s.Encrypted || s.noise && s.Protocol == parsers.Opaque {
+	if s.Encrypted || (s.noise && s.Protocol == parsers.Opaque) {
 		return keys
 	}
 

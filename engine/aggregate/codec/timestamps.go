@@ -105,7 +105,7 @@ func (f *context) adjust(residual int32) (by uint32, all bool) {
 		f.least = min(f.least, least)
 	}
 
-	if n := f.streak * sign; n < maxStreak || n < maxEven && !f.uneven {
+	if n := f.streak * sign; n < maxStreak || (n < maxEven && !f.uneven) {
 		return 0, false
 	}
 

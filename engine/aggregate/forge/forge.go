@@ -85,7 +85,7 @@ func (p *Peer) member(n int, packet []byte, values ...uint64) {
 	if s.flow.Key != seg.Key {
 		s = &slot{flow: codec.Flow{Key: seg.Key}}
 	}
-	if !ok || len(g.Members) > 0 && kind != g.Kind || old.group == p.groups || s != old && inFrame {
+	if !ok || (len(g.Members) > 0 && kind != g.Kind) || old.group == p.groups || (s != old && inFrame) {
 		return
 	}
 	mb := p.encoder.Member(&s.flow, &seg, seg.Flags)

@@ -170,7 +170,7 @@ func (s *planner) nextMatches() bool {
 	if i == len(s.old) || j == len(s.new) {
 		return i == len(s.old) && j == len(s.new)
 	}
-	return s.same(i, j) || s.old[i].kind == tokenNumber && s.new[j].kind == tokenNumber
+	return s.same(i, j) || (s.old[i].kind == tokenNumber && s.new[j].kind == tokenNumber)
 }
 
 const (
@@ -205,7 +205,7 @@ func (s *planner) resync() (a, b int) {
 			long := s.new[j].n >= 3
 			bothEnd := oldEnds && newEnds
 			bothGoOn := !oldEnds && !newEnds
-			if long || bothEnd || bothGoOn && s.same(i+1, j+1) {
+			if long || bothEnd || (bothGoOn && s.same(i+1, j+1)) {
 				return a, sum - a
 			}
 		}

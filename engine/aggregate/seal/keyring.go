@@ -68,7 +68,7 @@ const maxShortFlight = 2
 // justify sending the handshake keys. The peer may have withheld those keys for the same reason.
 func (k *keyring) shortFlight(o *Opener) bool {
 	return k.current == nil && k.any() && o.counted && k.passed <= maxShortFlight &&
-		(!o.worthDecrypting || o.conn.TLS13() && k.ready[stageHandshake].keys == nil)
+		(!o.worthDecrypting || (o.conn.TLS13() && k.ready[stageHandshake].keys == nil))
 }
 
 // has reports whether the current keys or the candidate for stage s have the given key material.
@@ -84,7 +84,7 @@ func (k *keyring) has(s stage, material []byte) bool {
 // learn takes ownership of keys as the candidate for a stage, or erases them if they are not needed. If hinted is
 // true, near is a recent sequence number.
 func (k *keyring) learn(s stage, keys *Keys, near uint64, hinted bool) {
-	if k.current != nil && (s < k.stage || s == k.stage && k.proven) {
+	if k.current != nil && (s < k.stage || (s == k.stage && k.proven)) {
 		keys.Clear()
 		return
 	}
@@ -107,7 +107,7 @@ func (k *keyring) open(o *Opener, record []byte) (inner []byte, ok bool) {
 		c := &k.ready[s]
 		// A short handshake flight is not worth decrypting, but it can still verify the keys.
 		short := s == stageHandshake && !o.worthDecrypting
-		if c.keys == nil || c.exhausted() && k.misses > maxMisses || short && c.usable() {
+		if c.keys == nil || (c.exhausted() && k.misses > maxMisses) || (short && c.usable()) {
 			continue
 		}
 		n, ok := c.find(record, k.passed, o.counted)

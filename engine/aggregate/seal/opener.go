@@ -249,7 +249,7 @@ func wholeRecords(p []byte, rest int) bool {
 // protected reports whether a record of the given type is encrypted at this point in the stream. In TLS 1.3 that
 // applies to application data, and in TLS 1.2 to everything after a ChangeCipherSpec.
 func (o *Opener) protected(kind byte) bool {
-	return kind == applicationData || !o.conn.suite.TLS13() && (o.changed || o.keys.current != nil)
+	return kind == applicationData || (!o.conn.suite.TLS13() && (o.changed || o.keys.current != nil))
 }
 
 // begin processes as much of a new record as p holds, and returns the number of bytes consumed.

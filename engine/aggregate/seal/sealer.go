@@ -115,7 +115,7 @@ func (s *Sealer) Seal(dst, opened []byte) ([]byte, error) {
 		s.position = before
 		s.once = false
 	}
-	if marked && !s.mark(dst[from:]) || len(opened) > 2*(len(dst)-from)+maxIdleItems {
+	if (marked && !s.mark(dst[from:])) || len(opened) > 2*(len(dst)-from)+maxIdleItems {
 		return nil, ErrOpened
 	}
 	return dst, nil

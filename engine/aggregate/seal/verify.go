@@ -98,7 +98,7 @@ func (c *Conn) verify(s stage, keys *Keys) bool {
 func (c *Conn) bind(logged *loggedKeys, p proof) bool {
 	cfg := &c.table.cfg
 	// If the peer may also send from the flow's source address, an outbound record proves nothing.
-	if !logged.matches(p) || cfg.Trusted != nil && cfg.Trusted(c.key.SrcAddr()) {
+	if !logged.matches(p) || (cfg.Trusted != nil && cfg.Trusted(c.key.SrcAddr())) {
 		return false
 	}
 	flow := c.key

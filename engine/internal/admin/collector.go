@@ -156,7 +156,7 @@ func (out scrape) gateway(s *status.Gateway) {
 	out.flag(memoryFull, s.Memory.RefusesSplit, "split")
 	out.count(memoryRefused, s.Memory.Refused)
 	out.flag(peerFaults, len(s.PeerFaults) > 0)
-	out.flag(monthFaults, s.Month != nil && s.Month.Fault != "" || s.Bills != nil && s.Bills.Fault != "")
+	out.flag(monthFaults, (s.Month != nil && s.Month.Fault != "") || (s.Bills != nil && s.Bills.Fault != ""))
 	out.flag(draining, s.Draining)
 	out.flag(unhealthy, s.Unhealthy != "")
 	out.gauge(tunFaults, float64(len(s.Faults)))

@@ -152,7 +152,7 @@ func selectPeer(peers []status.PeerSummary, name string) string {
 		}
 		up := p.State == status.ConditionUp
 		firstUp := first.State == status.ConditionUp
-		if up == firstUp && p.Name < first.Name || firstUp && !up {
+		if (up == firstUp && p.Name < first.Name) || (firstUp && !up) {
 			first = p
 		}
 	}

@@ -140,7 +140,7 @@ func (l *Ledger) attach(t *Terms, e *entry) {
 	if tariff.Budget != t.Tariff.Budget {
 		e.warned = noAlarm
 	}
-	l.changed = l.changed || e.hasBytes() && (*tariff != t.Tariff || !slices.Equal(e.Keys, t.Keys))
+	l.changed = l.changed || (e.hasBytes() && (*tariff != t.Tariff || !slices.Equal(e.Keys, t.Keys)))
 	e.Keys = t.Keys
 	*tariff = t.Tariff
 	e.present = true

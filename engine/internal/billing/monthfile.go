@@ -66,7 +66,7 @@ func (l *Ledger) continueMonthFile(r monthfile.Record) {
 		return
 	}
 	l.todayRestored = true
-	if today := bill.Period(r.Savings.Today); today.Name == l.today.Name || today.Name != "" && !l.believesClock() {
+	if today := bill.Period(r.Savings.Today); today.Name == l.today.Name || (today.Name != "" && !l.believesClock()) {
 		today.Plain += l.today.Plain
 		today.Link += l.today.Link
 		l.today = today

@@ -72,7 +72,7 @@ func (s *sheet) sum(index int, now time.Time) status.FleetBill {
 		if b.OverBudget {
 			f.OverBudget++
 		}
-		if b.Currency == "" || b.Link == 0 && !e.present {
+		if b.Currency == "" || (b.Link == 0 && !e.present) {
 			continue
 		}
 		c := costs[b.Currency]
@@ -84,7 +84,7 @@ func (s *sheet) sum(index int, now time.Time) status.FleetBill {
 		c.ForecastCost = c.ForecastCost + b.ForecastCost
 	}
 	f.Early = early > f.Forecast/10 // One new site does not make a large fleet's forecast uncertain.
-	f.Pending = pending > active/10 || index == current && f.Forecast == 0
+	f.Pending = pending > active/10 || (index == current && f.Forecast == 0)
 	for _, c := range costs {
 		f.Costs = append(f.Costs, *c)
 	}

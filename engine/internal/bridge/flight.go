@@ -125,7 +125,7 @@ func (f *flight) remove(i int) {
 }
 
 func (f *flight) noteSaturation(now time.Time) {
-	if f.messages >= f.saturation || len(f.requests) > 0 && f.requests[0].isAlone {
+	if f.messages >= f.saturation || (len(f.requests) > 0 && f.requests[0].isAlone) {
 		f.fullAt = now
 	}
 }

@@ -220,7 +220,7 @@ func (l *retainedLog) closeFile() {
 func (l *retainedLog) save() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.file == nil || l.isUnsynced && durable.Sync(l.file) != nil {
+	if l.file == nil || (l.isUnsynced && durable.Sync(l.file) != nil) {
 		return l.rewrite()
 	}
 	l.isUnsynced = false

@@ -41,7 +41,7 @@ func (w *witness) update(message fingerprint, change func(*sighting)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	s, isKnown := w.sightings[message]
-	if w.sightings == nil || !isKnown && len(w.sightings) == maxCrossings {
+	if w.sightings == nil || (!isKnown && len(w.sightings) == maxCrossings) {
 		w.sightings = map[fingerprint]sighting{}
 	}
 	change(&s)

@@ -74,7 +74,7 @@ func (f Files) ReadOriginal(known *Pair) (*Pair, error) {
 func (f Files) Read(known *Pair) (*Pair, error) {
 	pair, err := f.ReadOriginal(known)
 	isOutOfReach := errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist)
-	if err == nil || f.Copy == "" || known != nil && !isOutOfReach {
+	if err == nil || f.Copy == "" || (known != nil && !isOutOfReach) {
 		return pair, err
 	}
 	if known != nil && !known.IsCopy && errors.Is(err, fs.ErrNotExist) {

@@ -24,7 +24,7 @@ func CheckNames(leaf *x509.Certificate, servers []string, soleAddresses []netip.
 		adoptedName = SoleName(leaf)
 	}
 	for _, name := range namesOf(leaf) {
-		isAdopted := isListed(name) || adoptedName != "" && hostName(name) == adoptedName
+		isAdopted := isListed(name) || (adoptedName != "" && hostName(name) == adoptedName)
 		if !isAdopted && !isLoopback(name) {
 			return fmt.Errorf("the certificate is also valid for %.*q", maxName, name)
 		}
@@ -43,7 +43,7 @@ func SoleName(leaf *x509.Certificate) (sole string) {
 			continue
 		}
 		host := hostName(name)
-		if host == "" || sole != "" && host != sole {
+		if host == "" || (sole != "" && host != sole) {
 			return ""
 		}
 		sole = host

@@ -52,5 +52,5 @@ func IsPKCS12(file []byte) bool {
 	const indefinite = "\x30\x80\x02\x01\x03" // NSS and Bouncy Castle write BER, which encoding/asn1 refuses.
 	var pfx struct{ Version int }
 	_, err := asn1.Unmarshal(file, &pfx)
-	return err == nil && pfx.Version == 3 || bytes.HasPrefix(file, []byte(indefinite))
+	return (err == nil && pfx.Version == 3) || bytes.HasPrefix(file, []byte(indefinite))
 }

@@ -67,7 +67,7 @@ func dialFirst(ctx context.Context, dial dialFunc, addrs []netip.Addr, port stri
 	var firstErr error
 	for running := 0; ; {
 		var next <-chan time.Time
-		if len(addrs) > 0 && (ctx.Err() == nil || running == 0 && winner == nil) {
+		if len(addrs) > 0 && (ctx.Err() == nil || (running == 0 && winner == nil)) {
 			address := net.JoinHostPort(addrs[0].String(), port)
 			go func() {
 				c, err := dial(ctx, address)

@@ -177,7 +177,7 @@ func UDPPorts(list []string) (ports []uint16) {
 	}
 	for _, text := range list {
 		b := parse(text)
-		if id, isProtocol := standard.Lookup(b.Name); b.Name == parsers.Auto || isProtocol && standard.Protocol(id).UDP {
+		if id, isProtocol := standard.Lookup(b.Name); b.Name == parsers.Auto || (isProtocol && standard.Protocol(id).UDP) {
 			ports = append(ports, b.Port)
 		}
 	}

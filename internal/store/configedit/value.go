@@ -61,7 +61,7 @@ func AddTable(text, table string) (string, error) {
 	if err != nil || table == "" || l.defines(table) {
 		return text, err
 	}
-	if c := l.container(table); c != nil && c.inline || hasIndex().MatchString(table) {
+	if c := l.container(table); (c != nil && c.inline) || hasIndex().MatchString(table) {
 		return l.insert(table, "{}")
 	}
 	return l.appendSection(len(text), "["+table+"]"), nil

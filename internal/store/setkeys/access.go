@@ -123,7 +123,7 @@ func (a Access) canStandFor(wide, narrow netip.Prefix) bool {
 }
 
 // isLANSized reports whether a prefix is no larger than a usual LAN.
-func isLANSized(p netip.Prefix) bool { return p.Bits() >= 64 || p.Addr().Is4() && p.Bits() >= 24 }
+func isLANSized(p netip.Prefix) bool { return p.Bits() >= 64 || (p.Addr().Is4() && p.Bits() >= 24) }
 
 func (a Access) containsEndpoint(route netip.Prefix) bool {
 	enrol := cmp.Or(a.hub.Enrol, new(config.Enrol))

@@ -73,7 +73,7 @@ func Describe(hub *config.Config, peer *config.Peer) []status.Setting {
 	}
 	all := resolve(site, fleet)
 	completeAccess(all, AccessOf(hub, peer.Site).At(peer), peer.Reach)
-	all = slices.DeleteFunc(all, func(s status.Setting) bool { return s.Key == KeyPage || s.Key == keyStrict && isFleet })
+	all = slices.DeleteFunc(all, func(s status.Setting) bool { return s.Key == KeyPage || (s.Key == keyStrict && isFleet) })
 	for _, key := range slices.Sorted(maps.Keys(hubs.values)) {
 		if Table(key) == sitekeys.Hubs {
 			all = append(all, status.Setting{Key: key, Value: hubs.values[key], Source: hubs.source})

@@ -207,7 +207,7 @@ func (f *File) HasSeveralHubs() bool {
 // other hubs have been retired, so a serial that is in use keeps rising.
 func (f *File) needsSerial() bool {
 	serial := settingsOf(f.cfg, f.peer).Serial
-	return f.HasSeveralHubs() || !f.scope.Local && 0 < serial && serial < math.MaxUint32
+	return f.HasSeveralHubs() || (!f.scope.Local && 0 < serial && serial < math.MaxUint32)
 }
 
 // IsChanged reports whether saving would change a file.

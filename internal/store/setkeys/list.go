@@ -66,7 +66,7 @@ func (e *editor) editList(c Change) {
 	e.fail(err)
 	e.lists[c.Key] = items
 	// Only for routes does an empty list differ from none.
-	if c.Removes() || len(items) == 0 && c.Key != KeyRoutes {
+	if c.Removes() || (len(items) == 0 && c.Key != KeyRoutes) {
 		e.remove(c.Key)
 		return
 	}

@@ -19,7 +19,7 @@ func (e *editor) withdraw(c Change) Change {
 		isAdded := slices.ContainsFunc(e.currentList(KeyReach), sameAs(item))
 		isInPeer := func(p config.Peer) bool { return slices.ContainsFunc(p.Reach, sameAs(item)) }
 		// Taking back the fleet's reach+= leaves a destination to the sites that were invited with it.
-		isInitial := slices.ContainsFunc(e.file.initialReach(), sameAs(item)) || !isAdded && slices.ContainsFunc(e.file.included, isInPeer)
+		isInitial := slices.ContainsFunc(e.file.initialReach(), sameAs(item)) || (!isAdded && slices.ContainsFunc(e.file.included, isInPeer))
 		if isInitial {
 			e.withdrawn = append(e.withdrawn, item)
 		}

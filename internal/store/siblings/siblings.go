@@ -62,5 +62,5 @@ func Text(file string) string {
 func (s Sibling) Uses(key string) bool {
 	own, ownErr := os.Stat(s.Key)
 	other, otherErr := os.Stat(key)
-	return s.Key == key || ownErr == nil && otherErr == nil && os.SameFile(own, other)
+	return s.Key == key || (ownErr == nil && otherErr == nil && os.SameFile(own, other))
 }

@@ -28,7 +28,7 @@ func (s Store) Select(site *config.Peer, device Fingerprint) (c Choice, err erro
 	}
 	isAnonymous := device == Fingerprint{}
 	for _, id := range all {
-		if id.Fingerprint() == device || isAnonymous && len(all) == 1 && !site.StrictIdentities {
+		if id.Fingerprint() == device || (isAnonymous && len(all) == 1 && !site.StrictIdentities) {
 			c.Certificate, err = id.keyPair()
 			return c, err
 		}

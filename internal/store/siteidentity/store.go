@@ -209,7 +209,7 @@ func (s Store) Forget(site Holder, remaining []config.Peer) error {
 			continue
 		}
 		r, _ := readRecord(s.path(file)) // A damaged file is recognised only by its key.
-		if slices.Contains(site.files, file) || r.Site != "" && r.Site == site.Site {
+		if slices.Contains(site.files, file) || (r.Site != "" && r.Site == site.Site) {
 			err = errors.Join(err, s.remove(file))
 		}
 	}

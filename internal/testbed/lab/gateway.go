@@ -102,7 +102,7 @@ func (l *Lab) Configure(o TunnelOptions) []*Gateway {
 			o.writeTUN(b, s)
 		}
 		for j, p := range all {
-			if i == j || g != broker && p != broker {
+			if i == j || (g != broker && p != broker) {
 				continue
 			}
 			fmt.Fprintf(b, "[[peer]]\nname = %q\nfingerprint = %q\n", p.Site.Router.Name, p.Fingerprint)

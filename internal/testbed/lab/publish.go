@@ -73,7 +73,7 @@ func publish(a Publisher) (*check.Log, error) {
 		defer tick.Stop()
 		var finished atomic.Bool
 		go func() { AwaitFinish(); finished.Store(true) }()
-		for n := int(a.For.Seconds() * float64(a.Rate)); n > 0 || a.Extend && !finished.Load(); n-- {
+		for n := int(a.For.Seconds() * float64(a.Rate)); n > 0 || (a.Extend && !finished.Load()); n-- {
 			<-tick.C
 			body := s.next()
 			p.Events = append(p.Events, check.NewEvent(body))

@@ -108,7 +108,7 @@ func (h *Host) LookupNetIP(_ context.Context, network, name string) ([]netip.Add
 	h.network.mu.Lock()
 	defer h.network.mu.Unlock()
 	addrs := slices.DeleteFunc(slices.Clone(h.network.names[name]), func(a netip.Addr) bool {
-		return network == "ip4" && !a.Is4() || network == "ip6" && !a.Is6()
+		return (network == "ip4" && !a.Is4()) || (network == "ip6" && !a.Is6())
 	})
 	if len(addrs) == 0 {
 		return nil, &net.DNSError{Name: name, Err: "no such host", IsNotFound: true}
@@ -136,7 +136,7 @@ func (h *Host) resolve(address string) (netip.AddrPort, error) {
 // resolveLocal returns the address to which a socket is bound.
 func (h *Host) resolveLocal(address string) (netip.AddrPort, error) {
 	at, err := h.resolve(address)
-	isOwn := at.Addr() == h.cfg.Addr || at.Addr().IsLoopback() && h.cfg.Addr == loopback
+	isOwn := at.Addr() == h.cfg.Addr || (at.Addr().IsLoopback() && h.cfg.Addr == loopback)
 	switch {
 	case err != nil:
 		return at, err

@@ -166,6 +166,6 @@ func (t *Table) replaceRows(from *Table, commit, machine string) {
 	}
 	t.columns = append(slices.DeleteFunc(t.columns, func(column string) bool {
 		used := slices.ContainsFunc(t.rows, func(row string) bool { return t.Get(row, column) != "" })
-		return !used && !slices.Contains(from.columns, column) || column == "commit" || column == "machine"
+		return (!used && !slices.Contains(from.columns, column)) || column == "commit" || column == "machine"
 	}), "commit", "machine")
 }

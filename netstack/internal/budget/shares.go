@@ -17,7 +17,7 @@ type Shares struct {
 func (s *Shares) Take(owner string, free int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if free <= 0 || owner != "" && s.held[owner] >= shareFactor*free {
+	if free <= 0 || (owner != "" && s.held[owner] >= shareFactor*free) {
 		return false
 	}
 	if s.held == nil {

@@ -142,7 +142,7 @@ func Quoted(packet []byte) (src, dst netip.Addr, ok bool) {
 	switch {
 	case about != h.Dst() || !isUnicast(about) || about.IsLoopback():
 		return src, dst, false
-	case q.Fragment == ip.Later && q.Version == 4 || q.Fragment != ip.Later && IsError(&q):
+	case (q.Fragment == ip.Later && q.Version == 4) || (q.Fragment != ip.Later && IsError(&q)):
 		return src, dst, false
 	}
 	return about, q.Dst(), true
@@ -170,8 +170,8 @@ func IsEcho(h *ip.Header) bool {
 	if h.Fragment == ip.Later || len(message) == 0 {
 		return false
 	}
-	return h.Version == 4 && h.Proto == ip.ICMP && message[0] == byte(header.ICMPv4Echo) ||
-		h.Version == 6 && h.Proto == ip.ICMPv6 && message[0] == byte(header.ICMPv6EchoRequest)
+	return (h.Version == 4 && h.Proto == ip.ICMP && message[0] == byte(header.ICMPv4Echo)) ||
+		(h.Version == 6 && h.Proto == ip.ICMPv6 && message[0] == byte(header.ICMPv6EchoRequest))
 }
 
 // appendICMPv4 appends an IPv4 packet with an ICMP error that quotes as much of packet as is allowed.

@@ -31,7 +31,7 @@ func (d Datagram) Packets(mtu int, nextID func() uint32) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		isIPv4 := d.To.Addr().Is4()
 		length := header.UDPMinimumSize + len(d.Payload)
-		if length > 0xffff || isIPv4 && ip.MinIPv4+length > 0xffff {
+		if length > 0xffff || (isIPv4 && ip.MinIPv4+length > 0xffff) {
 			return
 		}
 		if isIPv4 {

@@ -61,7 +61,7 @@ func (l *unixListener) hasLostFile() bool {
 		return false
 	}
 	now, err := os.Lstat(l.Addr().String())
-	return errors.Is(err, os.ErrNotExist) || err == nil && !os.SameFile(l.file, now)
+	return errors.Is(err, os.ErrNotExist) || (err == nil && !os.SameFile(l.file, now))
 }
 
 func (l *unixListener) resume() error {

@@ -198,7 +198,7 @@ func (a *account) writable() bool {
 	defer a.mu.Unlock()
 	unacked := a.settle()
 	held := a.written.cost
-	ok := held < budget.MinShare || held < a.budget.Share() && (unacked < int64(*a.queues.window) || unacked < firstBuffer && !a.budget.Tight())
+	ok := held < budget.MinShare || (held < a.budget.Share() && (unacked < int64(*a.queues.window) || (unacked < firstBuffer && !a.budget.Tight())))
 	size := int64(math.MaxInt32)
 	if !ok {
 		size = 2 * unacked // gVisor wakes writers once less than half of the buffer is used.
@@ -277,7 +277,7 @@ func (a *account) scheduleReview() {
 	if a.admitted == budget.ClosedCost {
 		after = reviewClosedEvery
 	}
-	if !a.due && (a.in+a.out > 0 || a.closed && a.admitted > 0) {
+	if !a.due && (a.in+a.out > 0 || (a.closed && a.admitted > 0)) {
 		a.due = true
 		time.AfterFunc(after, func() { a.review(true) })
 	}

@@ -64,7 +64,7 @@ func priority(p netip.Prefix, metric uint32, standby bool) int {
 // interface. Only IPv4 can put a route before another with the same metric.
 func GivesWay(p netip.Prefix, other int, metric uint32) bool {
 	own := priority(p, metric, true)
-	return other > own || other == own && p.Addr().Is4()
+	return other > own || (other == own && p.Addr().Is4())
 }
 
 // KernelPrefixes returns the prefixes of the kernel routes that stand for the given ones. A default

@@ -28,7 +28,7 @@ type route struct {
 //	0       1        2        3    4      5         6      7     8      12
 //	family  dst_len  src_len  tos  table  protocol  scope  type  flags  attributes
 func parseRoute(m []byte) (r route, ok bool) {
-	if len(m) < unix.SizeofRtMsg || m[0] != unix.AF_INET && m[0] != unix.AF_INET6 {
+	if len(m) < unix.SizeofRtMsg || (m[0] != unix.AF_INET && m[0] != unix.AF_INET6) {
 		return r, false
 	}
 

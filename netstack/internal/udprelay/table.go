@@ -113,7 +113,7 @@ func (t *Table) open(f Flow) *session {
 func (t *Table) evictFor(owner string) bool {
 	for len(t.sessions) >= t.cfg.Sessions || t.reserved+budget.SessionCost > t.free()-budget.SessionCost {
 		s := t.longestIdle()
-		if s == nil || s.awaitsAnswer() && t.hasFullShare(t.byOwner[owner]) {
+		if s == nil || (s.awaitsAnswer() && t.hasFullShare(t.byOwner[owner])) {
 			return false
 		}
 		t.evict(s)

@@ -222,7 +222,7 @@ func (d *Driver) ReapFrame() (frame []byte, ok bool, err error) {
 		return nil, false, fmt.Errorf("virtiotest: a header of %d bytes", len(p))
 	}
 	n := int(binary.LittleEndian.Uint16(p[virtio.NetHeaderLen-2:]))
-	if n == 0 || n > 1 && d.Config.Features&virtio.FeatureMergeable == 0 {
+	if n == 0 || (n > 1 && d.Config.Features&virtio.FeatureMergeable == 0) {
 		return nil, false, fmt.Errorf("virtiotest: a frame of %d buffers", n)
 	}
 	d.frame = append(d.frame[:0], p[virtio.NetHeaderLen:]...)

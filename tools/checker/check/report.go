@@ -81,7 +81,7 @@ func (r *Report) Faults(g Guarantee) (faults []string) {
 		mayLose := g == AtMostOnce && s.Reconnects+len(r.PublisherBreaks) > 0
 		mayRepeat := g == AtLeastOnce && s.Reconnects > 0
 		damaged := s.Corrupted > 0 || s.Disordered > 0
-		miscounted := s.Lost > 0 && !mayLose || s.Duplicated > 0 && !mayRepeat
+		miscounted := (s.Lost > 0 && !mayLose) || (s.Duplicated > 0 && !mayRepeat)
 		if damaged || miscounted {
 			faults = append(faults, fmt.Sprintf("%s: %v", s.Name, s.Counts))
 		}

@@ -168,7 +168,7 @@ func (r *Run) History() History {
 func (r *Run) Finish(settle time.Duration) *Report {
 	r.sending.Store(false)
 	for end, done := time.Now().Add(settle), false; !done; {
-		done = r.inFlight.Load() == 0 && r.History().drained() || time.Now().After(end)
+		done = (r.inFlight.Load() == 0 && r.History().drained()) || time.Now().After(end)
 		time.Sleep(100 * time.Millisecond) // The final sleep catches duplicates of the last message.
 	}
 	return r.History().Report()

@@ -79,7 +79,7 @@ func parse(p []byte) (e ends, syn bool) {
 			proto = p[9]
 		}
 	}
-	if proto != protoTCP && proto != protoUDP || len(p) < at+14 {
+	if (proto != protoTCP && proto != protoUDP) || len(p) < at+14 {
 		return e, false
 	}
 	e[0].port = binary.BigEndian.Uint16(p[at:])

@@ -90,7 +90,7 @@ func (p *pair) advance(at time.Duration, inclusive bool) error {
 		next := at
 		for i := range p.ends {
 			due, _, ok := p.ends[i].Merger.Deadline()
-			if ok && (due < next || inclusive && due <= next && d < 0) {
+			if ok && (due < next || (inclusive && due <= next && d < 0)) {
 				d = i
 				next = due
 			}

@@ -74,7 +74,7 @@ func (d *Describer) topic(a *frametrace.Advice, isGuess bool) topic {
 		}
 		return topic{}
 	}
-	if !isKnown && len(d.topics) >= maxTopics || d.topics == nil {
+	if (!isKnown && len(d.topics) >= maxTopics) || d.topics == nil {
 		d.topics = make(map[uint64]topic)
 	}
 	t.name = a.Topic

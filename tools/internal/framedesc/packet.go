@@ -103,7 +103,7 @@ func (p *Packet) add(layers []dissect.Layer, show disclosure, decrypted bool) {
 			l.Fields = nil
 		}
 		out := Layer{Name: l.Name, Bytes: len(l.Data), Summary: l.Summary, Topic: text(l.Topic), Decrypted: decrypted}
-		isShown := show == allBodies || show == publishedBodies && l.Published
+		isShown := show == allBodies || (show == publishedBodies && l.Published)
 		if l.Name == dissect.Body && isShown {
 			out.Summary = text(l.Data)
 		}
@@ -146,7 +146,7 @@ func (d *Describer) runs(i int, m *member, parts []frametrace.Extent) (runs []ru
 		}
 		id := parsers.ProtocolID(a.Protocol)
 		last := len(runs) - 1
-		if last < 0 || runs[last].protocol != id || runs[last].continued && !a.Continued {
+		if last < 0 || runs[last].protocol != id || (runs[last].continued && !a.Continued) {
 			runs = append(runs, run{protocol: id, continued: a.Continued})
 			last++
 		}

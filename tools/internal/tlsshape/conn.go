@@ -125,7 +125,7 @@ func (c *Conn) inferOverhead(r record) {
 	}
 	c.shortest = r.length
 	for _, overhead := range [...]int{overheadChaCha, overhead13, overheadGCM} {
-		if size := r.length - overhead; size == PingSize || size >= ackSize && size <= MaxAckSize {
+		if size := r.length - overhead; size == PingSize || (size >= ackSize && size <= MaxAckSize) {
 			c.overhead = overhead
 		}
 	}

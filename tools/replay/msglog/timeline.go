@@ -59,7 +59,7 @@ func (t *timeline) chooseReading(records []logformat.Record) {
 		}
 		span[i] = last - first
 	}
-	if valid[1] > valid[0] || valid[1] == valid[0] && ambiguity == logformat.DayOrMonthFirst && span[1] < span[0] {
+	if valid[1] > valid[0] || (valid[1] == valid[0] && ambiguity == logformat.DayOrMonthFirst && span[1] < span[0]) {
 		t.reading = 1
 	}
 	switch {

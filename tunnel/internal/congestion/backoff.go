@@ -64,12 +64,12 @@ func (b *backoff) congested(now time.Time, r round, used float64) bool {
 	if isHeavy {
 		b.excess = 0
 		b.policed = true
-		b.severe = b.severe || b.repeated && r.lost > max(3*r.bytes, lossMargin)
+		b.severe = b.severe || (b.repeated && r.lost > max(3*r.bytes, lossMargin))
 		b.policedUntil = now.Add(policerMemory)
 		b.policedShare = used * r.delivered() / 3
 		return true
 	}
-	return r.lost > 0 && (r.lostInQueue || b.policed && used > b.policedShare)
+	return r.lost > 0 && (r.lostInQueue || (b.policed && used > b.policedShare))
 }
 
 // reduce returns the new window after congestion with used bytes in flight.

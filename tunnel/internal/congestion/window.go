@@ -223,9 +223,9 @@ func (w *window) adjust(now time.Time, r round) {
 		w.draining = false
 		return
 	}
-	unused := r.peak < w.size/2 || !w.tested && r.peak < w.size
+	unused := r.peak < w.size/2 || (!w.tested && r.peak < w.size)
 	transferLost := r.paced && r.lost > 0
-	if w.draining || unused && !transferLost {
+	if w.draining || (unused && !transferLost) {
 		return // A window that was not used has not been tested (RFC 7661).
 	}
 	used := float64(min(w.size, r.peak))
@@ -281,7 +281,7 @@ func (w *window) adjust(now time.Time, r round) {
 	}
 	w.size = min(max(int(size)+fullPacket/4, fullPacket), ceiling)
 	starved := w.rate < w.bestRate*3/4 && delay > w.base+target
-	if starved && w.sinceDrain >= drainInterval || w.sinceDrain >= maxDrainInterval {
+	if (starved && w.sinceDrain >= drainInterval) || w.sinceDrain >= maxDrainInterval {
 		w.bestRate = w.bestRate / 2
 		w.draining = true
 		w.sinceDrain = 0

@@ -139,7 +139,7 @@ func (c *Channel) Open(packet []byte) (Datagram, error) {
 		lowest = max(expected-min(expected, Window), s.last+1)
 	}
 	number := lowest + uint64(packet[1]-byte(lowest))
-	if number >= expected+Window || !isRepeat && c.seen[number%Window] == number {
+	if number >= expected+Window || (!isRepeat && c.seen[number%Window] == number) {
 		return Datagram{}, ErrDuplicate
 	}
 	plain, err := s.Open(c.plain[:0], packet[:headerLen], packet[headerLen:], number)

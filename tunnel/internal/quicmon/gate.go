@@ -82,7 +82,7 @@ func (g *gate) decide(now time.Time, path congestion.Path) {
 	if g.holding.IsZero() {
 		g.holding = g.lastSent
 	}
-	g.passing = g.passNext || !g.suspended && now.Sub(g.holding) >= g.answerTime(path)
+	g.passing = g.passNext || (!g.suspended && now.Sub(g.holding) >= g.answerTime(path))
 	if g.passing {
 		g.passNext = false
 		g.holding = time.Time{}

@@ -185,7 +185,7 @@ func (r *Roamer) issue(sequence uint64, id []byte) {
 	r.table.mu.Lock()
 	defer r.table.mu.Unlock()
 	slot := &r.ids[sequence%maxIDs]
-	if len(id) != ConnectionIDLen || slot.valid && slot.sequence >= sequence {
+	if len(id) != ConnectionIDLen || (slot.valid && slot.sequence >= sequence) {
 		return
 	}
 	r.forget(slot)

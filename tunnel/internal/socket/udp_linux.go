@@ -28,7 +28,7 @@ func withoutTrafficClass(oob []byte) []byte {
 		if err != nil {
 			break
 		}
-		if h.Level == unix.IPPROTO_IP && h.Type == unix.IP_TOS || h.Level == unix.IPPROTO_IPV6 && h.Type == unix.IPV6_TCLASS {
+		if (h.Level == unix.IPPROTO_IP && h.Type == unix.IP_TOS) || (h.Level == unix.IPPROTO_IPV6 && h.Type == unix.IPV6_TCLASS) {
 			return oob[:len(oob)-len(rest)]
 		}
 		rest = next

@@ -193,7 +193,7 @@ func (s *sender) receive(now time.Time, r receipt, p congestion.Path) {
 		if c.to > r.read && len(held) == 0 {
 			break
 		}
-		if c.state == settled || c.datagram.Sent().IsZero() || c.to > r.read && c.from < held[0].from {
+		if c.state == settled || c.datagram.Sent().IsZero() || (c.to > r.read && c.from < held[0].from) {
 			continue
 		}
 		if c.state == inFlight {
@@ -248,7 +248,7 @@ func (s *sender) receive(now time.Time, r receipt, p congestion.Path) {
 
 // isRepairing reports whether a chunk that was lost, or has needed a notice, has not arrived yet.
 func (s *sender) isRepairing() bool {
-	return len(s.chunks) > 0 && s.chunks[0].from < s.lostUntil || s.notice.covers(s.chunks)
+	return (len(s.chunks) > 0 && s.chunks[0].from < s.lostUntil) || s.notice.covers(s.chunks)
 }
 
 // sendNotice adds a notice to the records, if one is due.

@@ -121,7 +121,7 @@ func (w *writer) accept(now time.Time, p []byte, starved *time.Time) int {
 
 // wait releases mu until the sender changes, the deadline passes, or the given time if that is set.
 func (w *writer) wait(until time.Time) {
-	if until.IsZero() || !w.deadline.IsZero() && w.deadline.Before(until) {
+	if until.IsZero() || (!w.deadline.IsZero() && w.deadline.Before(until)) {
 		until = w.deadline
 	}
 	var expired <-chan time.Time

@@ -26,7 +26,7 @@ func newTree(children [16][2]uint8) *tree {
 	for node := 15; node > 0; node-- {
 		for side, child := range children[node] {
 			for v := range uint8(16) {
-				if child == leaf+v || child < leaf && t.sides[v][child] != 0 {
+				if child == leaf+v || (child < leaf && t.sides[v][child] != 0) {
 					t.sides[v][node] = int8(2*side - 1)
 				}
 			}

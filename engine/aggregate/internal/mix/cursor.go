@@ -79,7 +79,7 @@ var classOf = func() (t [256]class) {
 		switch {
 		case '0' <= b && b <= '9':
 			t[b] = digit
-		case 'a' <= b|32 && b|32 <= 'z' || b >= 0x80:
+		case ('a' <= b|32 && b|32 <= 'z') || b >= 0x80:
 			t[b] = letter
 		}
 	}
@@ -174,7 +174,7 @@ func (c *cursor) advanceBinary(w *window, b, old byte) {
 	c.offset++
 	c.carry = int8((int32(old) + int32(int8(b-old))) >> 8)
 	s := &c.sources[fromTopic]
-	if s.hits&3 == 3 || c.growth == 0 && c.slack(w) == 0 && s.hits&0x1f != 0 {
+	if s.hits&3 == 3 || (c.growth == 0 && c.slack(w) == 0 && s.hits&0x1f != 0) {
 		return
 	}
 	// A field may have changed its length. The rest is then aligned with the end of the base,
@@ -210,14 +210,14 @@ func (m *Model) advanceText(c *cursor, b, old byte) {
 		return
 	}
 	c.diverged = true
-	if c.classes&letter != 0 || c.mode == inHeader && c.ordinal == 0 {
+	if c.classes&letter != 0 || (c.mode == inHeader && c.ordinal == 0) {
 		return
 	}
 	// Numbers stay aligned when their sign or their number of digits changes.
 	switch s := &c.sources[fromTopic]; {
 	case old == '-' && kind == digit:
 		s.at++
-	case b == '-' || kind == digit && classOf[old] != digit:
+	case b == '-' || (kind == digit && classOf[old] != digit):
 		s.at--
 	case kind != digit && classOf[old] == digit:
 		s.at = w.after(b, s.at, 4, s.at)
@@ -229,7 +229,7 @@ func (c *cursor) endsToken(b, old byte) bool {
 	if c.mode == inHeader {
 		return !c.inLengthPrefix() || b == old
 	}
-	return classOf[b] == delimiter || byte(c.recent>>8) == '"' || !c.diverged && b == old || c.classes&(digit|letter) != digit|letter
+	return classOf[b] == delimiter || byte(c.recent>>8) == '"' || (!c.diverged && b == old) || c.classes&(digit|letter) != digit|letter
 }
 
 // inLengthPrefix reports whether the cursor is at the start of a header, where binary protocols
@@ -240,7 +240,7 @@ func (c *cursor) inLengthPrefix() bool { return c.mode == inHeader && c.ordinal 
 // timestamp are not.
 func (c *cursor) isName(b byte) bool {
 	mayBeTime := c.classes&digit != 0 && byte(c.recent>>8) != '"'
-	endsName := b == '=' || b == '>' || b == ':' && !mayBeTime
+	endsName := b == '=' || b == '>' || (b == ':' && !mayBeTime)
 	return c.classes&letter != 0 && endsName
 }
 

@@ -62,7 +62,7 @@ func Detect(payload []byte) Format {
 	odd := 0
 	for i := 0; i < len(sample); {
 		r, n := utf8.DecodeRune(payload[i:])
-		odd += int(bit(r < ' ' && r != '\t' && r != '\n' && r != '\r' || r == utf8.RuneError))
+		odd += int(bit((r < ' ' && r != '\t' && r != '\n' && r != '\r') || r == utf8.RuneError))
 		i += n
 	}
 	if odd > len(sample)/32 {
@@ -117,7 +117,7 @@ func (m *Model) Code(c *model.Coder, buf []byte, msg *Message) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !base.inWindow || base.format == Raw && next.format != Raw || m.window.end-base.start > uint32(len(m.window.bytes)/2) {
+	if !base.inWindow || (base.format == Raw && next.format != Raw) || m.window.end-base.start > uint32(len(m.window.bytes)/2) {
 		base.start = m.window.end
 		m.window.append(msg.Base)
 		c.Work += len(msg.Base) / copiedPerWork
@@ -193,7 +193,7 @@ func (m *Model) codeShape(c *model.Coder, msg *Message) (Topic, error) {
 	was := base.length - base.header
 	contexts := Contexts{kind, base.id, hash(base.id, was), hash(kind, was), hash(header, format), hash(base.id, m.last.length)}
 	length := header + m.Number(c, forLength, &contexts, was, uint32(len(msg.Bytes)-msg.Header))
-	if format >= uint32(Resume)+MaxSuspended || format >= uint32(Resume) && header != 0 || int(length) > msg.Limit {
+	if format >= uint32(Resume)+MaxSuspended || (format >= uint32(Resume) && header != 0) || int(length) > msg.Limit {
 		return Topic{}, ErrMessage
 	}
 	return Topic{

@@ -141,5 +141,5 @@ func (m *Model) endNumber(n *number) {
 
 // mayStartNumber excludes the digits inside identifiers and encoded data.
 func (c *cursor) mayStartNumber() bool {
-	return c.offset == 0 || classOf[byte(c.recent)] != digit && (c.classes&letter == 0 || !c.diverged && c.classes&digit == 0)
+	return c.offset == 0 || (classOf[byte(c.recent)] != digit && (c.classes&letter == 0 || (!c.diverged && c.classes&digit == 0)))
 }

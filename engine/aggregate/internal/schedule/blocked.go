@@ -178,7 +178,7 @@ func (d *blockDetector) resume(now time.Duration, s *sender) {
 	}
 	again := s.stalled > 0
 	s.stalled = min(s.stalled+silence, minStalled)
-	if s.stalled < minStalled || !again && roundTrip > burstWindow || d.windows < s.retry {
+	if s.stalled < minStalled || (!again && roundTrip > burstWindow) || d.windows < s.retry {
 		return
 	}
 	s.backoff = min(2*s.backoff+1, maxBackoff-1)

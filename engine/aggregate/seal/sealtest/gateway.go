@@ -126,7 +126,7 @@ func (g *Gateway) Receive(m Message) ([]byte, error) {
 		m.Payload = b
 	}
 	const ends = parsers.FlagSYN | parsers.FlagFIN | parsers.FlagRST
-	if m.Flags&ends != 0 || len(m.Payload) > 2 && m.Payload[0] == handshake && m.Payload[1] == 3 {
+	if m.Flags&ends != 0 || (len(m.Payload) > 2 && m.Payload[0] == handshake && m.Payload[1] == 3) {
 		g.Table.Passed(&m.Key, m.Flags, m.Payload)
 	}
 	return m.Payload, nil

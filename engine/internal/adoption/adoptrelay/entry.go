@@ -182,7 +182,7 @@ func (h *Hub) targetFor(e *entry, server, to netip.AddrPort) (*target, error) {
 	hasTable, hasKeys := tablesFor(h.cfg.Start, server)
 	t.hasKeys = hasKeys
 	isTerminated := h.cfg.Start.Terminate != nil && slices.ContainsFunc(h.cfg.Start.Terminate.Prefixes, func(p config.Prefix) bool { return p.Contains(server.Addr()) })
-	if hasTable || isTerminated && e.standIn == nil { // The operator has said where these connections go.
+	if hasTable || (isTerminated && e.standIn == nil) { // The operator has said where these connections go.
 		return t, nil
 	}
 	if to.IsValid() && h.isTranslated(e, server.Addr(), to.Addr()) {
@@ -226,7 +226,7 @@ func tablesFor(cfg *config.Config, server netip.AddrPort) (endsHere, hasKeys boo
 // the key was written. For a name, the key therefore applies only while a is the hub's own or public address.
 func (h *Hub) isTranslated(e *entry, a, to netip.Addr) bool {
 	public, _ := h.addressesOf(setkeys.PublicHost(h.current))
-	return !isName(e.host) || a.Is4() == to.Is4() && (h.cfg.IsOwn(a) || slices.Contains(public, a))
+	return !isName(e.host) || (a.Is4() == to.Is4() && (h.cfg.IsOwn(a) || slices.Contains(public, a)))
 }
 
 func isName(host string) bool {
@@ -245,7 +245,7 @@ func (e *entry) addresses() (all []netip.AddrPort) {
 func (e *entry) status() status.AdoptedServer {
 	out := status.AdoptedServer{Server: e.server, Sites: e.sites, Addresses: e.addresses(), Faults: slices.Clone(e.faults)}
 	for _, t := range e.targets {
-		if t.isOnHost && !t.isRelayed || t.dialsAsDevice {
+		if (t.isOnHost && !t.isRelayed) || t.dialsAsDevice {
 			out.OnHost = append(out.OnHost, t.backend)
 		}
 	}

@@ -99,7 +99,7 @@ func (h *Hub) takes(stack *netstack.Stack, header *ip.Header) bool {
 	}
 	t := g.target.Load()
 	mayEndHostConnection := t.isOnHost && isReset(header) // The host still has the connections from before the hub had a certificate.
-	return t.isRelayed && !g.hasEnded() && !mayEndHostConnection || stack.HasConnection(server, client)
+	return (t.isRelayed && !g.hasEnded() && !mayEndHostConnection) || stack.HasConnection(server, client)
 }
 
 func (h *Hub) grantFor(client, server netip.AddrPort) *grant {

@@ -114,7 +114,7 @@ func (s *Site) Permits(h *ip.Header) bool {
 	}
 	_, server, _ := layer4.ConnectionOf(h)
 	g := s.find(server)
-	return g != nil && (!g.hasEnded() || g.target.Load().isOnHost && isReset(h))
+	return g != nil && (!g.hasEnded() || (g.target.Load().isOnHost && isReset(h)))
 }
 
 // isReset reports whether a packet is a host's TCP reset, which can neither open a connection nor carry data.

@@ -75,7 +75,7 @@ func identifyTLS(b []byte) (program ways.Program) {
 	}}
 	err := tls.Server(flightConn{flight: bytes.NewReader(b)}, parser).Handshake()
 	isCut := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
-	if program != ways.AnyProgram || isCut && len(b) < tlshello.MaxFlight {
+	if program != ways.AnyProgram || (isCut && len(b) < tlshello.MaxFlight) {
 		return program
 	}
 	return ProgramWith("a malformed ClientHello")

@@ -63,7 +63,7 @@ func (f *file) write(names map[string][]netip.Addr) (err error) {
 		text, _ := json.Marshal(record{fileVersion, names}) // These types cannot fail.
 		err = configedit.WriteState(f.path, text)
 	}
-	if err == nil || errors.Is(err, fs.ErrNotExist) && len(names) == 0 {
+	if err == nil || (errors.Is(err, fs.ErrNotExist) && len(names) == 0) {
 		f.written = names
 		return nil
 	}

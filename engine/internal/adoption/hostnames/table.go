@@ -76,7 +76,7 @@ func (t *Table) IsNew(host string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	n := t.names[host]
-	return n == nil || !n.asked && len(n.seen) == 0
+	return n == nil || (!n.asked && len(n.seen) == 0)
 }
 
 // Refresh looks up names, until ctx ends.
@@ -106,7 +106,7 @@ type answer struct {
 // isDefinite reports whether the answer lists all addresses of its IP version. That list may be empty.
 func (a answer) isDefinite() bool {
 	dns, ok := errors.AsType[*net.DNSError](a.err)
-	return a.err == nil || ok && dns.IsNotFound || errors.As(a.err, new(*net.AddrError))
+	return a.err == nil || (ok && dns.IsNotFound) || errors.As(a.err, new(*net.AddrError))
 }
 
 // refresh asks for each IP version separately, because a joint look-up hides the failure of one.
@@ -141,7 +141,7 @@ func (n *name) update(v4, v6 answer, now time.Time) {
 	n.fault = nil
 	n.add(found, now)
 	maps.DeleteFunc(n.seen, func(a netip.Addr, seen time.Time) bool {
-		isRefuted := a.Is4() && v4.isDefinite() || a.Is6() && v6.isDefinite()
+		isRefuted := (a.Is4() && v4.isDefinite()) || (a.Is6() && v6.isDefinite())
 		return isRefuted && now.Sub(seen) >= retention
 	})
 	n.add(found, now) // There may be room now.
@@ -150,7 +150,7 @@ func (n *name) update(v4, v6 answer, now time.Time) {
 func (n *name) add(addresses []netip.Addr, now time.Time) {
 	for _, a := range addresses {
 		a = a.Unmap()
-		if _, known := n.seen[a]; known || brokeraddr.IsRemote(a) && len(n.seen) < MaxAddresses {
+		if _, known := n.seen[a]; known || (brokeraddr.IsRemote(a) && len(n.seen) < MaxAddresses) {
 			n.seen[a] = now
 		}
 	}

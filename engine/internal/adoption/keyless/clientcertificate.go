@@ -114,7 +114,7 @@ func (p Profile) UseTickets(cfg, keys *tls.Config, mayResume func(clientcert.ID)
 			return nil, err
 		}
 		wasAsked := len(session.Extra) > 0
-		if wasAsked != p.AsksForCertificate || wasAsked && !mayResume(clientcert.ID(session.Extra[0])) {
+		if wasAsked != p.AsksForCertificate || (wasAsked && !mayResume(clientcert.ID(session.Extra[0]))) {
 			return nil, nil
 		}
 		return session, nil

@@ -68,7 +68,7 @@ func (a attribute) text() string {
 		}
 		b.WriteString(a.keyword + "=")
 		for at, r := range value {
-			isSpecialHere := at == 0 && (r == ' ' || r == '#') || at == len(value)-1 && r == ' '
+			isSpecialHere := (at == 0 && (r == ' ' || r == '#')) || (at == len(value)-1 && r == ' ')
 			if isSpecialHere || strings.ContainsRune(`"+,;<>\`, r) {
 				b.WriteByte('\\')
 			}

@@ -104,5 +104,5 @@ func (c *conn) isUploading() bool {
 // isEnding reports whether the client has sent its FIN or a reset, even if the relay has not read that far.
 func (c *conn) isEnding() bool {
 	host := c.accepted.Load()
-	return c.hasClientEnded.Load() || host != nil && (*host).HasPeerEnded()
+	return c.hasClientEnded.Load() || (host != nil && (*host).HasPeerEnded())
 }

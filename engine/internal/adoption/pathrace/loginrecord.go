@@ -35,7 +35,7 @@ func (r *loginRecord) add(now time.Duration, taken path, seen dialogue.Evidence)
 		r.failedDirectlyAt = 0
 	}
 	isSuspect := r.isRefusedInTunnel || isCurrent(now, r.refusedAt)
-	hasFailed := isRefused || isSuspect && seen.Resembles(r.refusal)
+	hasFailed := isRefused || (isSuspect && seen.Resembles(r.refusal))
 	switch {
 	case hasFailed && taken == pathDirect:
 		r.inARow++

@@ -261,7 +261,7 @@ func (s *Site) isMasqueraded(v *server, from netip.Prefix) (found bool) {
 	}
 	s.cfg.Conns.List(func(c hostconns.Conn) {
 		translated := netip.PrefixFrom(c.Translated.Addr(), c.Translated.Addr().BitLen())
-		found = found || c.Server == v.address && from.Contains(c.Client.Addr()) && slices.Contains(v.applied.Sources, translated)
+		found = found || (c.Server == v.address && from.Contains(c.Client.Addr()) && slices.Contains(v.applied.Sources, translated))
 	})
 	return found
 }

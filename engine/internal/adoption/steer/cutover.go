@@ -156,7 +156,7 @@ func (s *Site) findStale(now time.Duration, v *server, matches func(hostconns.Co
 	for _, c := range s.connectionsTo(v.address) {
 		client := c.Client.Addr()
 		selected := contains(v.applied.Sources, client)
-		if !matches(c) || v.knows(c) || !selected && !s.cfg.IsOwn(client) {
+		if !matches(c) || v.knows(c) || (!selected && !s.cfg.IsOwn(client)) {
 			continue
 		}
 		hasOwn = hasOwn || !selected

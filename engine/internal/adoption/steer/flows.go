@@ -133,7 +133,7 @@ func (t *flowTable) makeRoom(now time.Duration) bool {
 	if now-t.swept >= sweepInterval {
 		t.swept = now
 		maps.DeleteFunc(t.flows, func(_ netip.AddrPort, f flow) bool {
-			return now-f.seen >= idleTimeout || now-f.seen >= endedTimeout && (f.closed || !f.established)
+			return now-f.seen >= idleTimeout || (now-f.seen >= endedTimeout && (f.closed || !f.established))
 		})
 	}
 	return len(t.flows) < maxFlows

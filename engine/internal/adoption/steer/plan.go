@@ -116,7 +116,7 @@ func (s *Survey) isInLAN(a netip.Addr) bool {
 	isLAN := func(p netip.Prefix) bool {
 		return p.Contains(a) && p.Bits() > 0 && !slices.ContainsFunc(s.Endpoints, func(e netip.AddrPort) bool { return p.Contains(e.Addr()) })
 	}
-	return slices.ContainsFunc(s.Subnets, isLAN) || a.IsPrivate() && slices.ContainsFunc(s.LANs, isLAN)
+	return slices.ContainsFunc(s.Subnets, isLAN) || (a.IsPrivate() && slices.ContainsFunc(s.LANs, isLAN))
 }
 
 func (s *Survey) selectSources(p *Plan, subnets []netip.Prefix) {

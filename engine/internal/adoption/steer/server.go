@@ -120,7 +120,7 @@ func (s *server) admitSYN(now time.Duration, client netip.AddrPort, segment head
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	selected := s.selects(client.Addr())
-	mayPass := selected && s.phase.carries() || s.carriesAlone(client.Addr())
+	mayPass := (selected && s.phase.carries()) || s.carriesAlone(client.Addr())
 	if !mayPass || s.isClosing {
 		if !selected && s.phase == phaseTunnel {
 			s.foreign = client.Addr()
@@ -161,7 +161,7 @@ func (s *server) admit(now time.Duration, client netip.AddrPort, segment header.
 	before, known := s.flows.flows[client]
 	isReset := flags.Contains(header.TCPFlagRst)
 	isAck := flags.Contains(header.TCPFlagAck)
-	mayPass := s.selects(client.Addr()) && (isReset || s.phase.carries()) || s.carriesAlone(client.Addr())
+	mayPass := (s.selects(client.Addr()) && (isReset || s.phase.carries())) || s.carriesAlone(client.Addr())
 	// A client's reset may belong to a connection from before the gateway's start. It must reach the server, which would
 	// otherwise keep retransmitting.
 	mayAnswerServer := isReset && !s.terminates
@@ -176,10 +176,10 @@ func (s *server) admit(now time.Duration, client netip.AddrPort, segment header.
 	s.noteArrival(now, client.Addr(), false)
 	// A segment with bytes or a FIN may be a retransmission, but a bare ACK shows that the client has received a packet.
 	isBareAck := flags == header.TCPFlagAck && int(segment.DataOffset()) == len(segment)
-	if isBareAck || isAck && !isReset && known && !before.established {
+	if isBareAck || (isAck && !isReset && known && !before.established) {
 		s.noteDelivery(client.Addr())
 	}
-	return verdictOf(before.terminated || !known && s.terminates), nil
+	return verdictOf(before.terminated || (!known && s.terminates)), nil
 }
 
 // noteHandling records whether the gateway terminates new connections. If the gateway has stopped doing so, the change
@@ -218,7 +218,7 @@ func (s *server) exchangesPackets(client netip.AddrPort) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f, known := s.flows.flows[client]
-	return known && !f.terminated || !known && !s.terminates
+	return (known && !f.terminated) || (!known && !s.terminates)
 }
 
 // clearAttempt returns a reset without an ACK. A client that is connecting ignores it (RFC 9293 section 3.10.7.3), but

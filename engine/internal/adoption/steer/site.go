@@ -125,7 +125,7 @@ func (s *Site) replan() {
 		if p.Problem && p.Why != v.plan.Why {
 			s.cfg.Log.Warn("cannot adopt a server, so connections to it keep their direct path", "server", p.Server, "why", p.Why)
 		}
-		v.isNew = v.isNew || s.ctx != nil && v.plan.Server != p.Server
+		v.isNew = v.isNew || (s.ctx != nil && v.plan.Server != p.Server)
 		v.plan = p
 		v.retired = 0
 		if len(p.Sources) > 0 {
@@ -345,7 +345,7 @@ func (s *Site) observe(v *server, link *Link) observation {
 
 // countDirect counts the devices' connections that the host does not steer, and returns when the next count is due.
 func (s *Site) countDirect(now time.Duration, v *server) (deadline time.Duration) {
-	isLeftOut := v.plan.Problem || len(v.overridden) > 0 || len(v.plan.Sources) > 0 && v.phase == phaseDirect
+	isLeftOut := v.plan.Problem || len(v.overridden) > 0 || (len(v.plan.Sources) > 0 && v.phase == phaseDirect)
 	if !isLeftOut || s.stopped {
 		v.directDevices = 0
 		v.countAt = 0
@@ -355,7 +355,7 @@ func (s *Site) countDirect(now time.Duration, v *server) (deadline time.Duration
 		isOther := func(c hostconns.Conn) bool {
 			client := c.Client.Addr()
 			isLocal := s.cfg.IsOwn(client) || contains(s.survey.Containers, client)
-			isDevice := contains(s.survey.Subnets, client) || v.phase == phaseDirect && isLocal
+			isDevice := contains(s.survey.Subnets, client) || (v.phase == phaseDirect && isLocal)
 			isUnsteered := isDevice && !contains(v.applied.Sources, client)
 			return !isUnsteered && !s.isFrom(v.overridden, c)
 		}

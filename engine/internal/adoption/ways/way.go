@@ -44,7 +44,7 @@ const lastOwnFault = Unused
 func (o Outcome) isOwnFault() bool { return o >= NoHandshake && o <= lastOwnFault }
 
 // hasWorked reports whether an outcome counts as a success. Only the fallback gets the benefit of the doubt.
-func (o Outcome) hasWorked(isFallback bool) bool { return o == Used || o == Unclear && isFallback }
+func (o Outcome) hasWorked(isFallback bool) bool { return o == Used || (o == Unclear && isFallback) }
 
 // isCertain reports whether a second attempt on the cheap way would fail too.
 func (o Outcome) isCertain() bool { return o == Refused || o == Unfit }

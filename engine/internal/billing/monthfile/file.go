@@ -83,7 +83,7 @@ func (f *File) IsDue(t Totals, now time.Time) bool {
 	is := t.Current
 	was := f.saved.Current
 	urgent := is.Name != was.Name || is.Bytes > was.Bytes+is.Bytes/saveShare
-	return f.saved.Serial < 2 || t != f.saved.Totals && (urgent || now.Sub(f.savedAt) >= saveEvery)
+	return f.saved.Serial < 2 || (t != f.saved.Totals && (urgent || now.Sub(f.savedAt) >= saveEvery))
 }
 
 // Write overwrites the older record, and waits for the disk. The bills may be nil.

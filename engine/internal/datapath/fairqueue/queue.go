@@ -231,7 +231,7 @@ func (q *Queue) LastDrop() (from netip.Addr, at time.Duration) {
 func (q *Queue) expire(now time.Duration, f *flow) {
 	for f.head != nil {
 		age := now - f.head.At
-		if age <= q.maxAge || age <= retainTime && f.bytes <= retainBytes && established(f.head.tcp) {
+		if age <= q.maxAge || (age <= retainTime && f.bytes <= retainBytes && established(f.head.tcp)) {
 			return
 		}
 		q.drop(q.pop(f))

@@ -70,7 +70,7 @@ func follow(segment header.TCP, own, opposite *closing) {
 // hasEnded reports whether the flow will have no further packets. The other host's reset counts only once the socket
 // has been closed, because the kernel may have rejected its sequence number.
 func (f *flow) hasEnded() bool {
-	return f.inward.isAcknowledged && f.outward.isAcknowledged || f.isReset && f.state == flowReleased
+	return (f.inward.isAcknowledged && f.outward.isAcknowledged) || (f.isReset && f.state == flowReleased)
 }
 
 func (f *flow) aliasEnd() netip.AddrPort { return netip.AddrPortFrom(f.family.Neighbour, f.alias) }

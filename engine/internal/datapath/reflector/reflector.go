@@ -177,7 +177,7 @@ func (r *Reflector) release(f *flow) {
 func (r *Reflector) Take(h *ip.Header) *Side {
 	socket, alias, ok := layer4.ConnectionOf(h)
 	segment := segmentOf(h)
-	if !ok || h.Proto == ip.TCP && segment == nil {
+	if !ok || (h.Proto == ip.TCP && segment == nil) {
 		return nil
 	}
 	side, isStray := r.turnOutward(h, socket, alias.Port(), segment)
@@ -199,7 +199,7 @@ func (r *Reflector) turnOutward(h *ip.Header, socket netip.AddrPort, alias uint1
 	if f == nil || f.socket != socket {
 		return nil, true
 	}
-	if f.state <= flowAccepting && !r.followAnswer(f, flags) || segment == nil {
+	if (f.state <= flowAccepting && !r.followAnswer(f, flags)) || segment == nil {
 		return nil, false
 	}
 	if flags.Contains(header.TCPFlagSyn) {
@@ -207,7 +207,7 @@ func (r *Reflector) turnOutward(h *ip.Header, socket netip.AddrPort, alias uint1
 	}
 	f.lastSeen = time.Now()
 	follow(segment, &f.outward, &f.inward)
-	if f.hasEnded() || flags.Contains(header.TCPFlagRst) && f.state != flowDialling {
+	if f.hasEnded() || (flags.Contains(header.TCPFlagRst) && f.state != flowDialling) {
 		r.remove(f)
 	}
 	readdress(h, f.local, f.remote)

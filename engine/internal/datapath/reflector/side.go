@@ -73,7 +73,7 @@ func (s *Side) Input(packets [][]byte) {
 func (s *Side) input(h *ip.Header) bool {
 	remote, local, ok := layer4.ConnectionOf(h)
 	segment := segmentOf(h)
-	if !ok || h.Proto == ip.TCP && segment == nil {
+	if !ok || (h.Proto == ip.TCP && segment == nil) {
 		return false
 	}
 	isForKernel, isStray := s.turnInward(h, key{local, remote}, segment)

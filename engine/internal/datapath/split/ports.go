@@ -36,7 +36,7 @@ func (o *Options) lists(server netip.AddrPort) bool {
 func (x *Proxy) coversByOwnFile(server netip.AddrPort) bool {
 	o := x.options.Load()
 	isOwnChoice := len(o.Servers) > 0 || !slices.Contains(o.Ports.FromHub, server.Port())
-	return o.lists(server) && isOwnChoice || slices.Contains(o.Ports.AdoptedHere, server)
+	return (o.lists(server) && isOwnChoice) || slices.Contains(o.Ports.AdoptedHere, server)
 }
 
 // mayRefuse reports whether the peer may refuse streams to a covered server.
@@ -56,7 +56,7 @@ type Site struct {
 // and one behind the peer.
 func (p *Peer) Covers(local, remote netip.AddrPort, site Site) bool {
 	x := p.proxy
-	if _, terminated := x.cfg.TLS[remote]; terminated || x.covers(remote) && !p.mayRefuse(remote) {
+	if _, terminated := x.cfg.TLS[remote]; terminated || (x.covers(remote) && !p.mayRefuse(remote)) {
 		return true
 	}
 	if len(site.Servers) > 0 {

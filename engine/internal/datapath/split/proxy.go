@@ -201,7 +201,7 @@ func (x *Proxy) NoteClose(h *ip.Header, p *Peer) {
 	from, to, _ := layer4.ConnectionOf(h)
 	reset := flags.Contains(header.TCPFlagRst)
 	t, terminates := x.cfg.TLS[to]
-	if p != nil && (!terminates || t.Passthrough && t.To != to) {
+	if p != nil && (!terminates || (t.Passthrough && t.To != to)) {
 		p.hostCloses(from, to, reset)
 	}
 	if !terminates {

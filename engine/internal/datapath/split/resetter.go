@@ -218,7 +218,7 @@ func (r *resetter) record(a *resetAttempt, flags header.TCPFlags, reset []byte) 
 		a.denials++
 	}
 	reconnects := flags == header.TCPFlagSyn
-	isGone := reconnects || a.denials == 2 || a.isClient && a.denials == 1
+	isGone := reconnects || a.denials == 2 || (a.isClient && a.denials == 1)
 	if isGone && !isClosed(a.gone) {
 		close(a.gone)
 	}

@@ -51,7 +51,7 @@ func (p *Peer) ownHeartbeat() time.Duration {
 func (p *Peer) Enabled() bool { return p != nil && (p.proxy.enabled.Load() || p.on.requested.Load()) }
 
 // WasEnabled reports whether this end has ever offered split mode to the peer.
-func (p *Peer) WasEnabled() bool { return p.Enabled() || p != nil && p.on.wasOn.Load() }
+func (p *Peer) WasEnabled() bool { return p.Enabled() || (p != nil && p.on.wasOn.Load()) }
 
 // Active reports whether both ends have agreed on split mode.
 func (p *Peer) Active() bool {

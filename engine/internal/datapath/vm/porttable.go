@@ -153,7 +153,7 @@ func (t *portTable) remove(name string, by origin) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	old := t.byName[name]
-	if old == nil || by != fromCommand && by != old.from {
+	if old == nil || (by != fromCommand && by != old.from) {
 		return fmt.Errorf("%w %q does not exist", ErrPort, name)
 	}
 	t.unplug(old)

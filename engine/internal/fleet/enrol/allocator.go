@@ -79,7 +79,7 @@ func (al allocator) choose(name string, within netip.Prefix, bits int, taken fun
 	if p, ok := firstFree(within, bits, taken(func(tenure) bool { return true })); ok {
 		return p, true
 	}
-	return firstFree(within, bits, taken(func(t tenure) bool { return t.held() || t.Peer != name && al.inQuarantine(t) }))
+	return firstFree(within, bits, taken(func(t tenure) bool { return t.held() || (t.Peer != name && al.inQuarantine(t)) }))
 }
 
 func (al allocator) inQuarantine(t tenure) bool {

@@ -56,7 +56,7 @@ func chooseLayout(file, serviceFile, shared string) (l layout) {
 	isFurther := isKeyTaken || exists(serviceFile) || isOtherRunning
 
 	// The service can use only the key with the usual name, so that name stays free for it.
-	if isKeyTaken || isBesideService && (isFurther || !exists(key)) {
+	if isKeyTaken || (isBesideService && (isFurther || !exists(key))) {
 		l.prefix = prefixOf(file)
 		l.monthFile = filepath.Join(l.prefix+"state", "month")
 	}

@@ -48,7 +48,7 @@ func (o *JoinOptions) readEarlier() (*siteConfig, error) {
 	}
 	c := &siteConfig{text: string(b)}
 	c.facts, _ = configedit.ReadJoinFacts(o.Config) // Join replaces a file that it cannot read.
-	c.repeated = !o.hasToken() || c.facts.Invitation == o.Token.ID() && c.facts.Key == keyID(key)
+	c.repeated = !o.hasToken() || (c.facts.Invitation == o.Token.ID() && c.facts.Key == keyID(key))
 	switch err := c.load(o, keyPath); {
 	case err == nil:
 	case !o.hasToken():
@@ -111,7 +111,7 @@ func savedHubs(path string) (hubs []Token, _ error) {
 	var group string
 	for _, p := range peers {
 		keys := config.TunnelPeer(&p).Fingerprints
-		belongs := len(hubs) == 0 || group != "" && p.Group == group
+		belongs := len(hubs) == 0 || (group != "" && p.Group == group)
 		if belongs && p.Endpoint != "" && len(keys) > 0 {
 			hubs = append(hubs, Token{Hub: keys[0], Endpoint: p.Endpoint})
 			group = p.Group
@@ -209,7 +209,7 @@ func (c *siteConfig) edit(o *JoinOptions, g *Grant, key tunnel.Key) siteEdit {
 		e.set(c.addressTable(), "address", texts(c.prefixes()), texts(hostPrefixes(g.Addresses))...)
 	}
 	for i, p := range c.cfg.Peers {
-		if i == c.hub || p.Group != "" && p.Group == hub.Group {
+		if i == c.hub || (p.Group != "" && p.Group == hub.Group) {
 			had := config.List(p.Allowed)
 			missing := slices.DeleteFunc(slices.Clone(g.Routes), func(r netip.Prefix) bool { return slices.Contains(had, r) })
 			e.add(configedit.PeerTable(i), "allowed", texts(missing))

@@ -474,7 +474,7 @@ func newGrant(cfg *config.Config, inv *Invitation, a Assignment) *Grant {
 	g := &Grant{Assignment: a, Subnets: inv.Subnets, Routes: access.ExtendRoutes(inv.Routes)}
 	g.Hub, g.OtherHubs = setkeys.HubsOfNewSite(cfg)
 	on, off := setkeys.SplitMode(cfg.Sites, nil)
-	g.Split = on || cfg.Split != nil && !off
+	g.Split = on || (cfg.Split != nil && !off)
 	if cfg.Sites != nil {
 		g.Ports = binding.NewPorts(cfg.Sites.Protocols, nil)
 	}

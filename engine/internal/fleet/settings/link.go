@@ -99,7 +99,7 @@ func (l *Link) release(d *Document) {
 // wanted returns the document that the site should have, or nil if neither end has any settings. It also
 // returns the keys that the site is too old for.
 func (l *Link) wanted() (_ *Document, unsupported []string) {
-	siteHasSome := l.silence == "" && l.heard.id != ID{} || l.sent != ID{}
+	siteHasSome := (l.silence == "" && l.heard.id != ID{}) || l.sent != ID{}
 	if l.offered == nil && siteHasSome {
 		return withdrawal, nil
 	}

@@ -140,7 +140,7 @@ func (m *machine) step(now time.Time, o observation) {
 		m.next = nil
 		m.enter(now, phaseCurrent, "")
 	case m.phase == phaseTrying:
-		if age >= maxExtension*m.trialTime() || age >= m.trialTime() && !o.answered {
+		if age >= maxExtension*m.trialTime() || (age >= m.trialTime() && !o.answered) {
 			m.enter(now, phaseFellBack, o.failure)
 		}
 	case !now.Before(m.retryAt()):

@@ -99,7 +99,7 @@ func localHubs(c *config.Config) (hubs, others []config.Peer) {
 		group = p.Group
 	}
 	for _, p := range c.Peers {
-		if p.Name == c.SettingsFrom || p.Group != "" && p.Group == group {
+		if p.Name == c.SettingsFrom || (p.Group != "" && p.Group == group) {
 			hubs = append(hubs, p)
 		} else {
 			others = append(others, p)

@@ -230,7 +230,7 @@ func (s *Site) step(now time.Time) {
 	}
 	s.eachHub(func(hub *config.Peer, _ *Link, _ *tunnel.Peer) {
 		in := inboxes[hub.Name]
-		if in.hash != (ID{}) && in.hash != s.held[hub.Name] || in.document != nil {
+		if (in.hash != (ID{}) && in.hash != s.held[hub.Name]) || in.document != nil {
 			delete(s.held, hub.Name)
 		}
 		m.seen(hub.Endpoint, in.hash)

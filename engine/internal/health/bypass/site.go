@@ -42,13 +42,13 @@ type Site struct {
 func (s *Site) Find(c hostconns.Conn) {
 	client := c.Client.Addr()
 	adopted := slices.IndexFunc(s.Adopted, func(a status.Steering) bool { return a.Server == c.Server })
-	if !s.leavesOutside(c) || adopted < 0 && !s.isRemote(c) {
+	if !s.leavesOutside(c) || (adopted < 0 && !s.isRemote(c)) {
 		return
 	}
 	b := verdict.Bypassing{Server: c.Server, Adopt: c.Server.String(), IsHub: s.isHub(c.Server.Addr())}
 	// A site needs no subnet for its containers, unless it has had to leave them out.
 	isLeftOut := adopted >= 0 && len(s.Adopted[adopted].From) > 0 && !contains(s.Adopted[adopted].From, client)
-	countsAsOwn := s.IsOwn(client) || contains(s.Containers, client) && !isLeftOut
+	countsAsOwn := s.IsOwn(client) || (contains(s.Containers, client) && !isLeftOut)
 	if !countsAsOwn && !contains(s.Subnets, client) {
 		b.LAN = "PREFIX"
 		if lan := s.lanOf(client); lan.IsValid() {

@@ -148,7 +148,7 @@ func (w *Watcher) resolve(ctx context.Context, requested bool) {
 	var lookups sync.WaitGroup
 	for _, e := range w.entries {
 		age := time.Since(e.asked)
-		if age >= interval || requested && age >= minAge && w.budget.Allow() {
+		if age >= interval || (requested && age >= minAge && w.budget.Allow()) {
 			e.asked = time.Now()
 			lookups.Go(func() { e.answers, _ = w.cfg.Lookup(ctx, "ip", e.name) })
 		}

@@ -36,7 +36,7 @@ func (e Access) isAtBroker(a monitor.Attempt) bool {
 
 // isAdopted reports whether a server that clients have tried is adopted. A site reaches no other without a route.
 func (e Access) isAdopted(server netip.AddrPort) bool {
-	return slices.Contains(e.Adopted, server) || e.Role == settings.RoleHub && !e.IsBehindPeer(server.Addr())
+	return slices.Contains(e.Adopted, server) || (e.Role == settings.RoleHub && !e.IsBehindPeer(server.Addr()))
 }
 
 // atHub returns a command for the hub of this gateway or of its peer.

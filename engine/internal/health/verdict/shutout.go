@@ -30,7 +30,7 @@ func (e Reachability) mayBeIn(c logins.Client) bool {
 		return o.Result == logins.Aborted && o.Address == c.Address && o.Server == c.Server && o.At > c.HeardAt
 	}
 	hasFailed := c.Result.Failed() || e.isLockedOut(c.Address, c.Server) || slices.ContainsFunc(e.Logins.Clients, isLaterAttempt)
-	return c.IsConnected || !hasFailed && !e.hasFailedSince(c.Server, c.HeardAt)
+	return c.IsConnected || (!hasFailed && !e.hasFailedSince(c.Server, c.HeardAt))
 }
 
 // isUnfollowedSuccess reports whether a client has connected to a server without a known login, and nothing shows that

@@ -47,7 +47,7 @@ func (l Listing) AddedSince(earlier Listing) (names []string, ok bool) {
 	}
 	for entry, before := range earlier.inodes {
 		inode, remains := l.inodes[entry]
-		if remains && inode != before || !remains && !isHidden(entry) {
+		if (remains && inode != before) || (!remains && !isHidden(entry)) {
 			return nil, false
 		}
 	}

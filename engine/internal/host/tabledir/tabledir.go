@@ -23,7 +23,7 @@ const maxPeerName = 200 // This leaves room for the suffix within a file name of
 func CheckName(name string) error {
 	valid := name != "" && len(name) <= maxPeerName && filepath.IsLocal(name)
 	for i, r := range name {
-		valid = valid && (unicode.IsLetter(r) || unicode.IsDigit(r) || i > 0 && (unicode.IsMark(r) || strings.ContainsRune("._-", r)))
+		valid = valid && (unicode.IsLetter(r) || unicode.IsDigit(r) || (i > 0 && (unicode.IsMark(r) || strings.ContainsRune("._-", r))))
 	}
 	if !valid {
 		return fmt.Errorf(`name %q: expected a letter or digit, followed by letters, digits, ".", "_" and "-", in at most %d bytes`, name, maxPeerName)

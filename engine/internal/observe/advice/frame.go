@@ -53,7 +53,7 @@ func (r *Rules) Add(f *Frame, seg *parsers.Segment, payload []byte, spans []pars
 		return
 	}
 	f.hostTCP = f.hostTCP || !isSegment
-	if seg.Flags&(parsers.FlagFIN|parsers.FlagRST) != 0 || isSegment && len(payload) == 0 {
+	if seg.Flags&(parsers.FlagFIN|parsers.FlagRST) != 0 || (isSegment && len(payload) == 0) {
 		f.kind = max(f.kind, stream.Reply)
 	}
 	if decrypted {

@@ -75,7 +75,7 @@ type entry struct {
 }
 
 func (e entry) expired(now time.Duration) bool {
-	return now-e.seen >= idleTimeout || e.state == stateClosed && now-e.seen >= closedTimeout
+	return now-e.seen >= idleTimeout || (e.state == stateClosed && now-e.seen >= closedTimeout)
 }
 
 // A Conn is what it takes to reset a connection at both hosts.
@@ -167,7 +167,7 @@ func (t *Table) Received(now time.Duration, h *ip.Header) {
 	_, known := t.conns[key]
 	// After a restart, a FIN can be the first segment that the table sees. Its ACK must not count as an open connection.
 	causesACK := b.Flags().Contains(header.TCPFlagFin) && !isSplit
-	isRecorded := known || causesACK && t.makeRoom(now, false)
+	isRecorded := known || (causesACK && t.makeRoom(now, false))
 	if isRecorded {
 		t.conns[key] = entry{state: stateClosed, seen: now}
 	}

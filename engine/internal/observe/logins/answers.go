@@ -111,7 +111,7 @@ func (c *conn) missAnswers() {
 
 // readUnknown follows bytes of the server that are not MQTT. If they are encrypted, they may have been its answer.
 func (t *Table) readUnknown(now time.Duration, c *conn, m *piece, isEncrypted bool) {
-	isHidden := isEncrypted || m.Encrypted || m.Protocol == t.webSocket && m.Class == parsers.ClassData
+	isHidden := isEncrypted || m.Encrypted || (m.Protocol == t.webSocket && m.Class == parsers.ClassData)
 	if !isHidden && m.Protocol != parsers.Opaque {
 		return
 	}
@@ -123,7 +123,7 @@ func (t *Table) readUnknown(now time.Duration, c *conn, m *piece, isEncrypted bo
 
 // readConnack follows a CONNACK (section 3.2). Its pieces can be joined only if isBare says that nothing lies between them.
 func (t *Table) readConnack(now time.Duration, c *conn, m *piece, isBare bool) {
-	if c.login == loginAccepted || c.transport == TLS && isBare {
+	if c.login == loginAccepted || (c.transport == TLS && isBare) {
 		return
 	}
 	const shortHeader = uint16(mqtt.CONNACK)<<12 | 2 // Before version 5, nothing follows the code.

@@ -143,7 +143,7 @@ func (t *Table) attach(now time.Duration, c *conn, id string, hasID bool) {
 
 // areGenerated reports whether two identifiers look like the random ones of one library.
 func areGenerated(a, b string) bool {
-	if len(a) != len(b) || len(a) < minPrefix || len(a) < minUnprefixed && a[:minPrefix] != b[:minPrefix] {
+	if len(a) != len(b) || len(a) < minPrefix || (len(a) < minUnprefixed && a[:minPrefix] != b[:minPrefix]) {
 		return false
 	}
 	isDigit := func(c byte) bool { return '0' <= c && c <= '9' }
@@ -248,7 +248,7 @@ func (cl *client) disproves(other *client, was Result) bool {
 		isRenamed := (code == codeBadID || code == codeBadID5) && isSameHost && was == Pending
 		// A device that has been refused with the gateway's TLS may get in with its own, which hides its identifier.
 		hasLeftWay := isSameHost && other.Transport == Terminated && cl.Transport == TLS && !cl.hasID
-		return isSameServer && (hasLeftWay || isAccepted && (wasUnavailable || isRenamed))
+		return isSameServer && (hasLeftWay || (isAccepted && (wasUnavailable || isRenamed)))
 	case Unanswered, Closed:
 		// Any accepted login shows that a broker no longer hangs. A broker that closes connections may dislike just
 		// one client, so its recovery shows only when it accepts a client whose connection it had closed too.
@@ -269,7 +269,7 @@ func calmTime(longestGap time.Duration) time.Duration { return max(calmGaps*long
 // addDrop counts a drop.
 func (cl *client) addDrop(now time.Duration, d drop) {
 	gap := now - cl.drops.At
-	hasEnded := gap >= status.Recent || cl.drops.Count >= minDrops && gap >= calmTime(cl.longestGap)
+	hasEnded := gap >= status.Recent || (cl.drops.Count >= minDrops && gap >= calmTime(cl.longestGap))
 	if cl.drops.Count == 0 || hasEnded {
 		cl.drops = Drops{}
 		cl.longestGap = 0

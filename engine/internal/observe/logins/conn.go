@@ -276,7 +276,7 @@ func (t *Table) end(now time.Duration, c *conn, from host, isReset bool) {
 	case !isReset: // A FIN shows that the client was still there. A host that has slept or restarted sends a reset.
 		t.confirmDrop(now, c)
 	}
-	if isReset || c.fromClient.isClosed && c.fromServer.isClosed {
+	if isReset || (c.fromClient.isClosed && c.fromServer.isClosed) {
 		t.remove(now, c)
 	}
 }

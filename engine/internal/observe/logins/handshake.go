@@ -34,7 +34,7 @@ func indexOfAlert(b []byte) int {
 		if name == 0 {
 			break
 		}
-		if name == tls.Alert || name == tls.ApplicationData && length == hiddenAlert {
+		if name == tls.Alert || (name == tls.ApplicationData && length == hiddenAlert) {
 			return at
 		}
 		at += recordHeader + length

@@ -85,7 +85,7 @@ type Drops struct {
 
 // IsProblem reports whether the drops are more than a restart of the broker or a device's new connection would cause.
 func (d *Drops) IsProblem() bool {
-	return d.IsPattern || d.IsLatest && (isComplaint(d.Code) || d.Unacknowledged > 0)
+	return d.IsPattern || (d.IsLatest && (isComplaint(d.Code) || d.Unacknowledged > 0))
 }
 
 // A Denial is the last PUBLISH or SUBSCRIBE that the broker has refused, unless its Code is 0.

@@ -18,7 +18,7 @@ func (t *Table) readClient(now time.Duration, c *conn, p *Packet, isNew bool) {
 	t.confirmDrop(now, c)
 	for m := range p.pieces {
 		name := t.nameOf(m.Span)
-		if isNew && !m.isMarker || name == mqtt.DISCONNECT {
+		if (isNew && !m.isMarker) || name == mqtt.DISCONNECT {
 			c.noteLastMessage(name)
 		}
 		if !isNew || name == 0 {

@@ -142,7 +142,7 @@ func (t *Table) firstName(p *Packet) mqtt.Name {
 
 // Observe examines a packet. It takes no lock for a bare ACK.
 func (t *Table) Observe(p *Packet) {
-	if p.Segment.Key.Proto != ip.TCP || len(p.Payload) == 0 && !p.has(parsers.FlagSYN|flagsEnd) {
+	if p.Segment.Key.Proto != ip.TCP || (len(p.Payload) == 0 && !p.has(parsers.FlagSYN|flagsEnd)) {
 		return
 	}
 	now := t.cfg.Clock()
@@ -240,7 +240,7 @@ func (t *Table) sweep(now time.Duration) {
 	for _, c := range t.conns {
 		t.checkAnswer(now, c)
 		isOpen := c.isEstablished() && c.closing.isOpen() && c.login != loginMissed
-		if silence := now - c.heardAt; silence >= closingTime && !isOpen || silence >= idleTime && !c.isSplit {
+		if silence := now - c.heardAt; (silence >= closingTime && !isOpen) || (silence >= idleTime && !c.isSplit) {
 			t.remove(now, c)
 		}
 	}

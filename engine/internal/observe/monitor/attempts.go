@@ -238,7 +238,7 @@ func (t *Attempts) rememberBroker(now time.Duration, path Path) {
 	switch {
 	case path.Client.IsValid():
 		probe := t.find(now, Path{Direction: path.Direction, Server: path.Server})
-		b.ignoresProbes = t.ignoresProbes(path.Server) || probe != nil && probe.Result == Silent
+		b.ignoresProbes = t.ignoresProbes(path.Server) || (probe != nil && probe.Result == Silent)
 	case len(t.brokers) > 0 && t.brokers[0].Client.IsValid():
 		if i := slices.IndexFunc(t.brokers, same); i >= 0 {
 			t.brokers[i].ignoresProbes = false
@@ -289,7 +289,7 @@ func (t *Attempts) Probes(now time.Duration) (paths []Path) {
 		failing := a.Server.Port() != 0 && (a.Result == Silent || a.Result == Refused || a.Result == Unreachable)
 		// A peer must not be able to aim a probe at a server that it may not reach itself.
 		permitted := a.Direction == tunnel.Sent || !a.Result.Failed()
-		if a.Client.IsValid() && a.Datagram == NoForeignDatagram && (failing || permitted && t.isBroker(a.Server)) {
+		if a.Client.IsValid() && a.Datagram == NoForeignDatagram && (failing || (permitted && t.isBroker(a.Server))) {
 			paths = append(paths, Path{Direction: a.Direction, Server: a.Server})
 		}
 	}

@@ -111,7 +111,7 @@ func (s *selector) Step(now time.Time, links []hubLink) selection {
 func (s *selector) observe(now time.Time, links []hubLink) (answered bool) {
 	for i, l := range links {
 		if h := &s.hubs[i]; h.state != l.State {
-			answered = answered || i != s.selected && h.state < linkAnswered && l.State >= linkAnswered
+			answered = answered || (i != s.selected && h.state < linkAnswered && l.State >= linkAnswered)
 			h.state = l.State
 			h.since = now
 		}

@@ -64,7 +64,7 @@ func (p *Peer) isAdoptingSite() bool {
 	if len(p.Adopted.Servers()) == 0 {
 		return false
 	}
-	return p.Fault() != nil || p.Settings.Role() == settings.RoleSite && p.Settings.CanAdopt()
+	return p.Fault() != nil || (p.Settings.Role() == settings.RoleSite && p.Settings.CanAdopt())
 }
 
 // RequestReconnect asks a site to return its devices from the direct path to the tunnel, and adds the outcome to r.

@@ -48,7 +48,7 @@ func (p *Peer) bypassEvidence() *verdict.Bypass {
 // IsHub reports whether this gateway is the peer's site. Without settings, the end that only dials is the site.
 func (p *Peer) IsHub(cfg *config.Config) bool {
 	role := p.Settings.Role()
-	return role == settings.RoleHub || role == settings.RoleNone && cfg.Listen == ""
+	return role == settings.RoleHub || (role == settings.RoleNone && cfg.Listen == "")
 }
 
 // HubObstacle returns what keeps a hub from adopting servers for this site.

@@ -51,7 +51,7 @@ func (p *Peer) offerSplit() error {
 	p.offerMu.Lock()
 	defer p.offerMu.Unlock()
 	site := p.siteSplit.Load()
-	on := site.on || site.ifNeeded && p.Settings.NeedsSplit()
+	on := site.on || (site.ifNeeded && p.Settings.NeedsSplit())
 	err := p.Split.Request(on, site.heartbeat)
 	p.RenewSplit()
 	return err

@@ -112,7 +112,7 @@ func (e *Editor) Remove(r status.Route) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	old := e.peers.Route(r.Prefix)
-	if old == nil || r.Peer != "" && !old.Allows(e.peers.ByName(r.Peer)) {
+	if old == nil || (r.Peer != "" && !old.Allows(e.peers.ByName(r.Peer))) {
 		return fmt.Errorf("%v is not routed to peer %q", r.Prefix, r.Peer)
 	}
 	if err := e.uninstall(old.Prefix); err != nil {

@@ -64,7 +64,7 @@ func (r *Router) Locate(a netip.Addr) Location {
 	local := r.local.Load()
 	here, isHere := local.table.Lookup(a)
 	switch route := r.peers.ByAddr(a); {
-	case route != nil && mayClaim(route.Prefix, a) && (!isHere || here.Zone != ZoneGateway && route.Prefix.Bits() >= here.Bits):
+	case route != nil && mayClaim(route.Prefix, a) && (!isHere || (here.Zone != ZoneGateway && route.Prefix.Bits() >= here.Bits)):
 		return Location{ZonePeers, route.Prefix.Bits(), route}
 	case isHere:
 		return here
@@ -100,7 +100,7 @@ func (r *Router) SoleSource(a netip.Addr) *peers.Peer {
 // mayClaim reports whether a peer's prefix covers an address that it contains. A default route does
 // not cover link-local, loopback, multicast or IPv4-mapped addresses.
 func mayClaim(p netip.Prefix, a netip.Addr) bool {
-	return !refusal.IsDefault(p) || a.IsGlobalUnicast() && !a.Is4In6()
+	return !refusal.IsDefault(p) || (a.IsGlobalUnicast() && !a.Is4In6())
 }
 
 // IsOwn reports whether a is an address of the gateway's host.

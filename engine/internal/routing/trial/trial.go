@@ -136,7 +136,7 @@ func (t *trial) tryHere(ctx context.Context) {
 	terminate := t.Config.Terminate
 	terminated := terminate != nil && slices.ContainsFunc(terminate.Prefixes, func(p config.Prefix) bool { return p.Contains(a) })
 	terminated = terminated || slices.ContainsFunc(t.Peers.All(), func(p *peers.Peer) bool { return p.Adopted.Has(t.Server) })
-	if a.IsLoopback() || !t.HasTUN && !terminated {
+	if a.IsLoopback() || (!t.HasTUN && !terminated) {
 		t.Outcome = status.OutcomeNoRoute
 		return
 	}
@@ -147,7 +147,7 @@ func (t *trial) tryHere(ctx context.Context) {
 			if backend != t.Server {
 				address = backend.String()
 			}
-		} else if reach := p.Reach.Load(); reach != nil && (at.Within(reach, a) || slices.Contains(reach.Services, t.Server) || reach.Local && terminatesTLS) {
+		} else if reach := p.Reach.Load(); reach != nil && (at.Within(reach, a) || slices.Contains(reach.Services, t.Server) || (reach.Local && terminatesTLS)) {
 			t.Permitted++
 		} else {
 			t.Denied = append(t.Denied, p.Name)

@@ -131,7 +131,7 @@ func (d *Disk) find(info fs.FileInfo) *inode {
 // inodeAt returns the inode of a regular file or a directory, and otherwise nil.
 func (d *Disk) inodeAt(path string) *inode {
 	info, err := os.Lstat(path)
-	if err != nil || !info.IsDir() && !info.Mode().IsRegular() {
+	if err != nil || (!info.IsDir() && !info.Mode().IsRegular()) {
 		return nil
 	}
 	if n := d.find(info); n != nil {

@@ -93,7 +93,7 @@ func (h *host) checkSilence(now time.Duration) (isDead bool) {
 		unanswered = min(unanswered, h.Silence)
 	}
 	h.checkBy(now + max(SilenceLimit-h.Silence, UnheardTime))
-	return unanswered >= DeadHostTime || unanswered >= UnheardTime && h.Silence >= SilenceLimit
+	return unanswered >= DeadHostTime || (unanswered >= UnheardTime && h.Silence >= SilenceLimit)
 }
 
 // A stall measures how long a counter has not changed. Its zero value starts with the first reading.

@@ -34,7 +34,7 @@ func (o *opening) scan(b []byte) {
 	for _, next := range b[:min(len(b), maxPreamble-o.seen)] {
 		o.seen++
 		o.last = (o.last<<8 | uint32(next)) % (1 << (8 * recordStartLen))
-		o.isTLS = o.isTLS || firstRecordStart <= o.last && o.last <= lastRecordStart
+		o.isTLS = o.isTLS || (firstRecordStart <= o.last && o.last <= lastRecordStart)
 	}
 }
 
@@ -43,5 +43,5 @@ func (o *opening) countBanner(n int) { o.banner = min(o.banner+n, maxPreamble) }
 
 // mayBeTLS reports whether the client has begun a handshake, or both hosts have sent too little to rule one out.
 func (o *opening) mayBeTLS() bool {
-	return o.isTLS || o.seen < recordStartLen && o.banner < maxPreamble
+	return o.isTLS || (o.seen < recordStartLen && o.banner < maxPreamble)
 }

@@ -42,7 +42,7 @@ func matchParts(f *Filter, address []byte) bool {
 		item, rest, _ = bytes.Cut(rest, []byte(","))
 		name, queue, hasQueue := bytes.Cut(bytes.TrimSpace(item), []byte("::"))
 		isPart := len(name) < len(address)
-		if isPart && matchName(f, name) || hasQueue && matchName(f, queue) {
+		if (isPart && matchName(f, name)) || (hasQueue && matchName(f, queue)) {
 			return true
 		}
 	}
@@ -52,7 +52,7 @@ func matchParts(f *Filter, address []byte) bool {
 // matchName is like matchPath, but "alarm.>" also selects "alarm", as it does in ActiveMQ.
 func matchName(f *Filter, name []byte) bool {
 	parent, hasParent := f.parent()
-	return matchPath(f, name) || hasParent && matchPath(&parent, name)
+	return matchPath(f, name) || (hasParent && matchPath(&parent, name))
 }
 
 // appendUnescaped appends the decoded value of a header (STOMP 1.2, "Value Encoding"). It keeps an undefined escape.

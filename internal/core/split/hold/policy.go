@@ -122,7 +122,7 @@ func (p *Policy) message(r role, span *parsers.Span, b []byte, previous stream.D
 		return stream.Delivery{Kind: stream.Request}
 	case r == byReplyTo && isSystemSubject(span.Event):
 		return p.Prompt()
-	case r == oneWay, span.At == 0 && (r == byQoS && b[0]&maskQoS == 0 || r == byReplyTo && replySubject(b) == nil):
+	case r == oneWay, span.At == 0 && ((r == byQoS && b[0]&maskQoS == 0) || (r == byReplyTo && replySubject(b) == nil)):
 		return stream.Delivery{Wait: p.settings.Window, Kind: stream.OneWay}
 	}
 	return stream.Delivery{Wait: p.settings.ConfirmWindow, Kind: stream.Request}

@@ -43,7 +43,7 @@ func matchPattern(f *Filter, topic []byte) bool { return f.Match(topic) || match
 
 // matchPrefix also reads the filter as a subscription of ZeroMQ, which selects the topics that begin with it.
 func matchPrefix(f *Filter, topic []byte) bool {
-	return f.Match(topic) || len(topic) >= len(f.text) && string(topic[:len(f.text)]) == f.text
+	return f.Match(topic) || (len(topic) >= len(f.text) && string(topic[:len(f.text)]) == f.text)
 }
 
 // mayBeUrgent reports whether the message that span identifies is on an urgent topic, or may be so. Its bytes are b.
@@ -57,7 +57,7 @@ func (p *Policy) mayBeUrgent(span *parsers.Span, b []byte) bool {
 	match := p.matchers[span.Protocol]
 	for i := range p.settings.Urgent {
 		f := &p.settings.Urgent[i]
-		if match(f, span.Event) || len(span.OtherEvent) > 0 && match(f, span.OtherEvent) {
+		if match(f, span.Event) || (len(span.OtherEvent) > 0 && match(f, span.OtherEvent)) {
 			return true
 		}
 	}

@@ -57,7 +57,7 @@ func parseWebSocket(client, server []byte) (limits, error) {
 		}
 		version = m.Version
 		for _, f := range m.Fields {
-			if f.Kind == mqtt.FieldKeepAlive || f.Kind == mqtt.FieldProperty && f.Property == propertyServerKeepAlive {
+			if f.Kind == mqtt.FieldKeepAlive || (f.Kind == mqtt.FieldProperty && f.Property == propertyServerKeepAlive) {
 				keepalive = duration(f.Bytes(packet), time.Second)
 			}
 		}

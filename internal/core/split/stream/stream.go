@@ -270,7 +270,7 @@ func (s *Stream) Complete() bool {
 
 // Err returns ErrReset if further writes can no longer reach the peer.
 func (s *Stream) Err() error {
-	if s.in.rst || s.detached && !s.out.fin {
+	if s.in.rst || (s.detached && !s.out.fin) {
 		return ErrReset
 	}
 	return nil
@@ -391,7 +391,7 @@ func (s *Stream) receive(g *Segment) bool {
 		}
 		s.outcome = g.outcome()
 	}
-	if position < 0 || position > in.next || acked > out.unsent || g.flags&flagSYN != 0 && (position != 0 || len(g.payload) > 0) {
+	if position < 0 || position > in.next || acked > out.unsent || (g.flags&flagSYN != 0 && (position != 0 || len(g.payload) > 0)) {
 		return false
 	}
 	s.acknowledge(acked)
@@ -401,7 +401,7 @@ func (s *Stream) receive(g *Segment) bool {
 		out.limit += int64(max(int16(g.credit-uint16(out.limit/creditUnit)), 0)) * creditUnit
 	}
 	if old := in.next - position; old < int64(len(g.payload)) {
-		if in.fin || s.closed && !in.rst || position-1+int64(len(g.payload)) > in.limit {
+		if in.fin || (s.closed && !in.rst) || position-1+int64(len(g.payload)) > in.limit {
 			return false
 		}
 		if !in.rst {
@@ -435,7 +435,7 @@ func (s *Stream) receive(g *Segment) bool {
 // It releases the memory once the caller has closed the stream and its send buffer is no larger than an idle one.
 // The release cannot wait for the acknowledgement of the last frame, because on an idle link that may never come.
 func (s *Stream) settle() {
-	if h := &s.out; h.acked == h.end() && (h.rst || h.fin && s.in.fin) {
+	if h := &s.out; h.acked == h.end() && (h.rst || (h.fin && s.in.fin)) {
 		s.detach()
 	}
 	if s.closed && s.out.data.small() {

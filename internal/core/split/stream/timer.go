@@ -51,7 +51,7 @@ const (
 // The argument answers is true if the frame answers the peer's request for one.
 // The argument overdue is true if a loss or the peer's silence would otherwise be noticed too late.
 func (k Kind) Asks(answers, overdue bool) bool {
-	return k == Request || !answers && (k == Reply || overdue)
+	return k == Request || (!answers && (k == Reply || overdue))
 }
 
 // revealTime returns how long the loss of one-way bytes with the given wait may stay unnoticed.

@@ -148,7 +148,7 @@ func (b *CloudBroker) permits(state tls.ConnectionState, port string, p packets.
 	switch p := p.(type) {
 	case *packets.ConnectPacket:
 		addressed := state.ServerName == cloudName && (port != "443" || state.NegotiatedProtocol == cloudALPN)
-		standard := (p.ProtocolVersion == 4 || p.ProtocolVersion == 0x84 && b.KnowsBridges.Load()) && !strings.HasPrefix(p.WillTopic, "$")
+		standard := (p.ProtocolVersion == 4 || (p.ProtocolVersion == 0x84 && b.KnowsBridges.Load())) && !strings.HasPrefix(p.WillTopic, "$")
 		return addressed && standard && b.authenticates(state.PeerCertificates, p)
 	case *packets.PublishPacket:
 		return !strings.HasPrefix(p.TopicName, "$")

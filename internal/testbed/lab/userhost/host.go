@@ -111,7 +111,7 @@ func (h *Host) StartGateway(line string) {
 			}
 			var s engine.Status
 			out, _ := g.shell("sheaf status --json").CombinedOutput()
-			if json.Unmarshal(out, &s) != nil || h.Peer.Gateway != nil && !s.Peers[0].Up {
+			if json.Unmarshal(out, &s) != nil || (h.Peer.Gateway != nil && !s.Peers[0].Up) {
 				return fmt.Sprintf("%s: after %s: %s", g.Name, line, out)
 			}
 		}

@@ -238,7 +238,7 @@ func (c *Capture) scan(w *Write, key *parsers.FlowKey, payload []byte) {
 			continue
 		}
 		message := span.Class == parsers.ClassData && (span.Event != nil || span.At > 0)
-		spontaneous := span.Class == parsers.ClassPing || span.Class == parsers.ClassHeartbeat || message && way.messages
+		spontaneous := span.Class == parsers.ClassPing || span.Class == parsers.ClassHeartbeat || (message && way.messages)
 		if len(c.data) == 0 && !spontaneous {
 			w.after = w.conn.ways[1-w.from].written
 		}

@@ -77,7 +77,7 @@ func (s *standIn) appendPublish(dst []byte, way *standInWay, size int) []byte {
 	first := byte(mqtt.PUBLISH) << 4
 	head := []byte("\x00\x01t")
 	unanswered := way.published - way.acknowledged
-	if unanswered == 0 || way.hasReplies && unanswered < keepalive.AssumedLimit-1 {
+	if unanswered == 0 || (way.hasReplies && unanswered < keepalive.AssumedLimit-1) {
 		way.published++
 		first = first | qos1
 		head = binary.BigEndian.AppendUint16(head, way.published)

@@ -56,7 +56,7 @@ func (o BridgeOutcome) IsConnected() bool { return o.connection.state >= bridgeU
 // IsObjectedTo reports whether the central broker may have refused something of the bridge.
 func (o BridgeOutcome) IsObjectedTo() bool {
 	isHidden := o.client.Login == "" || o.client.Login == status.LoginUnseen
-	return o.client.Problem != "" || isHidden && o.bridge.IsRunning && !o.IsConnected()
+	return o.client.Problem != "" || (isHidden && o.bridge.IsRunning && !o.IsConnected())
 }
 
 // Works reports whether the bridge is accepted, and nothing is known to be wrong with it.

@@ -101,7 +101,7 @@ func (d *doctor) skip(about subject, format string, args ...any) {
 // warn reports a possible problem that may be intentional. A running gateway works in spite of those about its host.
 func (d *doctor) warn(about subject, fix remedy, format string, args ...any) {
 	d.warnings++
-	isHarmless := about.layer == layerOther || about.layer == layerGateway && about != subjectGateway
+	isHarmless := about.layer == layerOther || (about.layer == layerGateway && about != subjectGateway)
 	d.report(finding{severityWarning, about, advice.Textf(format, args...), fix}, isHarmless)
 }
 

@@ -123,7 +123,7 @@ func (c *forwardChains) checkUnnamedLANs(ctx context.Context) (open []netip.Pref
 		anyLAN := firewall.Packet{Hook: firewall.Forward, IPv6: all.Addr().Is6(), Out: c.tunnelInterface()}
 		v := c.judge(anyLAN)
 		hasNetwork := slices.ContainsFunc(c.network.Addresses, func(own firewall.Segment) bool { return all.Overlaps(own.Prefix) })
-		if v.Outcome == firewall.Passed || v.Outcome == firewall.PartlyPassed && !hasNetwork {
+		if v.Outcome == firewall.Passed || (v.Outcome == firewall.PartlyPassed && !hasNetwork) {
 			continue
 		}
 		if networks := c.openNetworks(all); len(networks) > 0 {
@@ -132,7 +132,7 @@ func (c *forwardChains) checkUnnamedLANs(ctx context.Context) (open []netip.Pref
 		}
 		unnamed = append(unnamed, all)
 		worst = worst.Worse(v)
-		isCertain = isCertain || v.Outcome == firewall.Dropped && hasNetwork
+		isCertain = isCertain || (v.Outcome == firewall.Dropped && hasNetwork)
 	}
 	if len(unnamed) == 0 {
 		return open

@@ -85,7 +85,7 @@ func (d *doctor) transit() (t transit) {
 func (d *doctor) guessTransit(t *transit, allowed []engine.Prefix) {
 	hasHostAddress := slices.ContainsFunc(d.tunnelAddresses(), engine.Prefix.IsSingleIP)
 	for _, a := range allowed {
-		if d.isGatewayAddress(a.Prefix) || hasHostAddress && a.IsSingleIP() {
+		if d.isGatewayAddress(a.Prefix) || (hasHostAddress && a.IsSingleIP()) {
 			continue
 		}
 		t.addVersionOf(a.Prefix)
@@ -125,7 +125,7 @@ func (d *doctor) isMultihomed() bool {
 func (d *doctor) isGatewayAddress(p netip.Prefix) bool {
 	inTunnel := cidr.AnyCovers(config.List(d.tunnelAddresses()), p)
 	own := slices.ContainsFunc(d.ownAddresses(), func(a machine.Entry) bool { return a.Prefix.Addr() == p.Addr() })
-	return inTunnel || own && p.IsSingleIP()
+	return inTunnel || (own && p.IsSingleIP())
 }
 
 // belongsToGuests reports whether a prefix lies in a network of [vm], which the gateway serves without the host's kernel.

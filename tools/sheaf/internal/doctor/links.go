@@ -47,7 +47,7 @@ func commonFault(n *machine.Network, entries []machine.Entry) (fault string) {
 // exits returns the routes of all tables that forward packets, apart from those into the tunnel.
 func (d *doctor) exits(n *machine.Network) []machine.Entry {
 	return slices.DeleteFunc(slices.Concat(n.Routes, n.OtherRoutes), func(r machine.Entry) bool {
-		return r.IsSpare || r.IsFallback || r.Interface != "" && r.Interface == d.runningInterface()
+		return r.IsSpare || r.IsFallback || (r.Interface != "" && r.Interface == d.runningInterface())
 	})
 }
 

@@ -207,7 +207,7 @@ func (d *doctor) dial(ctx context.Context, p *tunnel.Peer, table *engine.Peer) f
 	defer cancel()
 	mayDial := func() bool {
 		failed := p.Status().Attempts // One attempt tries every transport.
-		return failed == 0 || failed <= d.redials && !d.hubs.isServed(table)
+		return failed == 0 || (failed <= d.redials && !d.hubs.isServed(table))
 	}
 	go func() {
 		for mayDial() && attempt.Err() == nil {

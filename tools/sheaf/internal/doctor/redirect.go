@@ -64,7 +64,7 @@ func (d *doctor) checkRedirect(ctx context.Context) {
 // checkRedirectListener reports a rule whose clients are refused because nothing listens on its port.
 func (d *doctor) checkRedirectListener(r firewall.Redirect, isConfigured bool) {
 	awaitsGateway := isConfigured && !d.isRunning()
-	if awaitsGateway && r.Names(d.tunnelInterface()) || d.listensOn(r.Port) {
+	if (awaitsGateway && r.Names(d.tunnelInterface())) || d.listensOn(r.Port) {
 		return
 	}
 	fix := plain("delete that rule, also from the saved firewall configuration")

@@ -176,7 +176,7 @@ func (d *doctor) fallbackRoutes() iter.Seq2[netip.Prefix, machine.Entry] {
 // fallbackRoute returns the best route for p other than the gateway's own, or a zero route.
 func (d *doctor) fallbackRoute(p netip.Prefix) (best machine.Entry) {
 	for _, r := range d.net.Routes {
-		own := r.IsFallback || r.Interface != "" && r.Interface == d.runningInterface()
+		own := r.IsFallback || (r.Interface != "" && r.Interface == d.runningInterface())
 		if !own && cidr.Covers(r.Prefix, p) && cmp.Or(r.Prefix.Bits()-best.Prefix.Bits(), best.Metric-r.Metric) > 0 {
 			best = r
 		}

@@ -30,7 +30,7 @@ func (d *doctor) checkSteering(ctx context.Context) {
 		s := &d.running.Steering[i]
 		text := view.DescribeSteering(d.running, s)
 		followsOutage := !s.Tunnel && !s.Problem && isTunnelDown(d.running)
-		isOnlyBypassed := !s.Tunnel || s.Direct > 0 && !s.Problem
+		isOnlyBypassed := !s.Tunnel || (s.Direct > 0 && !s.Problem)
 		followsServer := isOnlyBypassed && isReportedDown(d.running, s.Server)
 		cure := waycount.Remedy(s.DirectWhy)
 		switch blocked := d.blockedSubnet(rules, s); {

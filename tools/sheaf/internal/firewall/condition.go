@@ -111,12 +111,12 @@ func (p *Packet) matchesValue(f field, value string) match {
 	case protocolField:
 		return p.matchesProtocol(value)
 	case versionField:
-		return matchIf(p.IPv6 && (value == "ipv6" || value == "ip6") || !p.IPv6 && (value == "ipv4" || value == "ip"))
+		return matchIf((p.IPv6 && (value == "ipv6" || value == "ip6")) || (!p.IPv6 && (value == "ipv4" || value == "ip")))
 	case stateField:
 		if p.isInvalid {
 			return matchIf(value == "invalid")
 		}
-		return matchIf(value == "new" && !p.isReply || value == "established" && p.isReply || value == "dnat" && p.Redirected)
+		return matchIf((value == "new" && !p.isReply) || (value == "established" && p.isReply) || (value == "dnat" && p.Redirected))
 	case statusField:
 		if value == "dnat" {
 			return matchIf(p.Redirected)
@@ -124,7 +124,7 @@ func (p *Packet) matchesValue(f field, value string) match {
 	case flagsField:
 		return p.matchesFlags(value)
 	case addressTypeField:
-		return matchIf(value == "local" && p.Hook == Input || value == "unicast" && p.Hook != Input)
+		return matchIf((value == "local" && p.Hook == Input) || (value == "unicast" && p.Hook != Input))
 	case castField:
 		return matchIf(value == "host" || value == "unicast")
 	case ordinaryField:
@@ -258,5 +258,5 @@ func matchInterface(pattern, name, opposite string) match {
 	if name == "" && pattern != "*" && pattern != "lo" && pattern != opposite {
 		return partly
 	}
-	return matchIf(name == pattern || isPattern && strings.HasPrefix(name, prefix))
+	return matchIf(name == pattern || (isPattern && strings.HasPrefix(name, prefix)))
 }

@@ -122,7 +122,7 @@ func (n Network) routesTo(lan netip.Prefix) (routes []Segment) {
 		// The default route covers every LAN, and a modem's network often does so by accident.
 		isWider := r.Prefix.Bits() < lan.Bits() && slices.Contains(uplinks, r.Interface)
 		hasAddress := slices.ContainsFunc(n.Addresses, func(own Segment) bool { return own.Interface == r.Interface && lan.Contains(own.Prefix.Addr()) })
-		isAccident := isWider && (r.Prefix.Bits() == 0 || n.isAttached(r) && !hasAddress && !lan.IsSingleIP())
+		isAccident := isWider && (r.Prefix.Bits() == 0 || (n.isAttached(r) && !hasAddress && !lan.IsSingleIP()))
 		if !isAccident || hasOneInterface {
 			routes = append(routes, r)
 		}

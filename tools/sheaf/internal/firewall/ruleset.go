@@ -74,7 +74,7 @@ func (h *Host) Read(ctx context.Context) *Ruleset {
 // Unread returns why the kernel may have chains for a hook that are missing here, or nil. A program that fails
 // does not count if the kernel has no chain for it to list.
 func (s *Ruleset) Unread(hook Hook) error {
-	hasNone := errors.Is(s.hookedErr, errors.ErrUnsupported) || s.hookedErr == nil && len(s.hooked[hook]) == 0
+	hasNone := errors.Is(s.hookedErr, errors.ErrUnsupported) || (s.hookedErr == nil && len(s.hooked[hook]) == 0)
 	switch {
 	case s.unreadLegacy:
 		return errors.New("the rules of the legacy iptables need root and iptables-save")

@@ -47,7 +47,7 @@ func (c uciConfig) zonesOf(p Packet) (names []string) {
 			own, _ := netip.ParseAddr(text) // An invalid address is in no prefix.
 			return slices.ContainsFunc(p.From, func(from netip.Prefix) bool { return from.Bits() > 0 && from.Contains(own) })
 		}
-		if p.In != "" && slices.ContainsFunc(devices, isInterface) || p.In == "" && slices.ContainsFunc(addresses, isSource) {
+		if (p.In != "" && slices.ContainsFunc(devices, isInterface)) || (p.In == "" && slices.ContainsFunc(addresses, isSource)) {
 			names = append(names, c[section+".name"]...)
 		}
 	}

@@ -119,7 +119,7 @@ func (w *walk) through(c *Chain) (all fates) {
 		if m == always && onward == (fates{}) {
 			return all
 		}
-		isInDoubt = isInDoubt || m == always && onward.plain == 0
+		isInDoubt = isInDoubt || (m == always && onward.plain == 0)
 	}
 	add(fates{plain: returned}, isInDoubt)
 	return all

@@ -27,7 +27,7 @@ func (t hopTable) add(sender netip.Addr, ttl uint8) {
 		}
 	}
 	least, isKnown := t[sender]
-	if isKnown && hops < least || !isKnown && sender.IsPrivate() && len(t) < maxHosts {
+	if (isKnown && hops < least) || (!isKnown && sender.IsPrivate() && len(t) < maxHosts) {
 		t[sender] = hops
 	}
 }

@@ -130,9 +130,9 @@ func (n *network) isAdopted(address netip.AddrPort) bool {
 func (n *network) broker() *Broker {
 	s := cmp.Or(
 		n.busiest(func(s service) bool { return s.proto == ip.TCP && n.isNamed(s) }),
-		n.busiest(func(s service) bool { return !n.hasBroker || s.proto == ip.TCP && n.isBroker(s) }),
+		n.busiest(func(s service) bool { return !n.hasBroker || (s.proto == ip.TCP && n.isBroker(s)) }),
 	)
-	if s == nil || !n.hasBroker && !s.usesTLS {
+	if s == nil || (!n.hasBroker && !s.usesTLS) {
 		return nil
 	}
 	return &Broker{Address: s.AddrPort, Name: s.name, UsesTLS: s.usesTLS, FitsMQTT: n.servers.fitsMQTT(s), IsLocal: n.distanceOf(s) <= sameSubnet}

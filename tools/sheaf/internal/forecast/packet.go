@@ -38,7 +38,7 @@ func parsePacket(client netip.Addr, b []byte) packet {
 	clientPort, serverPort := h.Ports()
 	server := h.Dst()
 	// On a loopback interface, only the ports tell the two ends apart.
-	if h.Src() != client || server == client && clientPort < serverPort {
+	if h.Src() != client || (server == client && clientPort < serverPort) {
 		p.from = tlsshape.Server
 		server = h.Src()
 		clientPort, serverPort = serverPort, clientPort

@@ -59,7 +59,7 @@ type serverTable struct {
 func (t *serverTable) add(at time.Duration, p packet) *server {
 	s := t.all[p.server]
 	if s == nil {
-		hasRoom := len(t.all) < maxServers/2 || len(t.all) < maxServers && t.registry.IsServerPort(p.server.Port())
+		hasRoom := len(t.all) < maxServers/2 || (len(t.all) < maxServers && t.registry.IsServerPort(p.server.Port()))
 		if len(p.data) == 0 || !hasRoom {
 			return nil
 		}
@@ -153,5 +153,5 @@ func (t *serverTable) fitsMQTT(s *server) bool {
 	const name = "mqtt"
 	id, _ := t.registry.Lookup(name)
 	isExpected := slices.Contains(t.registry.Protocol(id).SecurePorts, s.Port()) || t.registry.Bound(s.Port()) == name
-	return s.usesTLS && (s.records.ShowsMQTT() || isExpected && s.records.AllowsMQTT())
+	return s.usesTLS && (s.records.ShowsMQTT() || (isExpected && s.records.AllowsMQTT()))
 }

@@ -41,7 +41,7 @@ func parseVersion(text string) (q QEMU) {
 }
 
 func (q QEMU) isBefore(major, minor int) bool {
-	return q != QEMU{} && (q.major < major || q.major == major && q.minor < minor)
+	return q != QEMU{} && (q.major < major || (q.major == major && q.minor < minor))
 }
 
 // needsNoVectors reports whether a vhost-user NIC must do without MSI-X, which crashes 7.2 without KVM. The first release
@@ -98,7 +98,7 @@ func (q QEMU) socketOptions(p *config.VMPort) string {
 }
 
 func (q QEMU) cannotReconnect(p *config.VMPort) bool {
-	return p.Kind() == config.KindVsock || p.Kind() == config.KindStream && !p.Dial && q.isBefore(8, 0)
+	return p.Kind() == config.KindVsock || (p.Kind() == config.KindStream && !p.Dial && q.isBefore(8, 0))
 }
 
 func (q QEMU) notes(p *config.VMPort) (notes []string) {

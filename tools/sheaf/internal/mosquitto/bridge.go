@@ -90,4 +90,4 @@ func (r Release) StallsOnRetained() bool { return r.OutrunsInflightLimit() }
 
 // ReloadDropsQueue reports whether SIGHUP makes the release rebuild its bridges without their queues. That happens
 // at once or at the next outage, depending on bridge_reload_type, so no setting prevents it. No release is known to fix it.
-func (r Release) ReloadDropsQueue() bool { return r.Major > 2 || r.Major == 2 && r.Minor >= 1 }
+func (r Release) ReloadDropsQueue() bool { return r.Major > 2 || (r.Major == 2 && r.Minor >= 1) }

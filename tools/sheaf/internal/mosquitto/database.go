@@ -81,7 +81,7 @@ func (q Queue) IsFull(all Options) bool {
 	if !all.Has("max_queued_messages") {
 		messages = defaultMessages
 	}
-	return messages > 0 && q.Length >= messages || size > 0 && q.Bytes >= size
+	return (messages > 0 && q.Length >= messages) || (size > 0 && q.Bytes >= size)
 }
 
 // A chunk is the start of one record of the database.
@@ -249,7 +249,7 @@ func Prune(dst io.Writer, database io.Reader, p Pruning) (hasChanged bool, err e
 		case c.kind == chunkRetained:
 			isDropped = unwanted[c.message]
 		case isOwn:
-			isDropped = p.DropsSession || c.kind == chunkQueued && unwanted[c.message]
+			isDropped = p.DropsSession || (c.kind == chunkQueued && unwanted[c.message])
 		}
 		hasChanged = hasChanged || isDropped
 		return !isDropped, nil

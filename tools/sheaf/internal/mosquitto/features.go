@@ -30,7 +30,7 @@ func (r Recipe) IsRelayed(s Setting) bool { return s.GatewayPort != 0 && !r.TLS 
 func (r Recipe) UsesMQTT5(s Setting) bool {
 	_, in := r.Topics()
 	keepsLimits := s.Release.Major != 0 && !s.Release.OutrunsInflightLimit() && !s.hasOwnInflight()
-	return !r.Managed && !r.Refused.MQTT5 && r.Overlapping() == nil && (r.IsRelayed(s) || len(in) == 0 && keepsLimits)
+	return !r.Managed && !r.Refused.MQTT5 && r.Overlapping() == nil && (r.IsRelayed(s) || (len(in) == 0 && keepsLimits))
 }
 
 // Overlapping returns two filters of one direction that a topic can both match, or nil. In MQTT 5, mosquitto would
@@ -65,7 +65,7 @@ func (r Recipe) Renamed(s Setting) []string {
 // so there it does so only if nothing else keeps mosquitto from stalling.
 func (r Recipe) ReportsState(s Setting) bool {
 	hasOtherCure := r.IsRelayed(s) && !s.hasOwnInflight()
-	return !r.Refused.State && (!r.Managed || s.Release.StallsOnRetained() && !hasOtherCure)
+	return !r.Refused.State && (!r.Managed || (s.Release.StallsOnRetained() && !hasOtherCure))
 }
 
 // stallsAtLimit reports whether the bridge stalls once the site has max_inflight_messages retained messages. The

@@ -85,7 +85,7 @@ func (l Listener) occupies(at netip.AddrPort) bool {
 		otherFamily = "ipv6"
 	}
 	inFamily := l.Options.Get("socket_domain") != otherFamily && (l.Host == "" || l.addr().Is4() == at.Addr().Is4())
-	return l.Port == at.Port() && (l.addr() == at.Addr() || l.isWildcard() && inFamily)
+	return l.Port == at.Port() && (l.addr() == at.Addr() || (l.isWildcard() && inFamily))
 }
 
 // HasTLS reports whether clients must use TLS.

@@ -31,7 +31,7 @@ func (r Removal) IsNeeded() bool { return slices.ContainsFunc(r.Config.Options, 
 func (r Removal) belongsToListener(o Option) bool {
 	isOwn := slices.Contains(slices.Concat(bindOptions, transportOptions, accessOptions, limitOptions), o.Name)
 	isSecurity := slices.Contains(securityOptions, o.Name) || strings.HasPrefix(o.Name, "plugin_opt_") || strings.HasPrefix(o.Name, "auth_opt_")
-	return isOwn || isSecurity && r.Config.isPerListener()
+	return isOwn || (isSecurity && r.Config.isPerListener())
 }
 
 // Lines returns the numbers of a file's lines with those listeners and their own options, counted from 1.

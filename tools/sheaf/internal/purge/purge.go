@@ -113,7 +113,7 @@ func (p *plan) prepare(ctx context.Context, planBridge BridgePlanner, file strin
 			return err
 		}
 	}
-	if p.removesBridge() || !machine.EnrolsSites(g.Config) && g.File == p.host.DefaultConfig() {
+	if p.removesBridge() || (!machine.EnrolsSites(g.Config) && g.File == p.host.DefaultConfig()) {
 		p.remains = p.host.FindBridgeRemains(ctx, p.removesBridge())
 	}
 	p.undo = p.host.PlanUndo(ctx, p.former())

@@ -198,14 +198,14 @@ func (s *Survey) hasBreak(p Policy) bool {
 		return false
 	}
 	gap := s.longest[0].Length()
-	return gap > maxGap || gap > monthGap && p != Keep && !s.recurs(0)
+	return gap > maxGap || (gap > monthGap && p != Keep && !s.recurs(0))
 }
 
 // gapsToClose returns how many of the longest gaps the policy closes.
 func (s *Survey) gapsToClose(p Policy) (closed int) {
 	for n := 1; n <= min(maxGaps, len(s.longest)-1) && !s.recurs(n-1); n++ {
 		isLong := s.longest[n-1].Length() >= minGap
-		if p == Close && isLong || p == Undecided && s.areDoubtful(n) {
+		if (p == Close && isLong) || (p == Undecided && s.areDoubtful(n)) {
 			closed = n
 		}
 	}
@@ -222,13 +222,13 @@ func (s *Survey) areDoubtful(n int) bool {
 	}
 	records, _ := s.largestPart(slices.SortedFunc(slices.Values(s.longest[:n]), byPosition))
 	separatesStrays := dominance*(s.count-records) <= s.count && gap > strayGap && gap.Seconds() > rest
-	return s.standOut(n) && (separatesStrays || gap > loneGap && dwarfs(gap, rest))
+	return s.standOut(n) && (separatesStrays || (gap > loneGap && dwarfs(gap, rest)))
 }
 
 // isWrongTime reports whether a gap separates a single record that is too far away to be a periodic report. The first
 // record needs less distance, because a host often sets its clock just after it has started.
 func (s *Survey) isWrongTime(g Gap) bool {
-	return g.position == 1 && g.Length() > loneGap || g.position == s.count-1 && g.Length() > lateGap
+	return (g.position == 1 && g.Length() > loneGap) || (g.position == s.count-1 && g.Length() > lateGap)
 }
 
 // largestPart divides the recording at gaps that are in order. It returns the most records that a part has, and how
@@ -255,5 +255,5 @@ func (s *Survey) hasPause() bool {
 		return false
 	}
 	gap := s.longest[0].Length().Seconds()
-	return 2*gap > s.seconds || s.standOut(1) && dominance*gap >= s.seconds
+	return 2*gap > s.seconds || (s.standOut(1) && dominance*gap >= s.seconds)
 }

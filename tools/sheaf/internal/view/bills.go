@@ -19,7 +19,7 @@ const maxSetupLoss = 100_000
 
 // Saved formats a month's savings. An early loss gets no figure if it may only be the tunnel's set-up.
 func Saved(u status.Usage) string {
-	if u.Saved < 0 && (u.Pending || u.Early && u.Saved >= -maxSetupLoss) {
+	if u.Saved < 0 && (u.Pending || (u.Early && u.Saved >= -maxSetupLoss)) {
 		return "nothing yet"
 	}
 	return signedSize(float64(u.Saved))

@@ -203,7 +203,7 @@ func (c *clock) fromCalendar(text string) (Stamp, error) {
 		hour = 0
 		period = time.Hour
 	}
-	if hour > 23 || minute > 59 || second > 60 || m[5] != "" && hour > 12 {
+	if hour > 23 || minute > 59 || second > 60 || (m[5] != "" && hour > 12) {
 		return Stamp{}, errTime
 	}
 	if m[5] != "" {

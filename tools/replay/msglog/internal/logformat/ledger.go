@@ -36,7 +36,7 @@ var metadataWords = strings.Fields("host hostname broker server unit units versi
 func isMetadata(name string) bool {
 	words := word().FindAllString(name, -1)
 	isMediaType := strings.EqualFold(strings.Join(words, ""), "contenttype")
-	return isMediaType || len(words) > 0 && slices.Contains(metadataWords, strings.ToLower(words[len(words)-1]))
+	return isMediaType || (len(words) > 0 && slices.Contains(metadataWords, strings.ToLower(words[len(words)-1])))
 }
 
 // A fieldUse says what has become of one field throughout a log.

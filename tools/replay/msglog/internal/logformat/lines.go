@@ -65,7 +65,7 @@ func detectLines(t *text, lines []string) (best *linesFormat, likely bool) {
 			keepsTime := best.time != timeAbsent && place == timeAbsent
 			fitsMost := 2*f.lines > len(lines)
 			tied := f.lines == bestFit.lines && place == best.time
-			better := f.lines > bestFit.lines || tied && f.topicBytes < bestFit.topicBytes
+			better := f.lines > bestFit.lines || (tied && f.topicBytes < bestFit.topicBytes)
 			if fitsMost && !keepsTime && better {
 				best = l
 				bestFit = f
@@ -140,7 +140,7 @@ type fit struct {
 func (l *linesFormat) fit(lines []string) (f fit) {
 	for _, line := range lines {
 		_, topic, payload, ok := l.split(line)
-		if !ok || l.separator != " " && strings.ContainsAny(topic, `{"`) {
+		if !ok || (l.separator != " " && strings.ContainsAny(topic, `{"`)) {
 			continue
 		}
 		f.lines = f.lines + 1
@@ -209,7 +209,7 @@ func isTime(text string) bool {
 // isAbsolute reports whether a time cannot be mistaken for a measurement.
 func isAbsolute(at string) bool {
 	n, err := parseNumber(at)
-	return strings.Contains(at, ":") || err == nil && n >= 1e9
+	return strings.Contains(at, ":") || (err == nil && n >= 1e9)
 }
 
 // unquote removes the quoting of a CSV cell, if the text is exactly one.

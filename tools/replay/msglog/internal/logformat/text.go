@@ -80,7 +80,7 @@ func (t *text) sample() []byte {
 func sampleLines(sample []byte) []string {
 	const most = 100
 	lines := strings.SplitN(string(sample), "\n", most+1)
-	if len(lines) > most || len(lines) > 1 && len(sample) >= SampleSize/2 {
+	if len(lines) > most || (len(lines) > 1 && len(sample) >= SampleSize/2) {
 		lines = lines[:len(lines)-1]
 	}
 	for i := range lines {

@@ -116,7 +116,7 @@ func (all Neighbours) MayOwn(route Entry) bool {
 	return slices.ContainsFunc(all, func(n Neighbour) bool {
 		key, err := tunnel.LoadKey(siblings.KeyOf(n.File))
 		isHidden := errors.Is(err, fs.ErrPermission) || errors.Is(err, tunnel.ErrOwner)
-		return n.mayHaveTUN() && (isHidden || err == nil && route.Metric == int(engine.FallbackMetric(key.Fingerprint())))
+		return n.mayHaveTUN() && (isHidden || (err == nil && route.Metric == int(engine.FallbackMetric(key.Fingerprint()))))
 	})
 }
 
@@ -125,7 +125,7 @@ func (all Neighbours) UserOf(path string) string {
 	path = Resolve(path)
 	dir := filepath.Dir(path)
 	for _, n := range all {
-		if n.used[path] || n.Gateway == nil && (n.used[dir] || n.used[filepath.Dir(dir)]) {
+		if n.used[path] || (n.Gateway == nil && (n.used[dir] || n.used[filepath.Dir(dir)])) {
 			return n.File
 		}
 	}

@@ -49,7 +49,7 @@ func ReadNetwork() (*Network, error) {
 
 // addRoute adds a route of IPv4 or IPv6, given the names of the interfaces by their index.
 func (n *Network) addRoute(r *netlink.Route, names map[int]string) {
-	if r.Dst == nil || r.Family != netlink.FAMILY_V4 && r.Family != netlink.FAMILY_V6 {
+	if r.Dst == nil || (r.Family != netlink.FAMILY_V4 && r.Family != netlink.FAMILY_V6) {
 		return
 	}
 	ip, _ := netip.AddrFromSlice(r.Dst.IP)

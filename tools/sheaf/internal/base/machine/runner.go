@@ -114,7 +114,7 @@ func configOfUp(args []string) (file string, ok bool) {
 	if flags.Parse(args[1:]) != nil || *check || *refuse {
 		return "", false
 	}
-	return file, flags.Arg(0) == "up" || *up && slices.Contains([]string{"init", "join"}, flags.Arg(0))
+	return file, flags.Arg(0) == "up" || (*up && slices.Contains([]string{"init", "join"}, flags.Arg(0)))
 }
 
 func defaultConfig(environment []string) string {

@@ -79,7 +79,7 @@ func (in *installer) run(ctx context.Context, devicePassword string) (o doctor.B
 	if o, err = in.ensure(ctx, devicePassword); err != nil {
 		return o, err
 	}
-	if o.IsObjectedTo() || o.IsConnected() && in.recipe.Refused != (mosquitto.Refusals{}) {
+	if o.IsObjectedTo() || (o.IsConnected() && in.recipe.Refused != (mosquitto.Refusals{})) {
 		if o, err = in.adapt(ctx, o); err != nil {
 			return o, err
 		}

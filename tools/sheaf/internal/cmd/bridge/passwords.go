@@ -71,7 +71,7 @@ func (c *command) readDevicePassword(plan *hostsetup.BridgePlan) (string, error)
 			return "", err
 		}
 		again, err := c.ask("Repeat it: ", c.readHidden)
-		if err != nil || password != "" && password == again {
+		if err != nil || (password != "" && password == again) {
 			return password, err
 		}
 		c.PrintErrln("The passwords are empty or differ.")

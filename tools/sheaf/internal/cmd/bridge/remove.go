@@ -91,7 +91,7 @@ func (c *command) confirmLosses(losses []string) (bool, error) {
 		return c.yes, nil
 	}
 	c.warn("if the bridge is removed now, %s", strings.Join(losses, "; and "))
-	if c.yes || cli.IsTerminal(c.InOrStdin()) && cli.Prompt(c.InOrStdin(), c.ErrOrStderr(), cli.DefaultNo)("Remove it?") {
+	if c.yes || (cli.IsTerminal(c.InOrStdin()) && cli.Prompt(c.InOrStdin(), c.ErrOrStderr(), cli.DefaultNo)("Remove it?")) {
 		return true, nil
 	}
 	return false, errors.New("nothing was changed; " + adviceOnLosses)

@@ -190,7 +190,7 @@ func parseBroker(text string) (b broker, err error) {
 		host = text
 	}
 	known, ok := brokeraddr.LookupScheme(scheme)
-	if !ok || known.Port != brokeraddr.MQTT && !known.Generic {
+	if !ok || (known.Port != brokeraddr.MQTT && !known.Generic) {
 		return b, errors.New("BROKER: a bridge needs an MQTT broker, as HOST[:PORT] or mqtts://HOST[:PORT]")
 	}
 	scheme = "mqtt"

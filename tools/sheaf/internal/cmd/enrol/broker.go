@@ -45,7 +45,7 @@ func parseBroker(text string) (b broker, err error) {
 	if b.host, b.port, err = splitAddress(address, cmp.Or(s.DefaultPort(), mqttPort)); err != nil {
 		return b, err
 	}
-	if isURL && b.host == "" || !b.hasValidHost() {
+	if (isURL && b.host == "") || !b.hasValidHost() {
 		return b, errors.New("expected a port, a host name or an IP address with an optional port, or a URL such as mqtts://broker.example.com")
 	}
 	if implied, ok := protocolOfPort[b.port]; ok && s.Generic {
@@ -85,7 +85,7 @@ func (b broker) isLocal() bool {
 
 // isRelayed reports whether the hub connects to the broker for its sites. Otherwise, it routes their connections.
 func (b broker) isRelayed() bool {
-	return b.tls == brokeraddr.TLSOn || !b.isLocal() && !b.addr().IsValid()
+	return b.tls == brokeraddr.TLSOn || (!b.isLocal() && !b.addr().IsValid())
 }
 
 // takes reports whether sites find the broker at a port of the hub's tunnel address.

@@ -78,7 +78,7 @@ func passthroughUpstreams(brokers []broker, o *engine.InitOptions) (all []engine
 	_, ownPort, _ := splitAddress(named.To, 0)
 	for _, port := range webPorts {
 		isTaken := slices.ContainsFunc(brokers, func(b broker) bool { return b.takes(port) })
-		if isTaken || port == ownPort && len(named.ALPN) == 0 { // Without ALPN, nothing tells MQTT from HTTPS there.
+		if isTaken || (port == ownPort && len(named.ALPN) == 0) { // Without ALPN, nothing tells MQTT from HTTPS there.
 			continue
 		}
 		all = append(all, engine.Upstream{Servers: serversOnHub(o.Pool, port), To: joinAddress(name, port), CA: named.CA, Passthrough: true})
@@ -96,7 +96,7 @@ func serversOnHub(pools []netip.Prefix, port uint16) (servers []string) {
 func (f *relayFlags) impliesTLS() bool { return f.ca != "" || len(f.alpn) > 0 }
 
 func (f *relayFlags) usesTLS(b broker) bool {
-	return b.tls == brokeraddr.TLSOn || b.isRelayed() && b.tls == brokeraddr.TLSIfRequired && f.impliesTLS()
+	return b.tls == brokeraddr.TLSOn || (b.isRelayed() && b.tls == brokeraddr.TLSIfRequired && f.impliesTLS())
 }
 
 // checkFlags refuses TLS settings that nothing would use, and two brokers on one port of the hub.

@@ -78,7 +78,7 @@ func (v *vmFlag) choose(g *engine.Grant, attached, current []netip.Prefix) ([]ne
 		return nil, fmt.Errorf("the hub has no subnet for this site; %s PREFIX", addSubnet)
 	case len(free) == 0:
 		return nil, fmt.Errorf("the guests need a network of their own that this host is not attached to, and the hub has only %s; %s PREFIX", display.List(g.Subnets), addSubnet)
-	case len(free) > 2 || len(free) == 2 && free[0].Addr().Is4() == free[1].Addr().Is4():
+	case len(free) > 2 || (len(free) == 2 && free[0].Addr().Is4() == free[1].Addr().Is4()):
 		return nil, fmt.Errorf("each of %s could be the guests' network; name it, as in --vm=%v", display.List(free), free[0])
 	}
 	return free, nil

@@ -109,7 +109,7 @@ revoke the certificate at the broker if its device is no longer trusted.`,
 	}
 	cmd.Flags().BoolVar(&everything, "all", false, "delete all identities of the site")
 	return h.bind(cmd, func(args []string) error {
-		if len(args) == 0 || everything && len(args) > 1 {
+		if len(args) == 0 || (everything && len(args) > 1) {
 			return cli.UsageError(cmd, errors.New("expected a site, and either IDs or --all"))
 		}
 		lock, err := replica.LockHub(cmd.Context(), h.cfg)

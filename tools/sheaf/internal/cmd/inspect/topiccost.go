@@ -87,7 +87,7 @@ func (c *topicCost) add(f *framedesc.Frame, d replay.Direction, topics topicFilt
 			row.count(g, &m, headers)
 			row.linkPackets += share * frame.linkPackets
 			c.firstTopic = cmp.Or(c.firstTopic, m.RawTopic)
-			c.hasSeveral = c.hasSeveral || m.Identifies && m.RawTopic != c.firstTopic
+			c.hasSeveral = c.hasSeveral || (m.Identifies && m.RawTopic != c.firstTopic)
 		}
 	}
 }

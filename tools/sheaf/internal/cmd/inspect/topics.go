@@ -59,7 +59,7 @@ func (t topicFilter) selects(m framedesc.Message) bool {
 		return true
 	}
 	// Replay counts a long topic under its first bytes.
-	return t.names(topic) || len(topic) > parsers.MaxKeyEvent && t.names(topic[:parsers.MaxKeyEvent])
+	return t.names(topic) || (len(topic) > parsers.MaxKeyEvent && t.names(topic[:parsers.MaxKeyEvent]))
 }
 
 func (t topicFilter) matches(protocol, topic string) bool {

@@ -86,7 +86,7 @@ this host. With only the NAME of an existing port, it prints that port's argumen
 }
 
 func (c *portAddCommand) run(cmd *cobra.Command, client *engine.Client, args []string) error {
-	if len(args) > 2 || len(args) == 2 && !isKindArgument(args[1]) {
+	if len(args) > 2 || (len(args) == 2 && !isKindArgument(args[1])) {
 		args = c.save.takePath(args)
 	}
 	if len(args) == 0 || len(args) > 2 {

@@ -38,7 +38,7 @@ func (c *portAddCommand) addForLibvirt(cmd *cobra.Command, client *engine.Client
 	}
 	saved := savedPort(c.gateway, p)
 	// The status does not show all of a port's definition, so a port that is only named gets nothing but its user.
-	isDefined := r.isOnlyNamed && (len(places) == 0 || saved != nil && c.save.path == ownConfig)
+	isDefined := r.isOnlyNamed && (len(places) == 0 || (saved != nil && c.save.path == ownConfig))
 	if !isDefined {
 		if err := client.AddPort(cmd.Context(), *p); err != nil {
 			return settings, err

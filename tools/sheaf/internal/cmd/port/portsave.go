@@ -101,7 +101,7 @@ func savedPort(gateway *cli.Gateway, p *engine.VMPort) *engine.VMPort {
 func isSameSocket(a, b string) bool {
 	infoA, errA := os.Stat(a)
 	infoB, errB := os.Stat(b)
-	return a == b || errA == nil && errB == nil && os.SameFile(infoA, infoB)
+	return a == b || (errA == nil && errB == nil && os.SameFile(infoA, infoB))
 }
 
 // placeOf returns the directory that already has a file for a port, or else the first place. A port may be defined

@@ -89,7 +89,7 @@ func (o *options) forecastConfig() (forecast.Config, error) {
 		link.Split.TerminateTLS = true
 		link.Split.Only = true
 		// Without a configuration, the verdict advises an adoption. A check advises nothing, and may be for a routed broker.
-		link.Split.Adopts = adopts(site.gateway) || o.path == "" && !o.check
+		link.Split.Adopts = adopts(site.gateway) || (o.path == "" && !o.check)
 	}
 	hasOwnKeepalive := o.given("keepalive") || site.gateway.Keepalive.Set
 	if l := link.Link; l != nil && l.Carrier == tunnel.QUIC && !hasOwnKeepalive {
@@ -135,7 +135,7 @@ func (r *runner) startForecast(main *replay.Config, in *input, bar *progress) (f
 			main.Link.Keepalive = 0
 		}
 	}
-	if r.framesOnly || r.opts.check && !r.opts.hasBudgetCheck() {
+	if r.framesOnly || (r.opts.check && !r.opts.hasBudgetCheck()) {
 		if in != nil && in.log != nil {
 			in.synthesise(keepalive, func(msglog.Message) {})
 		}

@@ -24,7 +24,7 @@ const briefWidth = 80
 
 // chooseLayout returns the layout for an output. A flag that only a table reflects implies --verbose.
 func (o *options) chooseLayout(stdout io.Writer) layout {
-	needsTables := o.verbose || o.compare || o.split || len(o.guests) > 0 || o.given("events") && o.sites == ""
+	needsTables := o.verbose || o.compare || o.split || len(o.guests) > 0 || (o.given("events") && o.sites == "")
 	if !needsTables && !o.json && display.NewScreen(stdout).IsTerminal() {
 		return brief
 	}

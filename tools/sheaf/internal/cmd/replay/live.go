@@ -85,7 +85,7 @@ func newLiveCounter(w io.Writer) *liveCounter {
 }
 
 func (t *liveCounter) due() bool {
-	return time.Since(t.shown) >= time.Minute || t.IsTerminal() && time.Since(t.shown) >= time.Second/2
+	return time.Since(t.shown) >= time.Minute || (t.IsTerminal() && time.Since(t.shown) >= time.Second/2)
 }
 
 func (t *liveCounter) show(c replay.Counts, dropped uint64) {

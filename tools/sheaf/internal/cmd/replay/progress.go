@@ -43,7 +43,7 @@ func newProgress(out io.Writer, name string) *progress {
 
 // at updates the bar. The total is -1 if it is unknown.
 func (p *progress) at(s stage, done, total int64) {
-	if slim || p == nil || p.bar == nil && time.Since(p.begun) < progressAfter {
+	if slim || p == nil || (p.bar == nil && time.Since(p.begun) < progressAfter) {
 		return
 	}
 	if s != p.stage {

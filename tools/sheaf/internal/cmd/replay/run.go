@@ -64,7 +64,7 @@ func newRunner(cmd *cobra.Command, o *options, files []string) (*runner, error) 
 		return nil, fmt.Errorf("--out supports one capture, not %d", len(files))
 	case o.out != "" && o.live != "":
 		return nil, errors.New("--out cannot be combined with --live")
-	case o.html == stdinName || o.html != "" && o.html == o.out:
+	case o.html == stdinName || (o.html != "" && o.html == o.out):
 		return nil, fmt.Errorf("--html %s: expected the name of a separate file", display.Escape(o.html))
 	case o.html != "" && len(files) > 1:
 		return nil, fmt.Errorf("--html supports one capture, not %d; join them with mergecap", len(files))

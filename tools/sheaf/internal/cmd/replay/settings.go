@@ -36,7 +36,7 @@ func meteredConfig() *engine.Config {
 
 // adopts reports whether a site, or the sites of a hub, adopt a server.
 func adopts(c *engine.Config) bool {
-	return len(c.Adopted) > 0 || c.Sites != nil && len(c.Sites.Adopt) > 0
+	return len(c.Adopted) > 0 || (c.Sites != nil && len(c.Sites.Adopt) > 0)
 }
 
 // applySiteSettings replaces a hub's own settings with those that it sends to its sites, because

@@ -65,7 +65,7 @@ type mode struct {
 
 // modesOf returns packet mode and the settings of split mode, or nil if there are no months to compare.
 func modesOf(p result) []mode {
-	if !p.isTypical() || len(p.Split) == 0 && !p.hasVerdict() {
+	if !p.isTypical() || (len(p.Split) == 0 && !p.hasVerdict()) {
 		return nil
 	}
 	modes := []mode{{"packet", "-", "-", p.Carried}}

@@ -105,7 +105,7 @@ func reachNote(r engine.Route, running *engine.Status, joined configedit.JoinFac
 	note := fmt.Sprintf("%s rejects these packets unless its reach list covers them. ", display.Escape(r.Peer))
 	hasJoined := joined.Name != "" && joined.Key == configedit.KeyID(running.Fingerprint)
 	isDialled := slices.ContainsFunc(running.Peers, func(p engine.PeerStatus) bool { return p.Name == r.Peer && p.Endpoint != "" })
-	if !isDialled || !hasJoined && running.Settings == nil {
+	if !isDialled || (!hasJoined && running.Settings == nil) {
 		return note + fmt.Sprintf("If it has a reach key for this gateway, add \"%v\" to that, and run there:\n  sudo sheaf reload", r.Prefix)
 	}
 	site := "NAME"

@@ -221,7 +221,7 @@ func (c *command) writeSites(peers []engine.PeerSummary, keys []string) (complet
 // firewallLimits returns a clause if a site cannot tell whether its firewall lets the adopted devices into the tunnel.
 // Only the given keys matter, or all if there are none.
 func (c *command) firewallLimits(p *engine.PeerSummary, keys []string) []string {
-	if p.Paths == nil || p.Paths.FirewallFault == "" || keys != nil && !slices.Contains(keys, setkeys.KeyAdopt) {
+	if p.Paths == nil || p.Paths.FirewallFault == "" || (keys != nil && !slices.Contains(keys, setkeys.KeyAdopt)) {
 		return nil
 	}
 	doctor := c.shell.Line(advice.On(p.Name, "sudo sheaf doctor"))

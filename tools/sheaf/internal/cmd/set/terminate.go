@@ -51,7 +51,7 @@ func (c *command) terminatedWith(added []string) (servers configedit.Terminated,
 		server, _ := netip.ParseAddrPort(destination) // A prefix leaves it zero.
 		isOwn := slices.ContainsFunc(pools, func(p netip.Prefix) bool { return p.Addr().Next() == server.Addr() })
 		isAtSite := cidr.AnyCovers(atSites, route)
-		if isAtSite && !isOwn || c.hasTableFor(server) {
+		if (isAtSite && !isOwn) || c.hasTableFor(server) {
 			continue
 		}
 		isNew := servers.AddPrefix(route)

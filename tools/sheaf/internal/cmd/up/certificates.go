@@ -80,7 +80,7 @@ func (c *certificateCopier) update(ctx context.Context) error {
 // load reads the configuration if it has changed, and deletes the copies that it no longer names.
 func (c *certificateCopier) load() error {
 	info, _ := os.Stat(c.path) // Loading reports the error.
-	if c.loaded != nil && (info == nil || os.SameFile(info, c.loaded) && info.ModTime().Equal(c.loaded.ModTime())) {
+	if c.loaded != nil && (info == nil || (os.SameFile(info, c.loaded) && info.ModTime().Equal(c.loaded.ModTime()))) {
 		return nil
 	}
 	cfg, err := cli.LoadConfig(c.path)
