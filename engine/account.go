@@ -44,7 +44,12 @@ func (a *account) configure(cfg *Config) error {
 	if cfg.BillingDay != nil {
 		day = *cfg.BillingDay
 	}
-	return a.path.peers.Bills.Configure(billing.Config{Day: day, Tariff: cfg.Tariff(), BillsFile: config.BillsPath(cfg), MonthFile: cfg.MonthPath()}, time.Now())
+	return a.path.peers.Bills.Configure(billing.Config{
+		Day:       day,
+		Tariff:    cfg.Tariff(),
+		BillsFile: config.BillsPath(cfg),
+		MonthFile: cfg.MonthPath(),
+	}, time.Now())
 }
 
 // countLink brings the ledger up to date. It returns the totals of the peers and of the whole link.

@@ -47,7 +47,11 @@ func newRelay(e *env, keys *tlskeys.Keys) *adoptrelay.Hub {
 
 // relayStackConfig describes a stack whose connections to adopted servers cross the tunnel.
 func relayStackConfig(e *env) netstack.StackConfig {
-	return netstack.StackConfig{MTU: max(config.MTU(e.cfg), minStackMTU), Memory: e.cfg.Memory.Connections, Pool: e.memory.Connections()}
+	return netstack.StackConfig{
+		MTU:    max(config.MTU(e.cfg), minStackMTU),
+		Memory: e.cfg.Memory.Connections,
+		Pool:   e.memory.Connections(),
+	}
 }
 
 // NATTargets returns where this host's NAT rules have led the recent connections to a server, by client. It needs
@@ -58,7 +62,8 @@ func NATTargets(server netip.AddrPort) map[netip.AddrPort]netip.AddrPort {
 	return hostconns.NATTargets(server)
 }
 
-// adoptedAtHub returns the servers that this gateway's hub has adopted for it, and those of them whose TLS that hub decrypts.
+// adoptedAtHub returns the servers that this gateway's hub has adopted for it, and those of
+// them whose TLS that hub decrypts.
 func adoptedAtHub(cfg *Config) (all, decrypted []netip.AddrPort) {
 	for _, a := range cfg.Adopted {
 		all = append(all, a.Server)

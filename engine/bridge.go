@@ -32,7 +32,8 @@ func retainedPath(cfg *Config) string {
 	if beside == "" {
 		return ""
 	}
-	return filepath.Join(flash.Dir(filepath.Dir(beside)), strings.TrimSuffix(filepath.Base(cfg.BridgePath()), ".bridge")+statedir.RetainedSuffix)
+	return filepath.Join(flash.Dir(filepath.Dir(beside)),
+		strings.TrimSuffix(filepath.Base(cfg.BridgePath()), ".bridge")+statedir.RetainedSuffix)
 }
 
 // poll follows the bridge's record, and reports to the hubs.

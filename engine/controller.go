@@ -81,14 +81,19 @@ func (c controller) Settings(name string) (status.SettingList, error) {
 		}
 	}
 
-	return status.SettingList{Local: setkeys.DescribeLocal(c.live.reloaded, c.live.inEffect()), Sites: setkeys.Describe(c.live.reloaded, peer)}, nil
+	return status.SettingList{
+		Local: setkeys.DescribeLocal(c.live.reloaded, c.live.inEffect()),
+		Sites: setkeys.Describe(c.live.reloaded, peer),
+	}, nil
 }
 
 func (c controller) Reconnect(ctx context.Context, name string) (status.Reconnection, error) {
 	return c.reconnector.reconnect(ctx, name)
 }
 
-func (c controller) TryTLS(ctx context.Context, client netip.Addr, server netip.AddrPort, serverName string) (Trial, error) {
+func (c controller) TryTLS(
+	ctx context.Context, client netip.Addr, server netip.AddrPort, serverName string,
+) (Trial, error) {
 	return trial.Handshake(ctx, c.trialParts(), client, server, serverName)
 }
 

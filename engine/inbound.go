@@ -61,7 +61,8 @@ func (in *inbound) deliver(p *peers.Peer, class tunnel.Class, packets [][]byte) 
 		var h ip.Header
 		_ = h.Parse(packets[n]) // Only the addresses have to be valid.
 		p.Attempts.Dropped(now, tunnel.Received, &h, monitor.RateLimited)
-		in.log.Warn("packets refused: the peer exceeded its rate limit", "peer", p.Name, "lane", class, "packets", excess)
+		in.log.Warn("packets refused: the peer exceeded its rate limit",
+			"peer", p.Name, "lane", class, "packets", excess)
 	}
 
 	if m := p.PrefixMap.Load(); m != nil {
@@ -210,7 +211,8 @@ func (in *inbound) noteRejection(now time.Duration, p *peers.Peer, h *ip.Header)
 	}
 	p.Attempts.Rejected(now, h)
 	if p.Symptoms.Rejected(now, to) {
-		in.log.Warn("packet rejected by the peer: its reach setting for this gateway excludes the destination", "peer", p.Name, "from", h.Dst(), "to", to.Addr(), "port", to.Port())
+		in.log.Warn("packet rejected by the peer: its reach setting for this gateway excludes the destination",
+			"peer", p.Name, "from", h.Dst(), "to", to.Addr(), "port", to.Port())
 	}
 }
 
@@ -241,8 +243,8 @@ func (in *inbound) destinationAllowed(now time.Duration, p *peers.Peer, h *ip.He
 	return at.Zone == routes.ZoneGateway && (in.isAuxiliary(p, h) || in.isReplyToHost(now, h))
 }
 
-// isWithinReach reports whether the peer may open a flow with a packet. Adopted servers are always permitted, and servers
-// whose TLS the gateway terminates count as local.
+// isWithinReach reports whether the peer may open a flow with a packet. Adopted servers are always permitted,
+// and servers whose TLS the gateway terminates count as local.
 func (in *inbound) isWithinReach(p *peers.Peer, h *ip.Header, dst netip.Addr, at routes.Location) bool {
 	reach := p.Reach.Load()
 	if at.Within(reach, dst) {
@@ -284,7 +286,8 @@ func (in *inbound) isAuxiliary(p *peers.Peer, h *ip.Header) bool {
 func (in *inbound) isReplyToHost(now time.Duration, h *ip.Header) bool {
 	if h.Proto == ip.UDP {
 		from, to := h.Ports()
-		return in.local.tun != nil && in.udpSockets.IsConnected(now, netip.AddrPortFrom(h.Dst(), to), netip.AddrPortFrom(h.Src(), from))
+		return in.local.tun != nil &&
+			in.udpSockets.IsConnected(now, netip.AddrPortFrom(h.Dst(), to), netip.AddrPortFrom(h.Src(), from))
 	}
 	return layer4.TCPFlags(h).Intersects(header.TCPFlagAck | header.TCPFlagRst)
 }

@@ -103,11 +103,16 @@ func (l *liveConfig) configureBrokers(cfg *Config) error {
 
 	decrypted := l.decryption.keys.ServerPorts()
 	addedTo := func(base []string) []uint16 {
-		return slices.DeleteFunc(binding.NewPorts(bindings, base), func(port uint16) bool { return slices.Contains(decrypted, port) })
+		return slices.DeleteFunc(binding.NewPorts(bindings, base), func(port uint16) bool {
+			return slices.Contains(decrypted, port)
+		})
 	}
 	ports := split.Ports{
-		All: slices.Concat(binding.Ports(bindings), decrypted), FromHub: addedTo(l.reloaded.Bindings()), ForSites: addedTo(cfg.Protocols),
-		AdoptedByHub: byHub, AdoptedHere: here,
+		All:          slices.Concat(binding.Ports(bindings), decrypted),
+		FromHub:      addedTo(l.reloaded.Bindings()),
+		ForSites:     addedTo(cfg.Protocols),
+		AdoptedByHub: byHub,
+		AdoptedHere:  here,
 	}
 
 	l.path.outbound.setBrokerPorts(slices.Concat(ports.All, portsOf(byHub, here)))

@@ -88,7 +88,8 @@ func newLocalSide(e *env, port Port, divert func(packets [][]byte) [][]byte) *lo
 // opensTUN reports whether open creates a TUN interface.
 func (l *localSide) opensTUN() bool { return !l.isGiven && l.cfg.TUN != nil }
 
-// hasGuests reports whether the gateway has VM ports. It is constant in the slim build, which thereby leaves out their code.
+// hasGuests reports whether the gateway has VM ports. It is constant in the slim build,
+// which thereby leaves out their code.
 func (l *localSide) hasGuests() bool { return netstack.HasStack && l.guests != nil }
 
 // open creates the configured ports.
@@ -101,7 +102,8 @@ func (l *localSide) open(servers tlsterm.Servers, own tunnel.Fingerprint) error 
 	case l.cfg.TUN != nil:
 		return l.openTUN(servers, own)
 	case l.cfg.VM == nil:
-		return fmt.Errorf("%w: no source of traffic: set TUN, Forward, Terminate or VM, or pass a port to NewOn", ErrConfig)
+		return fmt.Errorf("%w: no source of traffic: set TUN, Forward, Terminate or VM, or pass a port to NewOn",
+			ErrConfig)
 	}
 	return l.openGuests(vm.Host{Log: l.log})
 }
@@ -287,7 +289,8 @@ func (l *localSide) logRepair(r netstack.Repair) {
 	}
 
 	if len(what) > 0 {
-		l.log.Warn("restored network settings that another program changed", "device", l.tun.Name(), "what", strings.Join(what, ", "), "next_not_before", r.Pause)
+		l.log.Warn("restored network settings that another program changed",
+			"device", l.tun.Name(), "what", strings.Join(what, ", "), "next_not_before", r.Pause)
 	}
 	if r.Err != nil && !errors.Is(r.Err, netstack.ErrGone) { // Gateway.Run returns ErrGone itself.
 		l.log.Error("cannot restore network settings that another program changed", "err", r.Err)

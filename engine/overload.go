@@ -44,7 +44,8 @@ func (p *packetPath) reserveMemory(link *tunnel.Peer) *tunnel.Deferral {
 	if peer := p.peers.ByName(link.Name()); peer == nil || peer.Budget.Admit() { // The tunnel refuses a removed peer.
 		return nil
 	}
-	p.log.Warn("refusing further peers: the memory limit is reached; raise memory.process or add a hub", "limit", p.memory.Status().Limit)
+	p.log.Warn("refusing further peers: the memory limit is reached; raise memory.process or add a hub",
+		"limit", p.memory.Status().Limit)
 	return &tunnel.Deferral{Reason: tunnel.ReasonFull, RetryAfter: fullRetry}
 }
 

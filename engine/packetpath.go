@@ -81,7 +81,15 @@ func newPacketPath(e *env, cfg pathConfig) (*packetPath, error) {
 	}
 
 	detour := newDetour(t, p.steering)
-	p.outbound = &outbound{clock: e.clock, router: e.router, local: local, hosts: t.hosts, split: t.split, detour: detour, icmpLimit: icmplimit.New()}
+	p.outbound = &outbound{
+		clock:     e.clock,
+		router:    e.router,
+		local:     local,
+		hosts:     t.hosts,
+		split:     t.split,
+		detour:    detour,
+		icmpLimit: icmplimit.New(),
+	}
 	p.inbound = &inbound{clock: e.clock, router: e.router, local: local, split: t.split, detour: detour, log: e.log}
 
 	p.factory = &peerFactory{
@@ -92,7 +100,8 @@ func newPacketPath(e *env, cfg pathConfig) (*packetPath, error) {
 	return p, nil
 }
 
-// listen opens the tunnel, which accepts no peer until start is called. The argument says which peers it may then accept.
+// listen opens the tunnel, which accepts no peer until start is called. The argument says
+// which peers it may then accept.
 func (p *packetPath) listen(tc tunnel.Config) (err error) {
 	tc.Key = p.startKey
 	tc.Listen = p.cfg.Listen
@@ -206,5 +215,6 @@ func (p *packetPath) resetConnection(c conntrack.Conn) {
 	}
 
 	p.outbound.route(from, netstack.AppendReset(nil, c.Local, c.Remote, c.RemoteExpects))
-	_ = p.local.write([][]byte{netstack.AppendReset(nil, c.Remote, c.Local, c.LocalExpects)}) // The port fails only when it is closed.
+	// The port fails only when it is closed.
+	_ = p.local.write([][]byte{netstack.AppendReset(nil, c.Remote, c.Local, c.LocalExpects)})
 }

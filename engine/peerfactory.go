@@ -49,9 +49,16 @@ func (f *peerFactory) newPeer(name string, link *tunnel.Peer) *peers.Peer {
 	isDown := func() bool { return p.Lanes[tunnel.ClassMessages].IsDown() }
 	p.Attempts.IsBroker = f.split.IsBrokerPort
 	p.Split = f.split.NewPeer(split.PeerConfig{
-		Name: name, PrefixMap: p.PrefixMap.Load, Wake: wake, IsDown: isDown, OnAvoided: p.CountAvoided, Attempts: &p.Attempts,
+		Name:            name,
+		PrefixMap:       p.PrefixMap.Load,
+		Wake:            wake,
+		IsDown:          isDown,
+		OnAvoided:       p.CountAvoided,
+		Attempts:        &p.Attempts,
 		ServesSitePorts: func() bool { return p.Settings.Coverage().Servers },
-		OnStream:        func(client, server netip.AddrPort, isOpen bool) { f.inbound.noteStream(p, client, server, isOpen) },
+		OnStream: func(client, server netip.AddrPort, isOpen bool) {
+			f.inbound.noteStream(p, client, server, isOpen)
+		},
 	})
 
 	p.Logins.Init(logins.Config{

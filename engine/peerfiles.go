@@ -57,7 +57,8 @@ func SavePeer(ctx context.Context, cfg *Config, c *Client, p *Peer) (applied boo
 		present, running, err := syncPeer(ctx, c, name)
 		applied = present
 		if err == nil && running && !present {
-			err = errors.New("the running gateway does not use this peers_dir: name its configuration with -c FILE, or restart it")
+			err = errors.New(
+				"the running gateway does not use this peers_dir: name its configuration with -c FILE, or restart it")
 		}
 		return err
 	}
@@ -80,7 +81,8 @@ func SavePeer(ctx context.Context, cfg *Config, c *Client, p *Peer) (applied boo
 // gateway has disconnected the peer. The client may be nil.
 func ForgetPeer(ctx context.Context, cfg *Config, c *Client, name string) (applied bool, err error) {
 	if slices.ContainsFunc(cfg.Peers, func(p Peer) bool { return p.Name == name }) {
-		return false, advice.Errorf(`%s is a [[peer]] table of the configuration: delete it there, and run "%s"`, name, advice.Here("sheaf reload"))
+		return false, advice.Errorf(`%s is a [[peer]] table of the configuration: delete it there, and run "%s"`,
+			name, advice.Here("sheaf reload"))
 	}
 	if err := checkPeersDir(cfg); err != nil {
 		return false, err
@@ -144,10 +146,12 @@ func removePeerFile(ctx context.Context, cfg *Config, c *Client, name string) (a
 
 	present, running, err := syncPeer(ctx, c, name)
 	if err == nil && present {
-		err = advice.Errorf(`it still has the peer from a [[peer]] table or another directory: run "%s"`, advice.Here("sheaf reload"))
+		err = advice.Errorf(`it still has the peer from a [[peer]] table or another directory: run "%s"`,
+			advice.Here("sheaf reload"))
 	}
 	if err != nil {
-		return false, fmt.Errorf("the file of %s is deleted, but the gateway has not confirmed its removal: %w", name, err)
+		return false, fmt.Errorf("the file of %s is deleted, but the gateway has not confirmed its removal: %w",
+			name, err)
 	}
 	return running, nil
 }

@@ -104,8 +104,10 @@ func (c *reconnector) resetOne(p *peers.Peer) bool {
 		return false
 	}
 
-	c.path.log.Debug("resetting a connection in packet mode", "peer", p.Name, "local", conn.Local, "remote", conn.Remote)
-	isLeg := c.site != nil && c.site.steering.packets.Take(conn.Remote, conn.Local, netstack.AppendReset(nil, conn.Remote, conn.Local, conn.LocalExpects))
+	c.path.log.Debug("resetting a connection in packet mode",
+		"peer", p.Name, "local", conn.Local, "remote", conn.Remote)
+	isLeg := c.site != nil && c.site.steering.packets.Take(conn.Remote, conn.Local,
+		netstack.AppendReset(nil, conn.Remote, conn.Local, conn.LocalExpects))
 	if isLeg { // The relay passes the reset on to the client.
 		c.path.outbound.route(fromDetour, netstack.AppendReset(nil, conn.Local, conn.Remote, conn.RemoteExpects))
 	} else {

@@ -16,7 +16,8 @@ import (
 	"sheaf/tunnel"
 )
 
-// routing keeps the router and the host's routes in step with the configured peers, their state and the host's networks.
+// routing keeps the router and the host's routes in step with the configured peers,
+// their state and the host's networks.
 type routing struct {
 	*env
 	path     *packetPath
@@ -41,7 +42,14 @@ func newRouting(path *packetPath, roster *roster.Roster, site *siteRole) (*routi
 	r.openGuard()
 	r.editor = routes.NewEditor(r.cfg, path.peers, path.local.tun, r.guard, r.log)
 
-	cfg := hubs.Config{TUN: r.cfg.TUN, Site: r.startKey.Fingerprint(), Peers: path.peers, Routes: r.editor, Changes: path.changes, Log: r.log}
+	cfg := hubs.Config{
+		TUN:     r.cfg.TUN,
+		Site:    r.startKey.Fingerprint(),
+		Peers:   path.peers,
+		Routes:  r.editor,
+		Changes: path.changes,
+		Log:     r.log,
+	}
 	if site != nil {
 		cfg.OnChange = site.steering.Wake
 	}
@@ -51,7 +59,8 @@ func newRouting(path *packetPath, roster *roster.Roster, site *siteRole) (*routi
 
 func (r *routing) openHost() (err error) {
 	tun := r.path.local.tun
-	terminatesSubnet := r.cfg.Terminate != nil && slices.ContainsFunc(r.cfg.Terminate.Prefixes, func(p Prefix) bool { return !p.IsSingleIP() })
+	terminatesSubnet := r.cfg.Terminate != nil &&
+		slices.ContainsFunc(r.cfg.Terminate.Prefixes, func(p Prefix) bool { return !p.IsSingleIP() })
 	r.needsHost = tun != nil || (terminatesSubnet && r.network.local.IsHost())
 
 	var networks netstack.HostNetworks
@@ -79,7 +88,8 @@ func (r *routing) openGuard() {
 
 	var err error
 	if r.guard, err = refusal.Open(subnetsPath(r.cfg, r.startKey.Fingerprint()), r.log); err != nil {
-		r.log.Warn("cannot read the record of subnets, so those removed before the last reboot are not refused", "err", err)
+		r.log.Warn("cannot read the record of subnets, so those removed before the last reboot are not refused",
+			"err", err)
 	}
 
 	r.guard.Configure(r.cfg.Enrol)
@@ -135,7 +145,8 @@ func (r *routing) adoptFallbacks() error {
 		r.guard.Start(tun, tun.Routes(), leftovers)
 		keep = append(tun.Routes(), r.guard.Wanted()...)
 		if r.hasBadPeerFile() { // The guard keeps no default route, but that file may have had one.
-			keep = append(keep, slices.DeleteFunc(leftovers, func(p netip.Prefix) bool { return !refusal.IsDefault(p) })...)
+			keep = append(keep,
+				slices.DeleteFunc(leftovers, func(p netip.Prefix) bool { return !refusal.IsDefault(p) })...)
 		}
 	}
 
@@ -147,7 +158,8 @@ func (r *routing) hasBadPeerFile() bool { return len(r.roster.Faults()) > 0 }
 
 // Run follows the peer files, the hubs and the host until ctx ends.
 func (r *routing) Run(ctx context.Context) {
-	lifecycle.RunAll(ctx, r.roster.Watch, r.failover.Run, r.watchHost, func(ctx context.Context) { r.guard.Run(ctx, r.hasBadPeerFile) })
+	lifecycle.RunAll(ctx, r.roster.Watch, r.failover.Run, r.watchHost,
+		func(ctx context.Context) { r.guard.Run(ctx, r.hasBadPeerFile) })
 }
 
 // watchHost informs the router, the tunnel and the site of each change, until ctx ends.

@@ -31,15 +31,23 @@ type env struct {
 }
 
 func newEnv(cfg *Config, key tunnel.Key, log *slog.Logger, network network) (_ *env, err error) {
-	e := &env{cfg: cfg, startKey: key, log: log, clock: peers.Clock{Start: time.Now()}, network: network, registry: new(peers.Registry)}
+	e := &env{
+		cfg:      cfg,
+		startKey: key,
+		log:      log,
+		clock:    peers.Clock{Start: time.Now()},
+		network:  network,
+		registry: new(peers.Registry),
+	}
 	e.router = routes.NewRouter(e.registry)
 	limitMemory(&e.memory, cfg.Memory)
 	e.protocols, err = config.Registry(cfg)
 	return e, err
 }
 
-// setUp creates the gateway's parts, each from those before it, and Close releases them in reverse. Everything that a
-// configuration mistake can break comes first. Changes to the host's network come last, because other programs notice them.
+// setUp creates the gateway's parts, each from those before it, and Close releases them in reverse.
+// Everything that a configuration mistake can break comes first. Changes to the host's network come last,
+// because other programs notice them.
 func (g *Gateway) setUp(cfg *Config, log *slog.Logger, port Port, network network) (err error) {
 	// 1. The configuration, the key and the peer files are read.
 	if cfg, err = config.Accept(cfg); err != nil {
@@ -146,7 +154,14 @@ func (g *Gateway) buildPath(current *currentConfig, roster *roster.Roster, port 
 	g.termination = g.path.termination
 	g.closers.Push(g.termination.Close)
 
-	g.live = &liveConfig{currentConfig: current, roster: roster, decryption: decryption, relay: g.adoption, termination: g.termination, path: g.path}
+	g.live = &liveConfig{
+		currentConfig: current,
+		roster:        roster,
+		decryption:    decryption,
+		relay:         g.adoption,
+		termination:   g.termination,
+		path:          g.path,
+	}
 	return g.live.configureBrokers(g.cfg)
 }
 
@@ -170,7 +185,8 @@ func openAdmin(cfg *Config, network localnet.Network, log *slog.Logger) (*admin.
 		server, err = admin.Listen(sockets)
 	}
 	if admin.IsStorageFault(err) {
-		log.Warn("running without a control socket, so commands cannot reach this gateway; set control to a path on writable storage", "err", err)
+		log.Warn("running without a control socket, so commands cannot reach this gateway; set control to a path on writable storage",
+			"err", err)
 		sockets.Control = ""
 		return admin.Listen(sockets)
 	}

@@ -105,9 +105,9 @@ func (f *firewall) currentFault() string { return *cmp.Or(f.fault.Load(), new(st
 
 func (f *firewall) isUnread() bool { return f.currentFault() != "" }
 
-// SetForwardCheck sets a function that says why the host's firewall would drop the connections from a subnet to a server
-// behind the named TUN interface, or returns nil. A site leaves such connections to an adopted server on their direct
-// path. SetForwardCheck must be called before [Gateway.Run], and the function is not called concurrently.
+// SetForwardCheck sets a function that says why the host's firewall would drop the connections from a subnet to
+// a server behind the named TUN interface, or returns nil. A site leaves such connections to an adopted server on
+// their direct path. SetForwardCheck must be called before [Gateway.Run], and the function is not called concurrently.
 func (g *Gateway) SetForwardCheck(check func(tunnel string, subnet netip.Prefix, server netip.AddrPort) error) {
 	g.firewall.check = check
 }
@@ -127,7 +127,8 @@ func (g *Gateway) SetFirewallFault(err error) {
 	}
 
 	if err != nil {
-		g.log.Warn("cannot read the firewall, which may block the devices of adopted servers", "err", err, "fix", "sudo sheaf doctor")
+		g.log.Warn("cannot read the firewall, which may block the devices of adopted servers",
+			"err", err, "fix", "sudo sheaf doctor")
 	}
 	if g.site != nil {
 		g.site.settings.Wake()

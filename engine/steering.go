@@ -73,8 +73,13 @@ func (s *steering) open() {
 	local := s.path.local
 	t := s.termination
 	cfg := steer.Config{
-		Clock: path.clock.Now, Log: path.log, IsOwn: path.router.IsOwn, Hub: s.hubs, Reset: path.resetConnection, OnProblem: s.onProblem,
-		ToClient: func(packet []byte) { _ = local.write([][]byte{packet}) }, // The port fails only when it is closed.
+		Clock:     path.clock.Now,
+		Log:       path.log,
+		IsOwn:     path.router.IsOwn,
+		Hub:       s.hubs,
+		Reset:     path.resetConnection,
+		OnProblem: s.onProblem,
+		ToClient:  func(packet []byte) { _ = local.write([][]byte{packet}) }, // The port fails only when it is closed.
 	}
 
 	if port, ok := local.main.(steeringPort); ok {
@@ -89,9 +94,11 @@ func (s *steering) open() {
 	if (hasDirectPath || local.hasGuests()) && t.hosts.TakesPackets() {
 		cfg.Paths = &steer.Paths{
 			Terminator: t.hosts, Streams: t.split,
-			Tunnel:     legs.Tunnel{Hubs: s.hubs, Keyless: &s.keyless, Packets: s.packets},
-			Direct:     legs.Direct{Port: port, TUN: local.tun, Hosts: t.hosts},
-			IsConfined: func(client netip.Addr) bool { return !hasDirectPath || (s.guests.Has(client) && !path.cfg.VM.Host) },
+			Tunnel: legs.Tunnel{Hubs: s.hubs, Keyless: &s.keyless, Packets: s.packets},
+			Direct: legs.Direct{Port: port, TUN: local.tun, Hosts: t.hosts},
+			IsConfined: func(client netip.Addr) bool {
+				return !hasDirectPath || (s.guests.Has(client) && !path.cfg.VM.Host)
+			},
 		}
 	}
 
@@ -151,7 +158,9 @@ func (s *steering) adopt(cfg *Config, hubs []config.Peer, host settings.Host) (p
 	}
 
 	if s.path.local.guestsOnly { // No client has the gateway's tunnel address, so leaving it out is no problem.
-		survey.Subnets = slices.DeleteFunc(slices.Clone(survey.Subnets), func(p netip.Prefix) bool { return p.IsSingleIP() && !s.guests.Cover(p) })
+		survey.Subnets = slices.DeleteFunc(slices.Clone(survey.Subnets), func(p netip.Prefix) bool {
+			return p.IsSingleIP() && !s.guests.Cover(p)
+		})
 	}
 	if !s.termination.hosts.HasRedirectPort() { // A redirected connection would keep the container's address.
 		survey.Containers = host.Containers
@@ -181,7 +190,8 @@ func (s *steering) cannotSteer(server netip.Addr) error {
 	return port.CanSteer(server)
 }
 
-// blocksSubnet returns why the gateway or the firewall would drop the packets between a subnet and an adopted server, or nil.
+// blocksSubnet returns why the gateway or the firewall would drop the packets between a subnet
+// and an adopted server, or nil.
 func (s *steering) blocksSubnet(hubs []*peers.Peer, subnet netip.Prefix, server netip.AddrPort) error {
 	a := subnet.Addr()
 	zone := s.path.router.Locate(a).Zone
@@ -195,7 +205,9 @@ func (s *steering) blocksSubnet(hubs []*peers.Peer, subnet netip.Prefix, server 
 		if reach == nil {
 			continue
 		}
-		isListed := slices.ContainsFunc(reach.Prefixes, func(p netip.Prefix) bool { return p.Contains(a) && p.Bits() <= subnet.Bits() })
+		isListed := slices.ContainsFunc(reach.Prefixes, func(p netip.Prefix) bool {
+			return p.Contains(a) && p.Bits() <= subnet.Bits()
+		})
 		isWithinReach := isListed || (reach.Local && isHere)
 		if !isWithinReach {
 			return fmt.Errorf("the site's reach setting for %s does not include %v", hub.Name, subnet)
@@ -241,7 +253,8 @@ func (s *steering) nextHop(now time.Duration, from origin, h ip.Header, route *p
 	return nil, onward
 }
 
-// maySend implements [detour]. A hub may also send an adopted server's segments, and ICMP errors about segments for one.
+// maySend implements [detour]. A hub may also send an adopted server's segments,
+// and ICMP errors about segments for one.
 func (s *steering) maySend(p *peers.Peer, h ip.Header, isAllowed bool) bool {
 	if isAllowed {
 		return true

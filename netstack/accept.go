@@ -36,7 +36,11 @@ func (s *Stack) Listen(cfg ListenConfig) (io.Closer, error) {
 	}
 
 	// The result is not returned directly, because a nil *stack.Listener would make a non-nil io.Closer.
-	l, err := s.listen(stack.ListenConfig{Prefixes: slices.Clone(cfg.Prefixes), Owner: cfg.Owner, Serve: func(r *stack.Request) { cfg.Serve(r) }}, cfg.Limits)
+	l, err := s.listen(stack.ListenConfig{
+		Prefixes: slices.Clone(cfg.Prefixes),
+		Owner:    cfg.Owner,
+		Serve:    func(r *stack.Request) { cfg.Serve(r) },
+	}, cfg.Limits)
 	if err != nil {
 		return nil, err
 	}
@@ -54,7 +58,9 @@ func (s *Stack) ServeTLS(ctx context.Context, r Request, front *TLSFront, open f
 // they are, to the stream that pass returns. If pass is nil, that function is not asked.
 //
 // Deprecated: Only sheaf itself needs this.
-func (s *Stack) ServeOrPassTLS(ctx context.Context, r Request, front *TLSFront, open, pass func(client Stream) (Stream, error)) {
+func (s *Stack) ServeOrPassTLS(
+	ctx context.Context, r Request, front *TLSFront, open, pass func(client Stream) (Stream, error),
+) {
 	if !s.memory.Admit(budget.TLSCost) {
 		r.Refuse(system.ECONNREFUSED)
 		return
@@ -139,7 +145,8 @@ func checkPrefixes(prefixes []netip.Prefix) error {
 		isUsable := p.IsValid() && p == p.Masked() &&
 			!p.Addr().Is4In6() && !p.Addr().IsMulticast() && !p.Addr().IsLoopback()
 		if !isUsable {
-			return fmt.Errorf("terminate %s: %w: specify the servers' prefixes without host bits, such as 10.2.0.0/24", p, ErrAddress)
+			return fmt.Errorf("terminate %s: %w: specify the servers' prefixes without host bits, such as 10.2.0.0/24",
+				p, ErrAddress)
 		}
 		if slices.ContainsFunc(prefixes[:i], p.Overlaps) {
 			return fmt.Errorf("terminate %s: %w: it overlaps another prefix; remove one", p, ErrAddress)

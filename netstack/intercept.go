@@ -19,15 +19,22 @@ import (
 // for which find returns nil is refused. The owner is like TerminateConfig.Owner, and the limits are a [Terminator]'s.
 //
 // Deprecated: Only sheaf itself needs this.
-func (s *Stack) Intercept(owner func(client netip.Addr) string, find func(client, server netip.AddrPort) *Interception) (io.Closer, error) {
-	everything := []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 0), netip.PrefixFrom(netip.IPv6Unspecified(), 0)}
-	return s.startTerminator(TerminateConfig{Prefixes: everything, Owner: owner}, func(t *Terminator) stack.ListenConfig {
-		return stack.ListenConfig{Serve: func(r *stack.Request) { t.intercept(r, find(r.Addrs())) }}
-	})
+func (s *Stack) Intercept(
+	owner func(client netip.Addr) string, find func(client, server netip.AddrPort) *Interception,
+) (io.Closer, error) {
+	everything := []netip.Prefix{
+		netip.PrefixFrom(netip.IPv4Unspecified(), 0),
+		netip.PrefixFrom(netip.IPv6Unspecified(), 0),
+	}
+	return s.startTerminator(TerminateConfig{Prefixes: everything, Owner: owner},
+		func(t *Terminator) stack.ListenConfig {
+			return stack.ListenConfig{Serve: func(r *stack.Request) { t.intercept(r, find(r.Addrs())) }}
+		})
 }
 
 // RelayRequest is like [Stack.Intercept] for one request that has not come through the stack, and shares its limits.
-// It refuses the request unless the listener is a result of Intercept, and otherwise returns when the connection has ended.
+// It refuses the request unless the listener is a result of Intercept, and otherwise returns
+// when the connection has ended.
 //
 // Deprecated: Only sheaf itself needs this.
 func RelayRequest(listener io.Closer, r Request, i *Interception) {
@@ -102,5 +109,11 @@ func (t *Terminator) setUpInterception(ctx context.Context, r Request, i *Interc
 	}
 
 	from, to := r.Addrs()
-	return tlsproxy.Intercept(ctx, i, tlsproxy.Accepted{Client: stream, Server: socket, From: from, To: to, Timeout: t.cfg.Limits.Handshake})
+	return tlsproxy.Intercept(ctx, i, tlsproxy.Accepted{
+		Client:  stream,
+		Server:  socket,
+		From:    from,
+		To:      to,
+		Timeout: t.cfg.Limits.Handshake,
+	})
 }

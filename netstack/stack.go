@@ -63,7 +63,13 @@ func NewStack(cfg StackConfig) (*Stack, error) {
 	s.SetMemory(cfg.Memory)
 
 	var err error
-	if s.ip, err = stack.New(stack.Config{MTU: cfg.MTU, Queue: positiveOr(cfg.Queue, defaultQueue), Buffer: buffer, Memory: s.memory, TimeWait: positiveOr(cfg.TimeWait, time.Minute)}); err != nil {
+	if s.ip, err = stack.New(stack.Config{
+		MTU:      cfg.MTU,
+		Queue:    positiveOr(cfg.Queue, defaultQueue),
+		Buffer:   buffer,
+		Memory:   s.memory,
+		TimeWait: positiveOr(cfg.TimeWait, time.Minute),
+	}); err != nil {
 		return nil, err
 	}
 
@@ -178,14 +184,24 @@ func (s *Stack) Stats() StackStats {
 		Dropped:  packets.Dropped + s.terminals.Dropped.Load(),
 		Forward:  endStats(&s.forwards),
 		Terminal: endStats(&s.terminals),
-		Memory:   MemoryStats{Limit: s.memory.Limit(), Held: s.memory.Admitted() + s.memory.Buffered(), Share: s.memory.Share()},
+		Memory: MemoryStats{
+			Limit: s.memory.Limit(),
+			Held:  s.memory.Admitted() + s.memory.Buffered(),
+			Share: s.memory.Share(),
+		},
 
 		ForwardFault: s.forwardFault(),
 	}
 }
 
 func endStats(c *relay.Counters) EndStats {
-	return EndStats{Active: c.Active.Load(), Opened: c.Opened.Load(), Refused: c.Refused.Load(), Failed: c.Failed.Load(), Evicted: c.Evicted.Load()}
+	return EndStats{
+		Active:  c.Active.Load(),
+		Opened:  c.Opened.Load(),
+		Refused: c.Refused.Load(),
+		Failed:  c.Failed.Load(),
+		Evicted: c.Evicted.Load(),
+	}
 }
 
 // Drain waits until the Forwarders and Terminators have delivered the bytes of the connections whose tunnel side has

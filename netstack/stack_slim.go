@@ -47,7 +47,8 @@ type wholeStack interface {
 
 // NewStack always fails in the slim build.
 func NewStack(StackConfig) (*Stack, error) {
-	return nil, errors.New("the slim build has no [[forward]], [terminate] or TLS server; use [tun], or install the full build")
+	return nil,
+		errors.New("the slim build has no [[forward]], [terminate] or TLS server; use [tun], or install the full build")
 }
 
 // RelayRequest refuses every request in the slim build.

@@ -48,7 +48,9 @@ func (s *Stack) Terminate(cfg TerminateConfig) (*Terminator, error) {
 }
 
 // startTerminator starts a Terminator whose listener has the handlers that the function returns.
-func (s *Stack) startTerminator(cfg TerminateConfig, handlers func(*Terminator) stack.ListenConfig) (*Terminator, error) {
+func (s *Stack) startTerminator(
+	cfg TerminateConfig, handlers func(*Terminator) stack.ListenConfig,
+) (*Terminator, error) {
 	if err := cfg.complete(); err != nil {
 		return nil, err
 	}
@@ -180,9 +182,11 @@ func (t *Terminator) limitError() error {
 	stats := t.stack.Stats()
 	free := int64(t.cfg.Limits.Connections) - stats.Terminal.Active
 	if free < t.stack.memory.Room(budget.ConnectionCost) {
-		return fmt.Errorf("%w: %d of %d connections are in use", ErrUpstreamLimit, stats.Terminal.Active, t.cfg.Limits.Connections)
+		return fmt.Errorf("%w: %d of %d connections are in use",
+			ErrUpstreamLimit, stats.Terminal.Active, t.cfg.Limits.Connections)
 	}
-	return fmt.Errorf("%w: %d connections have reserved %d of %d MiB", ErrUpstreamLimit, stats.Terminal.Active, stats.Memory.Held>>20, stats.Memory.Limit>>20)
+	return fmt.Errorf("%w: %d connections have reserved %d of %d MiB",
+		ErrUpstreamLimit, stats.Terminal.Active, stats.Memory.Held>>20, stats.Memory.Limit>>20)
 }
 
 // tlsCost returns the memory that the TLS sessions of a connection take.

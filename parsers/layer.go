@@ -39,7 +39,9 @@ func RegisterLayer[L any, P DecodingLayer[L]](number int, name string) gopacket.
 // DecodeLayer helps to implement DecodeFromBytes for a protocol whose messages follow one another in a stream. It
 // parses the first message of data into m, and sets base.Contents to that message and base.Payload to the
 // remaining bytes. It returns the error of parse, and reports ErrCut to df as truncation.
-func DecodeLayer[M any](base *layers.BaseLayer, m *M, data []byte, df gopacket.DecodeFeedback, parse func([]byte) (M, int, error)) error {
+func DecodeLayer[M any](
+	base *layers.BaseLayer, m *M, data []byte, df gopacket.DecodeFeedback, parse func([]byte) (M, int, error),
+) error {
 	parsed, n, err := parse(data)
 	if err != nil {
 		if err == ErrCut {

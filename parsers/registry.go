@@ -228,7 +228,8 @@ func (reg *Registry) bind(table *portTable, b Binding) error {
 		table.suggest(false, b.Port, port{origin: originAuto})
 		table.suggest(true, b.Port, port{origin: originAuto})
 	case !ok:
-		return fmt.Errorf("%w %s: no such protocol; the known protocols are %s", ErrBinding, b, strings.Join(reg.Names(), ", "))
+		return fmt.Errorf("%w %s: no such protocol; the known protocols are %s",
+			ErrBinding, b, strings.Join(reg.Names(), ", "))
 	case id == Opaque:
 		table.tcp[b.Port] = port{origin: originBound}
 		table.udp[b.Port] = port{origin: originBound}

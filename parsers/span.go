@@ -46,8 +46,9 @@ const MaxHoles = 6
 // A HoleMask is always the first hole of its span. It means that the rest of the span is XORed with a repeating
 // key, as in WebSocket. The other holes, the body and the topic then describe the unmasked bytes.
 type Hole struct {
-	Off     int      // offset inside the span
-	Len     int      // bytes, 1 to 8 for HoleBig; 1 to MaxHoleDigits for HoleDecimal; 1 to MaxHoleText for HoleText; 4 or 0 for HoleMask
+	Off int // offset inside the span
+	// bytes, 1 to 8 for HoleBig; 1 to MaxHoleDigits for HoleDecimal; 1 to MaxHoleText for HoleText; 4 or 0 for HoleMask
+	Len     int
 	Kind    HoleKind // how the field is encoded
 	Counter uint8    // the per-flow counter that predicts the value, 0 to NumCounters-1
 	Step    uint8    // the expected increment per message, 0 or 1; 0 for HoleText and HoleMask

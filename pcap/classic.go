@@ -38,7 +38,10 @@ func newClassic(src *source) (*classic, error) {
 	case c.matches(binary.BigEndian, magic):
 	default:
 		if name := src.archived(); name != "" {
-			return nil, &FileError{What: "the input is compressed with " + name + "; decompress it first", Err: ErrFormat}
+			return nil, &FileError{
+				What: "the input is compressed with " + name + "; decompress it first",
+				Err:  ErrFormat,
+			}
 		}
 		return nil, &FileError{What: fmt.Sprintf("the input begins with % x", magic), Err: ErrFormat}
 	}

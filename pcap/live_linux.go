@@ -107,16 +107,25 @@ func (s *socket) bind(index int) error {
 	}
 
 	if err == nil && index != 0 { // A mirror port needs promiscuous mode, which ends when the socket is closed.
-		err = unix.SetsockoptPacketMreq(s.fd, unix.SOL_PACKET, unix.PACKET_ADD_MEMBERSHIP, &unix.PacketMreq{Ifindex: int32(index), Type: unix.PACKET_MR_PROMISC})
+		err = unix.SetsockoptPacketMreq(s.fd, unix.SOL_PACKET, unix.PACKET_ADD_MEMBERSHIP, &unix.PacketMreq{
+			Ifindex: int32(index),
+			Type:    unix.PACKET_MR_PROMISC,
+		})
 	}
 
 	return errors.Join(err, s.filter(dropLoopbackCopies),
 		unix.SetsockoptInt(s.fd, unix.SOL_SOCKET, unix.SO_TIMESTAMPNS, 1),
-		unix.Bind(s.fd, &unix.SockaddrLinklayer{Ifindex: index, Protocol: binary.NativeEndian.Uint16([]byte{0, unix.ETH_P_ALL})}))
+		unix.Bind(s.fd, &unix.SockaddrLinklayer{
+			Ifindex:  index,
+			Protocol: binary.NativeEndian.Uint16([]byte{0, unix.ETH_P_ALL}),
+		}))
 }
 
 func (s *socket) filter(program []unix.SockFilter) error {
-	return unix.SetsockoptSockFprog(s.fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(program)), Filter: &program[0]})
+	return unix.SetsockoptSockFprog(s.fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{
+		Len:    uint16(len(program)),
+		Filter: &program[0],
+	})
 }
 
 // Next waits for the next record. After the context ends, it returns the packets that the kernel has already

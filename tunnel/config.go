@@ -120,7 +120,8 @@ func (c *PeerConfig) checkKey(got Fingerprint) error {
 		want = append(want, f.String())
 	}
 
-	return fmt.Errorf("%w: the gateway there has the fingerprint %v, expected %s", ErrWrongKey, got, strings.Join(want, " or "))
+	return fmt.Errorf("%w: the gateway there has the fingerprint %v, expected %s",
+		ErrWrongKey, got, strings.Join(want, " or "))
 }
 
 func (c *Config) allows(carrier Carrier) bool { return slices.Contains(c.Carriers, carrier) }
@@ -133,8 +134,14 @@ func (c *Config) transport(carrier Carrier) liveness.Transport {
 // liveness returns the state machine's settings.
 func (c *Config) liveness() liveness.Config {
 	cfg := liveness.Config{
-		Metered: c.Metered, DialTimeout: c.DialTimeout, FallbackDelay: c.FallbackDelay, RetryPreferred: c.RetryPreferred,
-		KeepAlive: c.KeepAlive, BackoffMin: c.BackoffMin, BackoffMax: c.BackoffMax, WatchInitiators: c.WatchInitiators,
+		Metered:         c.Metered,
+		DialTimeout:     c.DialTimeout,
+		FallbackDelay:   c.FallbackDelay,
+		RetryPreferred:  c.RetryPreferred,
+		KeepAlive:       c.KeepAlive,
+		BackoffMin:      c.BackoffMin,
+		BackoffMax:      c.BackoffMax,
+		WatchInitiators: c.WatchInitiators,
 	}
 	for _, carrier := range c.Carriers {
 		cfg.Datagram = append(cfg.Datagram, carrier == QUIC)
@@ -156,7 +163,8 @@ func (c Config) withDefaults() (Config, error) {
 		}
 	}
 	if slices.Contains(c.Carriers, Plain) && len(c.Carriers) > 1 {
-		return c, fmt.Errorf("%w: the plain transport cannot be combined with others: anyone who reaches the port could impersonate a peer", ErrConfig)
+		return c, fmt.Errorf("%w: the plain transport cannot be combined with others: anyone who reaches the port could impersonate a peer",
+			ErrConfig)
 	}
 
 	if c.Listen != "" {
@@ -218,9 +226,11 @@ func (c Config) checkPeersOf(own Fingerprint) error {
 		case names[p.Name]:
 			return fmt.Errorf("%w: two peers are named %q", ErrConfig, p.Name)
 		case slices.Contains(p.Fingerprints, own):
-			return fmt.Errorf("%w: peer %q has this gateway's own fingerprint; each gateway needs a key of its own", ErrConfig, p.Name)
+			return fmt.Errorf("%w: peer %q has this gateway's own fingerprint; each gateway needs a key of its own",
+				ErrConfig, p.Name)
 		case p.Endpoint == "" && c.Listen == "":
-			return fmt.Errorf("%w: peer %q has no endpoint and this gateway does not listen: neither can connect", ErrConfig, p.Name)
+			return fmt.Errorf("%w: peer %q has no endpoint and this gateway does not listen: neither can connect",
+				ErrConfig, p.Name)
 		}
 
 		for _, f := range p.Fingerprints {

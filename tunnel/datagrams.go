@@ -38,7 +38,12 @@ func (c *quicConn) session(stream quic.StreamID) datagram.Session {
 }
 
 func (c *quicConn) newDatagrams(class Class, stream quic.StreamID) *Datagrams {
-	return &Datagrams{c, datagram.NewChannel(c.session(stream), uint8(class), c.dialed), socket.FromSource(c.source()), make(chan Datagram, DatagramWindow)}
+	return &Datagrams{
+		c,
+		datagram.NewChannel(c.session(stream), uint8(class), c.dialed),
+		socket.FromSource(c.source()),
+		make(chan Datagram, DatagramWindow),
+	}
 }
 
 // isLaneDatagram reports whether a non-QUIC packet belongs to a lane. The

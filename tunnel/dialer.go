@@ -188,7 +188,9 @@ func (d *dialer) failed(via Carrier, err error) {
 
 	// An attempt is over when nothing else can succeed. A firewall may reject one transport at once,
 	// long before the next one has its answer.
-	untried := slices.ContainsFunc(p.t.cfg.Carriers, func(c Carrier) bool { return c != via && p.failureLog.causes[c] == nil })
+	untried := slices.ContainsFunc(p.t.cfg.Carriers, func(c Carrier) bool {
+		return c != via && p.failureLog.causes[c] == nil
+	})
 	state := p.machine.State()
 	over := state != liveness.Connecting && (state == liveness.Refused || via == viaDNS || !untried)
 	p.failureLog.failed(p.cfg.Load().Endpoint, via, err, over)

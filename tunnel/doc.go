@@ -50,9 +50,9 @@
 //
 // # Limitations
 //
-//   - [Lane.Write] blocks once about one packet is unsent over QUIC. Over TCP on Linux, that is
-//     about 50 ms of the path's rate, from one packet to 40 KiB. Unread bytes are bounded by 4 MiB per lane and 6 MiB per QUIC connection, and
-//     by the kernel's buffers over TCP. Transfers add up to 4 MiB per lane.
+//   - [Lane.Write] blocks once about one packet is unsent over QUIC. Over TCP on Linux, that is about 50 ms of the
+//     path's rate, from one packet to 40 KiB. Unread bytes are bounded by 4 MiB per lane and 6 MiB per QUIC connection,
+//     and by the kernel's buffers over TCP. Transfers add up to 4 MiB per lane.
 //   - Each transport admits 128 handshakes from unknown networks, 16 per /32 or /64, and as
 //     many from the networks of peers. Those with a peer's token have their own slots. A
 //     random one is evicted for a newcomer; see [CallStats].

@@ -200,10 +200,12 @@ func dialError(err error, own Fingerprint) error {
 		if isUnproven(err) {
 			return err
 		}
-		return fmt.Errorf("%w: it does not know this gateway's key; its configuration needs the fingerprint %v", ErrRefused, own)
+		return fmt.Errorf("%w: it does not know this gateway's key; its configuration needs the fingerprint %v",
+			ErrRefused, own)
 	}
 	noALPN := func() error {
-		return unprovenError{fmt.Errorf("%w: %w: it does not speak %q; %s, and otherwise upgrade the older gateway", ErrProtocol, ReasonVersion, identity.ALPN, portalHint)}
+		return unprovenError{fmt.Errorf("%w: %w: it does not speak %q; %s, and otherwise upgrade the older gateway",
+			ErrProtocol, ReasonVersion, identity.ALPN, portalHint)}
 	}
 
 	switch {

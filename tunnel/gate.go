@@ -41,7 +41,9 @@ func (g *gate) expect(c connection) error {
 		return ReasonLimit
 	}
 
-	same := slices.DeleteFunc(slices.Clone(g.waiting), func(o connection) bool { return o.info().carrier != c.info().carrier })
+	same := slices.DeleteFunc(slices.Clone(g.waiting), func(o connection) bool {
+		return o.info().carrier != c.info().carrier
+	})
 	if len(same) == maxWaiting {
 		p.conns.disconnect(same[0], &ResetError{Reason: ReasonSuperseded})
 	}

@@ -55,5 +55,6 @@ func checkVersion(there byte) error {
 	if there < laneVersion {
 		older = "the other one"
 	}
-	return fmt.Errorf("%w: %w: lanes of version %d here, %d there; upgrade %s", ErrProtocol, ReasonVersion, laneVersion, there, older)
+	return fmt.Errorf("%w: %w: lanes of version %d here, %d there; upgrade %s",
+		ErrProtocol, ReasonVersion, laneVersion, there, older)
 }

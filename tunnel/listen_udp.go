@@ -63,7 +63,12 @@ func newUDPListener(t *Tunnel, conn UDPConn) *udpListener {
 		t: t, signals: make(chan signal, maxSignals), keyQueries: rate.NewLimiter(keyQueryRate, keyQueryRate),
 		byAddr: map[netip.AddrPort]*inboundConn{}, byToken: map[socket.EchoToken]*inboundConn{},
 	}
-	l.socket = socket.NewUDP(conn, socket.UDPConfig{Meter: t.meter, Repeat: t.cfg.Repeat, Receive: l.receive, Roaming: true})
+	l.socket = socket.NewUDP(conn, socket.UDPConfig{
+		Meter:   t.meter,
+		Repeat:  t.cfg.Repeat,
+		Receive: l.receive,
+		Roaming: true,
+	})
 	l.socket.Establish()
 	return l
 }
@@ -85,7 +90,11 @@ func (l *udpListener) start(id *identity.Identity) error {
 
 	// ListenEarly is used only so that an unfinished handshake can be evicted.
 	// There is no 0-RTT.
-	ln, err := l.transport.ListenEarly(listenerTLS(), &quic.Config{Versions: quicVersions, HandshakeIdleTimeout: admission.HandshakeTimeout, GetConfigForClient: l.configFor})
+	ln, err := l.transport.ListenEarly(listenerTLS(), &quic.Config{
+		Versions:             quicVersions,
+		HandshakeIdleTimeout: admission.HandshakeTimeout,
+		GetConfigForClient:   l.configFor,
+	})
 	if err != nil {
 		return fmt.Errorf("%w %s: %w", ErrListen, l.t.cfg.Listen, err)
 	}

@@ -145,7 +145,9 @@ func (t *Tunnel) update(put []PeerConfig, remove []string, rekeyed bool) (err er
 	// Keys are withdrawn first, because one may move to another peer.
 	for _, cfg := range put {
 		if p := t.peers.ByName(cfg.Name); p != nil {
-			kept := slices.DeleteFunc(slices.Clone(cfg.Fingerprints), func(k Fingerprint) bool { return t.peers.ByKey(k) != p })
+			kept := slices.DeleteFunc(slices.Clone(cfg.Fingerprints), func(k Fingerprint) bool {
+				return t.peers.ByKey(k) != p
+			})
 			err = errors.Join(err, t.peers.Put(p.name, kept, p))
 		}
 	}

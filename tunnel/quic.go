@@ -55,14 +55,15 @@ func quicConfig(m *quicmon.Monitor) *quic.Config {
 type quicConn struct {
 	connInfo
 	*quic.Conn
-	socket     *socket.UDP
-	own        *quicSocket // It is nil if the connection uses the listening socket.
-	monitor    *quicmon.Monitor
-	echoToken  socket.EchoToken
-	datagrams  [NumClasses]atomic.Pointer[Datagrams]       // They belong to the newest lanes that asked for them.
-	transfers  [NumClasses]atomic.Pointer[transfer.Stream] // They belong to the newest lanes.
-	binding    bindingSocket                               // Only the supervisor uses it.
-	sentWindow atomic.Int64                                // It is the reconnect window of the last welcome, as a time.Duration.
+	socket    *socket.UDP
+	own       *quicSocket // It is nil if the connection uses the listening socket.
+	monitor   *quicmon.Monitor
+	echoToken socket.EchoToken
+	datagrams [NumClasses]atomic.Pointer[Datagrams]       // They belong to the newest lanes that asked for them.
+	transfers [NumClasses]atomic.Pointer[transfer.Stream] // They belong to the newest lanes.
+	binding   bindingSocket                               // Only the supervisor uses it.
+	// It is the reconnect window of the last welcome, as a time.Duration.
+	sentWindow atomic.Int64
 }
 
 // A bindingSocket is the second socket from which NAT binding lifetimes are tested.
@@ -81,7 +82,8 @@ func newQUICConn(p *Peer, k keys, conn *quic.Conn, s *socket.UDP) *quicConn {
 	}
 
 	state := conn.ConnectionState().TLS
-	token, _ := state.ExportKeyingMaterial("EXPORTER-sheaf-probe", nil, len(c.echoToken)) // This cannot fail in TLS 1.3.
+	// This cannot fail in TLS 1.3.
+	token, _ := state.ExportKeyingMaterial("EXPORTER-sheaf-probe", nil, len(c.echoToken))
 	copy(c.echoToken[:], token)
 	return c
 }
@@ -120,7 +122,14 @@ func (c *quicConn) path() Path { return c.monitor.Snapshot().Path }
 
 func (c *quicConn) observe() liveness.Conn {
 	s := c.monitor.Snapshot()
-	return liveness.Conn{Path: s.Path, Awaiting: s.Awaiting, Heard: s.Heard, Sampled: s.Sampled, BlackHole: s.BlackHole, Sent: c.socket.LastSent()}
+	return liveness.Conn{
+		Path:      s.Path,
+		Awaiting:  s.Awaiting,
+		Heard:     s.Heard,
+		Sampled:   s.Sampled,
+		BlackHole: s.BlackHole,
+		Sent:      c.socket.LastSent(),
+	}
 }
 
 func (c *quicConn) act(a liveness.Action) {
@@ -212,7 +221,9 @@ func (c *quicConn) acceptLanes() {
 	}
 
 	if reset := resetOf(err); reset.Remote && reset.Reason == ReasonVersion {
-		t.refusals.Add(c.RemoteAddr(), fmt.Errorf("%w: peer %q, which does not open lanes of version %d; upgrade the older of the two", reset, c.peer.name, laneVersion))
+		t.refusals.Add(c.RemoteAddr(), fmt.Errorf(
+			"%w: peer %q, which does not open lanes of version %d; upgrade the older of the two",
+			reset, c.peer.name, laneVersion))
 	}
 	c.close(ReasonProtocol)
 }

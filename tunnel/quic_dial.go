@@ -17,7 +17,12 @@ import (
 // openUDP opens a socket whose traffic is counted in the peer's usage.
 func (d *dialer) openUDP(to netip.AddrPort, receive func(b, oob []byte, from netip.AddrPort)) (*socket.UDP, error) {
 	t := d.peer.t
-	return socket.OpenUDP(t.cfg.Network, to, socket.UDPConfig{Meter: t.meter, Account: &d.peer.account, Repeat: t.cfg.Repeat, Receive: receive})
+	return socket.OpenUDP(t.cfg.Network, to, socket.UDPConfig{
+		Meter:   t.meter,
+		Account: &d.peer.account,
+		Repeat:  t.cfg.Repeat,
+		Receive: receive,
+	})
 }
 
 // A quicSocket is the socket of a connection that this end dials. Each handshake gets its own,

@@ -69,9 +69,16 @@ func (p *Peer) Status() PeerStatus {
 	cfg := p.cfg.Load()
 	j := &p.failureLog
 	s := PeerStatus{
-		Fingerprint: cfg.Fingerprints[0], Endpoint: cfg.Endpoint,
-		Connected: j.connected, Since: j.since, Attempts: j.attempts, LastError: j.lastErr,
-		State: p.supervisor.phase().state, Answered: p.supervisor.phase().answered, NextAttempt: p.machine.NextAttempt(), Deferred: j.deferred,
+		Fingerprint: cfg.Fingerprints[0],
+		Endpoint:    cfg.Endpoint,
+		Connected:   j.connected,
+		Since:       j.since,
+		Attempts:    j.attempts,
+		LastError:   j.lastErr,
+		State:       p.supervisor.phase().state,
+		Answered:    p.supervisor.phase().answered,
+		NextAttempt: p.machine.NextAttempt(),
+		Deferred:    j.deferred,
 	}
 
 	if c := p.conns.first(); c != nil {

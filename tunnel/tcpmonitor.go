@@ -53,7 +53,12 @@ func (m *tcpMonitor) start(conn *socket.TCP, p *Peer) {
 }
 
 func (m *tcpMonitor) setKeepalive(idle, interval time.Duration) {
-	m.tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: idle, Interval: interval, Count: maxKeepaliveProbes})
+	m.tcp.SetKeepAliveConfig(net.KeepAliveConfig{
+		Enable:   true,
+		Idle:     idle,
+		Interval: interval,
+		Count:    maxKeepaliveProbes,
+	})
 }
 
 func (m *tcpMonitor) postponeKeepalive() { m.setKeepalive(maxKeepalive, maxKeepalive) }
@@ -135,7 +140,12 @@ func (m *tcpMonitor) poll() bool {
 	// followFlight compares with the previous round trip, so it must run before Path is replaced.
 	m.followFlight(now, info.Unacked, info.RTT)
 
-	o.Path = Path{RTT: info.RTT, MinRTT: min(cmp.Or(o.Path.MinRTT, info.RTT), info.RTT), LatestRTT: info.RTT, RTTVar: info.RTT / 2}
+	o.Path = Path{
+		RTT:       info.RTT,
+		MinRTT:    min(cmp.Or(o.Path.MinRTT, info.RTT), info.RTT),
+		LatestRTT: info.RTT,
+		RTTVar:    info.RTT / 2,
+	}
 	o.Path.Loss = min(float64(info.Resent)/float64(max(info.DataSent, 1)), 1)
 	o.Path.InFlight = int(info.Unacked) * socket.MaxSegment
 	if info.RTT > 0 {

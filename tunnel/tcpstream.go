@@ -54,7 +54,14 @@ type tcpStream struct {
 }
 
 func newTCPStream(ctx context.Context, m *tcpMonitor, rw net.Conn) *tcpStream {
-	return &tcpStream{ctx: ctx, monitor: m, tcp: m.tcp, rw: rw, changed: make(chan struct{}), work: make(chan struct{}, 1)}
+	return &tcpStream{
+		ctx:     ctx,
+		monitor: m,
+		tcp:     m.tcp,
+		rw:      rw,
+		changed: make(chan struct{}),
+		work:    make(chan struct{}, 1),
+	}
 }
 
 // Read implements stream. The kernel reports a reset only once, to either the

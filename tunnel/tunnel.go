@@ -55,7 +55,13 @@ func New(cfg Config) (*Tunnel, error) {
 		return nil, err
 	}
 
-	t := &Tunnel{cfg: cfg, metered: cfg.Metered, meter: socket.NewMeter(), book: addrbook.Open(cfg.StateFile, cfg.Logger), handshakes: map[Carrier]*admission.Table{}}
+	t := &Tunnel{
+		cfg:        cfg,
+		metered:    cfg.Metered,
+		meter:      socket.NewMeter(),
+		book:       addrbook.Open(cfg.StateFile, cfg.Logger),
+		handshakes: map[Carrier]*admission.Table{},
+	}
 	t.peers = cfg.Registry
 	if t.peers == nil {
 		t.peers = new(registry.Registry[Fingerprint, *Peer])
@@ -89,7 +95,8 @@ func New(cfg Config) (*Tunnel, error) {
 
 	t.spawn(func() { t.book.Run(t.ctx, func(name string) bool { return t.Peer(name) != nil }) })
 	if cfg.allows(Plain) {
-		cfg.Logger.Warn("the plain transport is in use: nothing is encrypted and peers are not authenticated; use it only inside another VPN")
+		cfg.Logger.Warn(
+			"the plain transport is in use: nothing is encrypted and peers are not authenticated; use it only inside another VPN")
 	}
 	return t, nil
 }

@@ -63,7 +63,8 @@ func connect(a order.Client) (any, error) {
 		return nil, err
 	}
 	if a.Topic != "" {
-		if err := mqttclient.Wait(c.Subscribe(a.Topic, a.QoS, func(_ mqtt.Client, m mqtt.Message) { c.got(m) }), brokerTimeout); err != nil {
+		if err := mqttclient.Wait(c.Subscribe(a.Topic, a.QoS, func(_ mqtt.Client, m mqtt.Message) { c.got(m) }),
+			brokerTimeout); err != nil {
 			return nil, err
 		}
 	}

@@ -104,7 +104,10 @@ func configure(l netlink.Link, up *order.Up) error {
 		return err
 	}
 	for _, p := range up.Addresses {
-		a := &netlink.Addr{IPNet: &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}, Flags: unix.IFA_F_NODAD}
+		a := &netlink.Addr{
+			IPNet: &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())},
+			Flags: unix.IFA_F_NODAD,
+		}
 		if err := netlink.AddrAdd(l, a); err != nil {
 			return fmt.Errorf("address %v: %w", p, err)
 		}

@@ -79,7 +79,8 @@ func ping(a order.Ping) (*order.Pinged, error) {
 		if err != nil {
 			return nil, err
 		}
-		_, _ = p.conn.WriteTo(b, &net.IPAddr{IP: a.To.AsSlice()}) // A send error, such as a missing route, counts as loss.
+		// A send error, such as a missing route, counts as loss.
+		_, _ = p.conn.WriteTo(b, &net.IPAddr{IP: a.To.AsSlice()})
 		result.Sent++
 	}
 	for end := time.Now().Add(a.Wait); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {

@@ -145,8 +145,9 @@ type Frames struct {
 	MAC     string   `json:"mac"`
 	Frames  [][]byte `json:"frames,omitempty"`
 	Rubbish int      `json:"rubbish,omitempty"` // Rubbish is the number of additional random frames.
-	To      string   `json:"to,omitempty"`      // Every second random frame has this destination, and a valid source and EtherType.
-	Seed    uint64   `json:"seed,omitempty"`
+	// Every second random frame has this destination, and a valid source and EtherType.
+	To   string `json:"to,omitempty"`
+	Seed uint64 `json:"seed,omitempty"`
 }
 
 // Hear ("hear") captures up to 1,000 incoming frames on a NIC.

@@ -32,7 +32,12 @@ func NewLane(cfg Config) (*Lane, error) {
 	}
 
 	l := &Lane{}
-	coding := codec.Config{Similarity: cfg.Similarity, Limits: cfg.Limits, Private: cfg.private(), SendHistory: cfg.SendHistory}
+	coding := codec.Config{
+		Similarity:  cfg.Similarity,
+		Limits:      cfg.Limits,
+		Private:     cfg.private(),
+		SendHistory: cfg.SendHistory,
+	}
 	if cfg.TLS != nil {
 		coding.Sealer = sealer{cfg.TLS}
 	}

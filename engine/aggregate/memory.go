@@ -29,7 +29,8 @@ func (l *Lane) Memory() Memory {
 	p := &m.pending
 	held := Memory{
 		Received: codec.Received(m.encoder, x.decoder) + codec.Held(x.packets),
-		Sent: codec.Sent(m.encoder, x.decoder) + len(m.flows.all)*flowBytes + m.flows.scanned*(scannerBytes+m.scheduler.FlowBytes()) +
+		Sent: codec.Sent(m.encoder, x.decoder) + len(m.flows.all)*flowBytes +
+			m.flows.scanned*(scannerBytes+m.scheduler.FlowBytes()) +
 			len(m.stats.Messages)*eventBytes +
 			codec.Held(p.list) + codec.Held(p.groups) + p.kept + cap(p.store) + cap(p.events) +
 			codec.Held(m.spans) + codec.Held(m.account.shares) + cap(m.control) + cap(m.bodies) + cap(m.literals.buf),
@@ -78,7 +79,8 @@ func (p *pending) keep() {
 	for i := range p.list {
 		g := &p.list[i]
 		p.kept += arrayBytes(g)
-		needed += codec.Held(slices.Clip(g.Members)) + codec.Held(slices.Clip(g.Spans)) + codec.Held(slices.Clip(g.Values))
+		needed += codec.Held(slices.Clip(g.Members)) +
+			codec.Held(slices.Clip(g.Spans)) + codec.Held(slices.Clip(g.Values))
 	}
 
 	if p.kept > maxKept+2*needed {

@@ -29,7 +29,8 @@ type Adoption struct {
 	// the hub's. It applies only in split mode, and only to a broker at one of the hub's own addresses.
 	DeviceAddresses bool `toml:"device_addresses"`
 
-	// Copy is where root's commands keep a copy of the broker's two files. It is empty unless the table was read from a file.
+	// Copy is where root's commands keep a copy of the broker's two files. It is empty unless
+	// the table was read from a file.
 	Copy string `toml:"-"`
 }
 

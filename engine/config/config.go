@@ -106,7 +106,11 @@ const (
 // check validates the values. Each error starts with the table and key that it is about, so that
 // [outline.locate] can find the line.
 func (c *Config) check() error {
-	for _, check := range []func() error{c.checkGeneral, c.checkHTTP, c.Profile.Check, c.Rate.check, c.Memory.check, c.checkPeers, c.checkUserspace, c.checkTUN, c.checkVM, c.checkTLS, c.checkUpstreams, c.checkAdoptions, c.checkHealth, c.checkSplit, c.checkSites, c.checkConsent} {
+	for _, check := range []func() error{
+		c.checkGeneral, c.checkHTTP, c.Profile.Check, c.Rate.check, c.Memory.check,
+		c.checkPeers, c.checkUserspace, c.checkTUN, c.checkVM, c.checkTLS, c.checkUpstreams,
+		c.checkAdoptions, c.checkHealth, c.checkSplit, c.checkSites, c.checkConsent,
+	} {
 		if err := check(); err != nil {
 			return err
 		}

@@ -72,7 +72,8 @@ func syntaxError(b []byte, e *toml.DecodeError) error {
 	} else if capitalBoolean.Match(text) {
 		hint = "TOML requires true and false in lower case"
 	}
-	return fmt.Errorf("line %d, column %d: %s: %w; %s", line, column, excerpt(text), printable{withoutPosition(e)}, hint)
+	return fmt.Errorf("line %d, column %d: %s: %w; %s",
+		line, column, excerpt(text), printable{withoutPosition(e)}, hint)
 }
 
 func unmarshal(b []byte, v any) error {
@@ -90,7 +91,9 @@ func withoutPosition(err error) error {
 
 // excerpt returns the start of b as one printable line.
 func excerpt(b []byte) string {
-	words := strings.FieldsFunc(string(b[:min(len(b), maxMessage)]), func(r rune) bool { return r == ' ' || !strconv.IsPrint(r) })
+	words := strings.FieldsFunc(string(b[:min(len(b), maxMessage)]), func(r rune) bool {
+		return r == ' ' || !strconv.IsPrint(r)
+	})
 	if s := []rune(strings.Join(words, " ")); len(s) > 60 {
 		return string(s[:60]) + "..."
 	}
@@ -140,7 +143,8 @@ func (w *walker) child(table *outline, spelling string) (*outline, error) {
 		case isTable(typ) || isTableArray(typ): // The decoder could drop whole peers or tables.
 			return nil, fmt.Errorf("%s is written both as %q and as %q: use %q only", o.name, o.spelling, spelling, key)
 		default:
-			w.doc.warnAt(w.line, "%s is written both as %q and as %q, and the last value applies: use %q only", o.name, o.spelling, spelling, key)
+			w.doc.warnAt(w.line, "%s is written both as %q and as %q, and the last value applies: use %q only",
+				o.name, o.spelling, spelling, key)
 			o.line = w.line
 		}
 		return o, nil

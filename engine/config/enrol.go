@@ -133,7 +133,9 @@ func CheckPublicEndpoint(endpoint string) error {
 		valid = a.Zone() == "" && !a.IsUnspecified()
 	}
 	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 || !valid || len(endpoint) > maxPublicEndpoint {
-		return fmt.Errorf("endpoint = %q: expected the HOST:PORT that sites dial, such as gw.example.net:4747, in at most %d bytes", endpoint, maxPublicEndpoint)
+		return fmt.Errorf(
+			"endpoint = %q: expected the HOST:PORT that sites dial, such as gw.example.net:4747, in at most %d bytes",
+			endpoint, maxPublicEndpoint)
 	}
 	return nil
 }

@@ -33,7 +33,9 @@ func (c *Config) checkHTTP() error {
 		return fmt.Errorf("http = %q: expected HOST:PORT, such as 127.0.0.1:9477", c.HTTP)
 	}
 	if !page.Loopback(host) && c.HTTPTokenFile == "" {
-		return fmt.Errorf("http = %q: a page that is not on loopback needs an access token: set http_token_file, or use 127.0.0.1", c.HTTP)
+		return fmt.Errorf(
+			"http = %q: a page that is not on loopback needs an access token: set http_token_file, or use 127.0.0.1",
+			c.HTTP)
 	}
 	return nil
 }
@@ -46,14 +48,19 @@ func (c *Config) PageToken() (string, error) {
 	}
 	b, err := boundedfile.Read(path, MaxTokenFileSize)
 	token := strings.TrimSpace(string(usertext.Decode(b)))
-	if err == nil && (len(token) < minTokenLength || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' })) {
-		err = usertext.Explain(fmt.Errorf("expected a token of at least %d ASCII characters without spaces", minTokenLength), token)
+	if err == nil &&
+		(len(token) < minTokenLength || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' })) {
+		err = usertext.Explain(fmt.Errorf("expected a token of at least %d ASCII characters without spaces",
+			minTokenLength), token)
 	}
 	if err != nil {
-		return "", fmt.Errorf("http_token_file = %q: %w; make one with: (umask 077; head -c 24 /dev/urandom | base64 > %s)", path, err, path)
+		return "", fmt.Errorf(
+			"http_token_file = %q: %w; make one with: (umask 077; head -c 24 /dev/urandom | base64 > %s)",
+			path, err, path)
 	}
 	if info, err := os.Stat(path); err == nil && info.Mode()&0o006 != 0 && runtime.GOOS != "windows" {
-		return "", fmt.Errorf("http_token_file = %q: the file is accessible to all users; run: chmod o-rw %s", path, path)
+		return "", fmt.Errorf("http_token_file = %q: the file is accessible to all users; run: chmod o-rw %s",
+			path, path)
 	}
 	return token, nil
 }

@@ -42,7 +42,12 @@ type Rate struct {
 
 // DefaultRate allows each peer 1 Gbit/s, and lets a message to 50,000 subscribers pass in one
 // burst.
-var DefaultRate = Rate{Packets: 100_000, Bytes: 125_000_000, Processor: 0.5, Burst: Duration{500 * time.Millisecond, true}}
+var DefaultRate = Rate{
+	Packets:   100_000,
+	Bytes:     125_000_000,
+	Processor: 0.5,
+	Burst:     Duration{500 * time.Millisecond, true},
+}
 
 // MinProcessor is the smallest share of a CPU core that a peer can be given.
 const MinProcessor = 0.01
@@ -54,7 +59,12 @@ func PeerRate(c *Config, p *Peer) Rate { return p.Rate.or(c.Rate).or(DefaultRate
 
 // or fills the unset fields of r from def.
 func (r Rate) or(def Rate) Rate {
-	return Rate{cmp.Or(r.Packets, def.Packets), cmp.Or(r.Bytes, def.Bytes), cmp.Or(r.Processor, def.Processor), cmp.Or(r.Burst, def.Burst)}
+	return Rate{
+		cmp.Or(r.Packets, def.Packets),
+		cmp.Or(r.Bytes, def.Bytes),
+		cmp.Or(r.Processor, def.Processor),
+		cmp.Or(r.Burst, def.Burst),
+	}
 }
 
 func (r Rate) check() error {
@@ -76,7 +86,8 @@ type Memory struct {
 	Peer    int64 `toml:"peer" input:"size"`    // Peer is the budget of each peer.
 	Process int64 `toml:"process" input:"size"` // Process is a soft limit for the process.
 
-	Connections int64 `toml:"connections" input:"size"` // Connections is shared by all connections that end in the gateway.
+	// Connections is shared by all connections that end in the gateway.
+	Connections int64 `toml:"connections" input:"size"`
 
 	// Model and History bound the body model and the deduplication history of each lane and
 	// direction. Nil selects the default, and 0 turns the feature off.
@@ -88,7 +99,8 @@ type Memory struct {
 const MinMemory = 24 << 20
 
 func (m Memory) check() error {
-	return cmp.Or(checkMemory("memory: peer", m.Peer), checkMemory("memory: process", m.Process), checkMemory("memory: connections", m.Connections),
+	return cmp.Or(checkMemory("memory: peer", m.Peer), checkMemory("memory: process", m.Process),
+		checkMemory("memory: connections", m.Connections),
 		checkSize("model", m.Model), checkSize("history", m.History))
 }
 
@@ -101,7 +113,8 @@ func checkMemory(key string, bytes int64) error {
 
 func checkSize(key string, bytes *int64) error {
 	if bytes != nil && *bytes != int64(wire.FloorSize(*bytes)) {
-		return fmt.Errorf("memory: %s = %d: expected 0, or a power of two from %d to %d bytes", key, *bytes, wire.MinSize, wire.MaxSize)
+		return fmt.Errorf("memory: %s = %d: expected 0, or a power of two from %d to %d bytes",
+			key, *bytes, wire.MinSize, wire.MaxSize)
 	}
 	return nil
 }
@@ -123,7 +136,9 @@ func Sizes(c *Config) limit.Sizes {
 func (c *Config) checkReserved(p *Peer) error {
 	need := MinMemory + Sizes(c).Reserved()
 	if budget := cmp.Or(p.Memory, c.Memory.Peer, limit.DefaultBudget); budget < need {
-		return fmt.Errorf("memory: history and model need a budget of %d bytes, but peer %q has %d: raise memory.peer or the peer's own memory key", need, p.Name, budget)
+		return fmt.Errorf(
+			"memory: history and model need a budget of %d bytes, but peer %q has %d: raise memory.peer or the peer's own memory key",
+			need, p.Name, budget)
 	}
 	return nil
 }

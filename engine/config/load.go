@@ -37,7 +37,8 @@ func Load(path string) (*Config, error) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if _, port, ok := splitHostPort(c.Listen); ok && port == 0 {
-		doc.warnf(`listen = %q picks a random port that peers cannot know: choose one from 1 to 65535, such as ":4747"`, c.Listen)
+		doc.warnf(`listen = %q picks a random port that peers cannot know: choose one from 1 to 65535, such as ":4747"`,
+			c.Listen)
 		c.warnings = doc.warnings
 	}
 	c.resolvePaths(path)
@@ -111,5 +112,6 @@ func readTrusted(path string, limit int64) ([]byte, error) {
 	case info.Mode()&fs.ModeDevice != 0: // It would be harmful to suggest chmod for /dev/null.
 		return nil, fmt.Errorf("%s is a device: expected a configuration file", path)
 	}
-	return nil, fmt.Errorf("others may write to %s, mode %04o; run: chmod go-w %s", path, mode, usertext.ShellQuote(path))
+	return nil, fmt.Errorf("others may write to %s, mode %04o; run: chmod go-w %s",
+		path, mode, usertext.ShellQuote(path))
 }

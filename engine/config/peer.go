@@ -39,13 +39,15 @@ type Peer struct {
 // checkPeers validates the [[peer]] tables and checks that they do not conflict.
 func (c *Config) checkPeers() error {
 	if len(c.Peers) == 0 && c.PeersDir == "" && c.Listen == "" {
-		return errors.New("no [[peer]]: a gateway that does not listen needs at least one peer; add the table with name, fingerprint and allowed, or set peers_dir")
+		return errors.New("no [[peer]]: a gateway that does not listen needs at least one peer; " +
+			"add the table with name, fingerprint and allowed, or set peers_dir")
 	}
 	_, err := indexTables(c, nil)
 	return err
 }
 
-var errNoEndpoint = errors.New("has no endpoint, and this gateway does not listen, so neither can connect: set endpoint here, or listen above the first table")
+var errNoEndpoint = errors.New(
+	"has no endpoint, and this gateway does not listen, so neither can connect: set endpoint here, or listen above the first table")
 
 // checkPeer validates a peer, and checks it against the settings that are not about other peers.
 func (c *Config) checkPeer(p *Peer) error {
@@ -132,7 +134,9 @@ func (f *Fingerprints) UnmarshalTOML(b []byte) (err error) {
 // Parse decodes the fingerprints. There must be one, or two that differ.
 func (f Fingerprints) Parse() (all []tunnel.Fingerprint, err error) {
 	if len(f) == 0 || len(f) > 2 {
-		return nil, fmt.Errorf(`fingerprint: found %d values: expected the one that "sheaf keygen" printed at the peer, or two during a key rotation`, len(f))
+		return nil, fmt.Errorf(
+			`fingerprint: found %d values: expected the one that "sheaf keygen" printed at the peer, or two during a key rotation`,
+			len(f))
 	}
 	for _, text := range f {
 		one, err := tunnel.ParseFingerprint(text)
@@ -140,7 +144,8 @@ func (f Fingerprints) Parse() (all []tunnel.Fingerprint, err error) {
 			return nil, fmt.Errorf(`fingerprint: %w; copy what "sheaf keygen" printed at the peer`, err)
 		}
 		if slices.Contains(all, one) {
-			return nil, errors.New(`fingerprint: both values are the same: the second must come from "sheaf keygen --next" at the peer`)
+			return nil, errors.New(
+				`fingerprint: both values are the same: the second must come from "sheaf keygen --next" at the peer`)
 		}
 		all = append(all, one)
 	}

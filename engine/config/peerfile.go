@@ -69,7 +69,8 @@ func InspectPeerFile(name string, text []byte) (_ *Peer, warnings []string, _ er
 	}
 	switch {
 	case f.Version > newestPeerFile:
-		return nil, nil, fmt.Errorf("version = %d: this release reads peer files up to version %d: upgrade sheaf", f.Version, newestPeerFile)
+		return nil, nil, fmt.Errorf("version = %d: this release reads peer files up to version %d: upgrade sheaf",
+			f.Version, newestPeerFile)
 	case err != nil && bytes.Contains(text, []byte("[[peer]]")):
 		return nil, nil, fmt.Errorf("%w; a peer file has no [[peer]] header", err)
 	case err != nil:

@@ -37,7 +37,8 @@ func indexTables(c *Config, own *tunnel.Fingerprint) (*PeerIndex, error) {
 	for i := range c.Peers {
 		p := &c.Peers[i]
 		if p.Name == "" {
-			return nil, fmt.Errorf("[[peer]] %d: name is missing: choose any name to identify the peer in status and logs", i+1)
+			return nil,
+				fmt.Errorf("[[peer]] %d: name is missing: choose any name to identify the peer in status and logs", i+1)
 		}
 		if err := x.Add(p); errors.Is(err, errNoEndpoint) {
 			return nil, fmt.Errorf("[[peer]] %q %w", p.Name, err)
@@ -98,7 +99,9 @@ func (x *PeerIndex) conflict(p *Peer) error {
 	}
 	for _, a := range p.Allowed {
 		if owners := x.byPrefix[a.Prefix]; len(owners) > 0 && (p.Group == "" || p.Group != owners[0].Group) {
-			return fmt.Errorf("allowed %v is already assigned to a peer, %q: write it once, or give redundant hubs the same group", a.Prefix, owners[0].Name)
+			return fmt.Errorf(
+				"allowed %v is already assigned to a peer, %q: write it once, or give redundant hubs the same group",
+				a.Prefix, owners[0].Name)
 		}
 	}
 	return nil
@@ -117,7 +120,9 @@ func (x *PeerIndex) checkLink(link tunnel.PeerConfig) error {
 			return errors.New(`fingerprint is this gateway's own: expected what "sheaf keygen" printed at the peer`)
 		}
 		if other := x.byKey[key]; other != nil {
-			return fmt.Errorf(`fingerprint is already used by %q: give each gateway a key of its own with "sheaf keygen"`, other.Name)
+			return fmt.Errorf(
+				`fingerprint is already used by %q: give each gateway a key of its own with "sheaf keygen"`,
+				other.Name)
 		}
 	}
 	return nil

@@ -37,7 +37,8 @@ func (p *Peer) addMapping(m *prefixmap.Map, key string) error {
 		return err
 	}
 	if !p.allows(local) {
-		return fmt.Errorf("%v is not in allowed: write the subnet at the site on the left, and list the prefix on the right in allowed", local)
+		return fmt.Errorf("%v is not in allowed: write the subnet at the site on the left, and list the prefix on the right in allowed",
+			local)
 	}
 	return nil
 }

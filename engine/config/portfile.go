@@ -32,7 +32,9 @@ func LoadPort(path string) (p VMPort, err error) {
 	}
 	name := strings.TrimSuffix(filepath.Base(path), tabledir.Suffix)
 	if p.Name != "" && p.Name != name {
-		return p, fmt.Errorf("%s: %w", path, o.locate(fmt.Errorf("name = %q: remove the key, or rename the file to %s", p.Name, p.Name+tabledir.Suffix)))
+		return p, fmt.Errorf("%s: %w",
+			path,
+			o.locate(fmt.Errorf("name = %q: remove the key, or rename the file to %s", p.Name, p.Name+tabledir.Suffix)))
 	}
 	p.Name = name
 	p.resolve(filepath.Dir(path))

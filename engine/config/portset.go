@@ -26,8 +26,14 @@ type PortSet struct {
 // Deprecated: Only sheaf itself needs this.
 func NewPortSet(c *Config) *PortSet {
 	t := &PortSet{
-		vm: c.VM, stack: len(c.Forward) > 0 || c.Terminate != nil, own: make(map[netip.Addr]bool), names: make(map[string]bool),
-		paths: make(map[string]string), macs: make(map[string]string), addresses: make(map[netip.Addr]string), cids: make(map[uint32]string),
+		vm:        c.VM,
+		stack:     len(c.Forward) > 0 || c.Terminate != nil,
+		own:       make(map[netip.Addr]bool),
+		names:     make(map[string]bool),
+		paths:     make(map[string]string),
+		macs:      make(map[string]string),
+		addresses: make(map[netip.Addr]string),
+		cids:      make(map[uint32]string),
 	}
 	for _, a := range c.VM.Address {
 		t.own[a.Addr()] = true
@@ -41,7 +47,8 @@ func (t *PortSet) Add(p *VMPort) error {
 		return err
 	}
 	if !t.stack && p.Kind() == KindVsock {
-		return fmt.Errorf("at = %q needs [[forward]] from vsock:PORT, which the guest connects to, or [terminate] to vsock:GUEST:PORT; neither works with [tun]", p.At)
+		return fmt.Errorf("at = %q needs [[forward]] from vsock:PORT, which the guest connects to, "+
+			"or [terminate] to vsock:GUEST:PORT; neither works with [tun]", p.At)
 	}
 	path := filepath.Clean(p.Path())
 	mac := p.HardwareAddr().String()
@@ -100,5 +107,6 @@ func (t *PortSet) checkFree(a netip.Addr) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("address %v is outside the networks of [vm]: expected one in %s", a, JoinPrefixes(GuestNetworks(t.vm), " or "))
+	return fmt.Errorf("address %v is outside the networks of [vm]: expected one in %s",
+		a, JoinPrefixes(GuestNetworks(t.vm), " or "))
 }

@@ -35,19 +35,35 @@ type Times struct {
 // a PUBACK, a host's delayed ACK and that ACK's wait must fit in TCP's minimum timeout of 200 ms.
 func (p Profile) times() Times {
 	if p == ProfileMetered {
-		return Times{Window: 20 * time.Millisecond, AckWait: 100 * time.Millisecond, PingWait: time.Second, Keepalive: tunnel.DefaultKeepAlive}
+		return Times{
+			Window:    20 * time.Millisecond,
+			AckWait:   100 * time.Millisecond,
+			PingWait:  time.Second,
+			Keepalive: tunnel.DefaultKeepAlive,
+		}
 	}
 	lane := aggregate.Defaults()
-	return Times{Window: lane.Window, AckWait: lane.AckWait, PingWait: lane.PingWait, Keepalive: tunnel.DefaultKeepAlive}
+	return Times{
+		Window:    lane.Window,
+		AckWait:   lane.AckWait,
+		PingWait:  lane.PingWait,
+		Keepalive: tunnel.DefaultKeepAlive,
+	}
 }
 
 // Times returns the effective values. A key that is set overrides the profile.
 func (c *Config) Times() Times {
 	t := c.Profile.times()
-	return Times{Window: c.Window.or(t.Window), AckWait: c.AckWait.or(t.AckWait), PingWait: c.PingWait.or(t.PingWait), Keepalive: c.Keepalive.or(t.Keepalive)}
+	return Times{
+		Window:    c.Window.or(t.Window),
+		AckWait:   c.AckWait.or(t.AckWait),
+		PingWait:  c.PingWait.or(t.PingWait),
+		Keepalive: c.Keepalive.or(t.Keepalive),
+	}
 }
 
 // String lists the values with their keys.
 func (t Times) String() string {
-	return fmt.Sprintf("window %v, ack_wait %v, ping_wait %v, keepalive %v", t.Window, t.AckWait, t.PingWait, t.Keepalive)
+	return fmt.Sprintf("window %v, ack_wait %v, ping_wait %v, keepalive %v",
+		t.Window, t.AckWait, t.PingWait, t.Keepalive)
 }

@@ -66,13 +66,15 @@ func (c *Config) clearSiteKeys() {
 // fixedSplit returns the part of the [split] table that is in use from start-up on, or nil. That is the
 // port for redirected clients, and the table itself if it decides where a [[tls]] table decrypts.
 func (c *Config) fixedSplit() *Split {
-	if c.Split == nil || (c.Split.Redirect == 0 && !slices.ContainsFunc(c.TLS, func(t TLS) bool { return c.isSiteTLS(&t) })) {
+	if c.Split == nil ||
+		(c.Split.Redirect == 0 && !slices.ContainsFunc(c.TLS, func(t TLS) bool { return c.isSiteTLS(&t) })) {
 		return nil
 	}
 	return &Split{Redirect: c.Split.Redirect}
 }
 
-var errStaleCredential = errors.New("the old key stays in use: the key file has changed, but systemd passes it to the gateway only at start-up; run: systemctl restart sheaf")
+var errStaleCredential = errors.New("the old key stays in use: " +
+	"the key file has changed, but systemd passes it to the gateway only at start-up; run: systemctl restart sheaf")
 
 // CheckCredential returns an error if the key file has changed since systemd copied it.
 //

@@ -20,7 +20,9 @@ func RoutingWarnings(c *Config, peers []Peer) (warnings []string) {
 		for _, allowed := range peers[i].Allowed {
 			for _, a := range own {
 				if allowed.Contains(a.Addr()) && !netstack.IsCatchAll(allowed.Prefix) {
-					warnings = append(warnings, fmt.Sprintf("[[peer]] %q: allowed %v contains this gateway's own tunnel address %v, which the peer cannot use: list the peer's tunnel address instead", peers[i].Name, allowed.Prefix, a.Addr()))
+					warnings = append(warnings, fmt.Sprintf("[[peer]] %q: allowed %v contains this gateway's "+
+						"own tunnel address %v, which the peer cannot use: list the peer's tunnel address instead",
+						peers[i].Name, allowed.Prefix, a.Addr()))
 				}
 			}
 		}
@@ -30,7 +32,9 @@ func RoutingWarnings(c *Config, peers []Peer) (warnings []string) {
 		server := netip.PrefixFrom(to.Addr(), to.Addr().BitLen())
 		isGuest := c.VM != nil && IsGuestAddr(c.VM, to.Addr())
 		if !isGuest && !slices.ContainsFunc(peers, func(p Peer) bool { return p.allows(server) }) {
-			warnings = append(warnings, fmt.Sprintf("[[forward]] %d: to = %q is behind no peer: add %v to a peer's allowed list", i+1, f.To, to.Addr()))
+			warnings = append(warnings, fmt.Sprintf(
+				"[[forward]] %d: to = %q is behind no peer: add %v to a peer's allowed list",
+				i+1, f.To, to.Addr()))
 		}
 	}
 	return warnings

@@ -75,7 +75,13 @@ func (s *Sites) Check(name string) error {
 			return fmt.Errorf("[[%s.hub]] %d: %w", name, i+1, err)
 		}
 	}
-	if err := cmp.Or(CheckEnrolPrefixes("routes", List(s.Routes)), s.Profile.Check(), s.checkProtocols(name), s.checkReach(), s.checkAdopt()); err != nil {
+	if err := cmp.Or(
+		CheckEnrolPrefixes("routes", List(s.Routes)),
+		s.Profile.Check(),
+		s.checkProtocols(name),
+		s.checkReach(),
+		s.checkAdopt(),
+	); err != nil {
 		return fmt.Errorf("[%s]: %w", name, err)
 	}
 	t := s.Split
@@ -83,9 +89,16 @@ func (s *Sites) Check(name string) error {
 		return nil
 	}
 	if len(strings.Join(slices.Concat(t.Urgent, t.Servers), "")) > maxSiteSplitText {
-		return fmt.Errorf("[%s.split]: urgent and server are too long: expected at most %d bytes together", name, maxSiteSplitText)
+		return fmt.Errorf("[%s.split]: urgent and server are too long: expected at most %d bytes together",
+			name, maxSiteSplitText)
 	}
-	site := Config{Split: &Split{Window: t.Window, ConfirmWindow: t.ConfirmWindow, Urgent: t.Urgent, Servers: t.Servers, Heartbeat: t.Heartbeat}}
+	site := Config{Split: &Split{
+		Window:        t.Window,
+		ConfirmWindow: t.ConfirmWindow,
+		Urgent:        t.Urgent,
+		Servers:       t.Servers,
+		Heartbeat:     t.Heartbeat,
+	}}
 	if err := site.checkSplit(); err != nil {
 		return fmt.Errorf("[%s.%s", name, strings.TrimPrefix(err.Error(), "["))
 	}
@@ -144,7 +157,9 @@ func (s *Sites) checkHub(i int) error {
 		return err
 	}
 	if a, err := netip.ParseAddrPort(hub.Endpoint); err == nil && s.Routes.contains(a.Addr().Unmap()) {
-		return fmt.Errorf("endpoint = %q is inside routes, which would make a routing loop: use another endpoint or narrower routes", hub.Endpoint)
+		return fmt.Errorf(
+			"endpoint = %q is inside routes, which would make a routing loop: use another endpoint or narrower routes",
+			hub.Endpoint)
 	}
 	keys, _ := hub.Fingerprint.Parse()
 	for _, other := range s.Hubs[:i] {
@@ -172,7 +187,9 @@ func (c *Config) checkConsent() error {
 	switch {
 	case from == "":
 		return nil
-	case !slices.ContainsFunc(c.Peers, func(p Peer) bool { return p.Endpoint != "" && (p.Name == from || p.Group == from) }):
+	case !slices.ContainsFunc(c.Peers, func(p Peer) bool {
+		return p.Endpoint != "" && (p.Name == from || p.Group == from)
+	}):
 		return fmt.Errorf("settings_from = %q: expected the name or group of a [[peer]] table that has an endpoint", from)
 	case c.StateFile == off:
 		return errors.New(`settings_from needs storage for the hub's settings: remove state_file = "off"`)

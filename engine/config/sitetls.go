@@ -55,10 +55,13 @@ func (c *Config) peerPrefixBits(a netip.Addr) int {
 func (c *Config) checkSiteTLS(t *TLS) error {
 	to := t.backendAddress()
 	if t.Proxy {
-		return errors.New("proxy cannot be used for a server behind a peer, because a hub does not believe a site about a device's certificate: remove it, or terminate TLS at the hub")
+		return errors.New("proxy cannot be used for a server behind a peer, " +
+			"because a hub does not believe a site about a device's certificate: remove it, or terminate TLS at the hub")
 	}
 	if !c.behindPeer(to.Addr()) {
-		return fmt.Errorf("to = %q: the server is behind a peer, so expected the ADDR:PORT of an unencrypted listener or an [[upstream]] there, for example 10.2.0.10:1883", t.To)
+		return fmt.Errorf("to = %q: the server is behind a peer, "+
+			"so expected the ADDR:PORT of an unencrypted listener or an [[upstream]] there, for example 10.2.0.10:1883",
+			t.To)
 	}
 	servers, _ := TLSServers(t) // This was validated earlier.
 	for _, s := range servers {
@@ -66,7 +69,9 @@ func (c *Config) checkSiteTLS(t *TLS) error {
 		case !c.behindPeer(s.Addr()):
 			return fmt.Errorf("server %v is at this end of the tunnel, and another is behind a peer: give each its own table", s)
 		case s.Addr().Is4() != to.Addr().Is4():
-			return fmt.Errorf("server %v and to = %q differ in their IP version, but clients keep their addresses: use one table for each version", s, t.To)
+			return fmt.Errorf(
+				"server %v and to = %q differ in their IP version, but clients keep their addresses: use one table for each version",
+				s, t.To)
 		}
 	}
 	return nil

@@ -69,7 +69,9 @@ func SplitServers(s *Split) (servers []netip.AddrPort, err error) {
 	for _, text := range s.Servers {
 		server, err := netip.ParseAddrPort(strings.TrimSpace(text))
 		if err != nil || server.Port() == 0 || server.Addr().Zone() != "" || server.Addr().IsUnspecified() {
-			return nil, fmt.Errorf(`[split]: server = %q: expected the address and port that clients connect to, such as "10.2.0.10:1883"`, text)
+			return nil, fmt.Errorf(
+				`[split]: server = %q: expected the address and port that clients connect to, such as "10.2.0.10:1883"`,
+				text)
 		}
 		servers = append(servers, netip.AddrPortFrom(server.Addr().Unmap(), server.Port()))
 	}
@@ -94,7 +96,8 @@ func (c *Config) checkSplit() error {
 	case s.Redirect != 0 && c.TUN == nil:
 		return errors.New("[split]: redirect needs [tun]: remove it, because split mode works without it here")
 	case len(s.Urgent) > maxUrgent:
-		return fmt.Errorf("[split]: urgent lists %d filters: expected at most %d; use wildcards", len(s.Urgent), maxUrgent)
+		return fmt.Errorf("[split]: urgent lists %d filters: expected at most %d; use wildcards",
+			len(s.Urgent), maxUrgent)
 	}
 	if _, err := hold.ParseFilters(s.Urgent); err != nil {
 		return fmt.Errorf("[split]: urgent = %w", err)

@@ -49,9 +49,13 @@ func (c *Config) checkTLS() error {
 	if len(c.TLS) == 0 {
 		return nil
 	}
-	if slices.ContainsFunc(c.Carrier, func(name string) bool { v, err := tunnel.ParseCarrier(name); return err == nil && v == tunnel.Plain }) {
+	if slices.ContainsFunc(c.Carrier, func(name string) bool {
+		v, err := tunnel.ParseCarrier(name)
+		return err == nil && v == tunnel.Plain
+	}) {
 		// An eavesdropper would learn the session keys, and peers would not be authenticated.
-		return errors.New(`[[tls]] cannot be combined with carrier "plain": session keys require an encrypted transport; remove one of the two`)
+		return errors.New(
+			`[[tls]] cannot be combined with carrier "plain": session keys require an encrypted transport; remove one of the two`)
 	}
 	named := map[netip.AddrPort]bool{}
 	logs := map[string]bool{}
@@ -77,7 +81,8 @@ func (c *Config) checkTLS() error {
 			return fmt.Errorf("[[tls]] %d: %w", i+1, err)
 		}
 		if t.KeyLog != "" && logs[t.KeyLog] {
-			return fmt.Errorf("[[tls]] %d: keylog %s appears twice: name all servers that write it in one table", i+1, t.KeyLog)
+			return fmt.Errorf("[[tls]] %d: keylog %s appears twice: name all servers that write it in one table",
+				i+1, t.KeyLog)
 		}
 		logs[t.KeyLog] = true
 	}
@@ -101,8 +106,14 @@ func (t *TLS) check(atSite bool) error {
 func (t *TLS) checkTermination(atSite bool) error {
 	if t.Certificate == "" {
 		for key, set := range map[string]bool{
-			"to": t.To != "", "private_key": t.PrivateKey != "", "client_ca": t.ClientCA != "", "client_auth": t.ClientAuth != "",
-			"crl": t.CRL != "", "alpn": len(t.ALPN) > 0, "proxy": t.Proxy, "passthrough": t.Passthrough,
+			"to":          t.To != "",
+			"private_key": t.PrivateKey != "",
+			"client_ca":   t.ClientCA != "",
+			"client_auth": t.ClientAuth != "",
+			"crl":         t.CRL != "",
+			"alpn":        len(t.ALPN) > 0,
+			"proxy":       t.Proxy,
+			"passthrough": t.Passthrough,
 		} {
 			if set {
 				return fmt.Errorf("%s needs certificate, which enables TLS termination", key)
@@ -120,7 +131,8 @@ func (t *TLS) checkTermination(atSite bool) error {
 	case t.ClientCA == "" && t.ClientAuth != "" && !acceptsAnyIssuer:
 		return errors.New("client_auth needs client_ca, the CA that signs client certificates")
 	case t.Passthrough && !atSite:
-		return errors.New("passthrough needs [split] and a server behind a peer: remove it, or set it in an [[upstream]] table")
+		return errors.New(
+			"passthrough needs [split] and a server behind a peer: remove it, or set it in an [[upstream]] table")
 	case t.Passthrough && len(t.ALPN) == 0:
 		return errors.New("passthrough needs alpn, the protocols whose TLS is terminated")
 	case t.ClientCA == "" && t.CRL != "":
@@ -148,7 +160,9 @@ func (c *Config) checkTerminationRoute(servers []netip.AddrPort) error {
 	}
 	for _, s := range servers {
 		if c.Split == nil && c.behindPeer(s.Addr()) {
-			return fmt.Errorf("server %v is not covered by [terminate]: add it to prefixes, or add [split] to terminate TLS for a server behind a peer", s)
+			return fmt.Errorf(
+				"server %v is not covered by [terminate]: add it to prefixes, or add [split] to terminate TLS for a server behind a peer",
+				s)
 		}
 		if c.Terminate == nil || !c.Terminate.Prefixes.contains(s.Addr()) {
 			return fmt.Errorf("server %v is not covered by [terminate]: add it to prefixes, or use [tun]", s)
@@ -214,7 +228,12 @@ func InspectTLSServer(t *TLS) (until time.Time, err error) {
 func (t *TLS) keyOfFileIn(err error) string {
 	key := "certificate"
 	longest := 0
-	for _, f := range [][2]string{{"certificate", t.Certificate}, {"private_key", t.PrivateKey}, {"client_ca", t.ClientCA}, {"crl", t.CRL}} {
+	for _, f := range [][2]string{
+		{"certificate", t.Certificate},
+		{"private_key", t.PrivateKey},
+		{"client_ca", t.ClientCA},
+		{"crl", t.CRL},
+	} {
 		if len(f[1]) > longest && strings.Contains(err.Error(), f[1]) {
 			key = f[0]
 			longest = len(f[1])

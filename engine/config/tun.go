@@ -62,24 +62,30 @@ func (c *Config) checkTUN() error {
 		return nil
 	case len(c.Forward) > 0 || c.Terminate != nil:
 		return errors.New("[tun] cannot be combined with [[forward]] or [terminate]: remove it or those tables")
-	case len(t.Name) > maxInterfaceName || t.Name == "." || t.Name == ".." || strings.ContainsAny(t.Name, "/%: \t\n\x00"):
+	case len(t.Name) > maxInterfaceName || t.Name == "." ||
+		t.Name == ".." || strings.ContainsAny(t.Name, "/%: \t\n\x00"):
 		return fmt.Errorf("[tun]: name = %q: expected at most %d letters and digits", t.Name, maxInterfaceName)
 	case checkAddresses(t.Address) != nil:
 		return fmt.Errorf("[tun]: %w", checkAddresses(t.Address))
-	case t.MTU >= minMTU && t.MTU < minMTU6 && slices.ContainsFunc(t.Address, func(p Prefix) bool { return p.Addr().Is6() }):
+	case t.MTU >= minMTU && t.MTU < minMTU6 &&
+		slices.ContainsFunc(t.Address, func(p Prefix) bool { return p.Addr().Is6() }):
 		return fmt.Errorf("[tun]: mtu = %d: expected %d or more with an IPv6 address", t.MTU, minMTU6)
 	case len(t.Address) == 0:
 		return errors.New("[tun]: address is missing, for example 10.99.0.1/24")
 	case t.MTU != 0 && (t.MTU < minMTU || t.MTU > maxMTU):
 		return fmt.Errorf("[tun]: mtu = %d is not between %d and %d", t.MTU, minMTU, maxMTU)
 	case t.Fallback != "" && t.Fallback != fallbackRefuse && t.Fallback != fallbackRoute && t.Fallback != fallbackPlain:
-		return fmt.Errorf("[tun]: fallback = %q: expected %s, %s or %s", t.Fallback, fallbackRefuse, fallbackRoute, fallbackPlain)
+		return fmt.Errorf("[tun]: fallback = %q: expected %s, %s or %s",
+			t.Fallback, fallbackRefuse, fallbackRoute, fallbackPlain)
 	case t.Routes != "" && t.Routes != routesAlways && t.Routes != routesConnected:
 		return fmt.Errorf("[tun]: routes = %q: expected %s or %s", t.Routes, routesAlways, routesConnected)
 	case t.Routes == routesAlways && t.Plain():
-		return fmt.Errorf("[tun]: routes = %q contradicts fallback = %q, which withdraws routes: remove one of them", t.Routes, t.Fallback)
+		return fmt.Errorf("[tun]: routes = %q contradicts fallback = %q, which withdraws routes: remove one of them",
+			t.Routes, t.Fallback)
 	case t.ConnectedRoutes() && !Refuses(t):
-		return fmt.Errorf("[tun]: routes = %q with fallback = %q would send the packets of absent peers unencrypted: remove fallback", t.Routes, t.Fallback)
+		return fmt.Errorf(
+			"[tun]: routes = %q with fallback = %q would send the packets of absent peers unencrypted: remove fallback",
+			t.Routes, t.Fallback)
 	case t.Metric < 0 || t.Metric > maxMetric:
 		return fmt.Errorf("[tun]: metric = %d is not between 0 and %d", t.Metric, maxMetric)
 	}
@@ -89,7 +95,8 @@ func (c *Config) checkTUN() error {
 // checkAddresses validates the gateway's own addresses.
 func checkAddresses(all Prefixes) error {
 	for i, p := range all {
-		if a := p.Addr(); a.IsUnspecified() || a.IsLoopback() || a.IsMulticast() || a.Is4In6() || slices.Contains(all[:i], p) {
+		if a := p.Addr(); a.IsUnspecified() || a.IsLoopback() ||
+			a.IsMulticast() || a.Is4In6() || slices.Contains(all[:i], p) {
 			return fmt.Errorf("address %v: expected a unicast host address that is listed once, for example 10.99.0.1/24", a)
 		}
 	}

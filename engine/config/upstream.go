@@ -60,7 +60,9 @@ func (c *Config) checkUpstreams() error {
 		servers, _ := parseServers(t.Servers) // This was validated earlier.
 		for _, s := range servers {
 			if t.Certificate != "" && t.To == "" && !relayed[s] {
-				return fmt.Errorf("[[tls]] %d: to is missing: set it to the HOST:PORT of the unencrypted backend, or list %v in an [[upstream]] table", i+1, s)
+				return fmt.Errorf(
+					"[[tls]] %d: to is missing: set it to the HOST:PORT of the unencrypted backend, or list %v in an [[upstream]] table",
+					i+1, s)
 			}
 		}
 	}
@@ -79,11 +81,13 @@ func (c *Config) checkUpstream(u *Upstream, relayed map[netip.AddrPort]bool) err
 		case t != nil && u.Passthrough:
 			return fmt.Errorf("server %v is also in a [[tls]] table, but passthrough leaves its TLS encrypted: remove one of the two", s)
 		case t != nil && t.Certificate == "":
-			return fmt.Errorf("server %v is also in a [[tls]] table without certificate, so it would be encrypted twice: terminate TLS there, or remove it", s)
+			return fmt.Errorf("server %v is also in a [[tls]] table without certificate, "+
+				"so it would be encrypted twice: terminate TLS there, or remove it", s)
 		case t != nil && t.To != "":
 			return fmt.Errorf("server %v already has a backend: remove to from its [[tls]] table", s)
 		case u.Identities != "" && (t == nil || t.ClientCA == "" || TLSCredentials(t).Optional):
-			return fmt.Errorf("identities needs verified devices: list %v in a [[tls]] table that has client_ca and requires certificates", s)
+			return fmt.Errorf("identities needs verified devices: list %v in a [[tls]] table that has client_ca and requires certificates",
+				s)
 		}
 		relayed[s] = true
 	}
@@ -99,12 +103,14 @@ func (u *Upstream) check() error {
 		return errors.New("to is missing: set it to the HOST:PORT of the broker")
 	case !isServerAddress(u.To):
 		return fmt.Errorf("to = %q: expected HOST:PORT without a scheme, for example broker.example.com:8883", u.To)
-	case u.Plaintext && (u.Passthrough || len(u.ALPN) > 0 || cmp.Or(u.ServerName, u.CA, u.Certificate, u.PrivateKey, u.Identities) != ""):
+	case u.Plaintext && (u.Passthrough || len(u.ALPN) > 0 ||
+		cmp.Or(u.ServerName, u.CA, u.Certificate, u.PrivateKey, u.Identities) != ""):
 		return errors.New("plaintext turns TLS off: remove it, or keep only server and to")
 	case notIP != nil && strings.ContainsAny(u.ServerName, ":/ "):
 		return fmt.Errorf("server_name = %q: expected a host name without a port", u.ServerName)
 	case u.Identities != "" && u.Certificate != "":
-		return errors.New("identities cannot be combined with certificate: use one certificate for each device, or one for all")
+		return errors.New(
+			"identities cannot be combined with certificate: use one certificate for each device, or one for all")
 	case u.Certificate != "" && u.PrivateKey == "":
 		return errors.New("private_key is missing: set it to the path of the certificate's key")
 	case u.Certificate == "" && u.PrivateKey != "":
@@ -152,7 +158,8 @@ func (c *Config) checkIdentities(path string) error {
 	}
 	for _, file := range own {
 		if parent, err := os.Stat(filepath.Dir(file)); file != "" && err == nil && os.SameFile(dir, parent) {
-			return fmt.Errorf("identities: %s also holds %s: use a directory that holds only the devices' files", path, filepath.Base(file))
+			return fmt.Errorf("identities: %s also holds %s: use a directory that holds only the devices' files",
+				path, filepath.Base(file))
 		}
 	}
 	return nil

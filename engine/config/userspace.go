@@ -61,7 +61,9 @@ func (c *Config) checkUserspace() error {
 		case p != p.Masked():
 			return fmt.Errorf("[terminate]: prefixes: %v has host bits set: did you mean %v?", p, p.Masked())
 		case a.IsLoopback() || a.IsMulticast() || a.Is4In6():
-			return fmt.Errorf("[terminate]: prefixes: %v: expected the addresses that clients connect to, like 10.2.0.0/24; use map to redirect them", p)
+			return fmt.Errorf(
+				"[terminate]: prefixes: %v: expected the addresses that clients connect to, like 10.2.0.0/24; use map to redirect them",
+				p)
 		case slices.ContainsFunc(prefixes[:i], p.Overlaps):
 			return fmt.Errorf("[terminate]: prefixes: %v overlaps another: remove the smaller one", p)
 		}
@@ -84,7 +86,8 @@ func (c *Config) checkForward(i int) error {
 	switch _, isVsock, err := VsockFrom(f); {
 	case err != nil:
 		return fmt.Errorf("from = %w", err)
-	case at != "" && !strings.HasSuffix(at, ":0") && slices.ContainsFunc(c.Forward[:i], func(o Forward) bool { return o.From == f.From }):
+	case at != "" && !strings.HasSuffix(at, ":0") &&
+		slices.ContainsFunc(c.Forward[:i], func(o Forward) bool { return o.From == f.From }):
 		return fmt.Errorf("from = %q appears twice: give each listener its own address", f.From)
 	case isVsock, kind == "unix" && at != "":
 		return nil
@@ -112,7 +115,8 @@ func TerminateTargets(t *Terminate) (map[netip.AddrPort]netip.AddrPort, map[neti
 				return nil, nil, fmt.Errorf("[terminate]: map: %q = %w", from, err)
 			}
 			if a := sockets[f]; a.Guest == "" && a.CID == 0 && a.Path == "" {
-				return nil, nil, fmt.Errorf("[terminate]: map: %q = %q: expected a guest, as in vsock:GUEST:PORT", from, to)
+				return nil, nil, fmt.Errorf("[terminate]: map: %q = %q: expected a guest, as in vsock:GUEST:PORT",
+					from, to)
 			}
 			continue
 		}

@@ -69,14 +69,17 @@ func (c *Config) checkGuestNetworks() error {
 		for _, a := range c.TUN.Address {
 			for _, n := range GuestNetworks(v) {
 				if n.Overlaps(a.Masked()) {
-					return fmt.Errorf("[vm]: the guest network %v overlaps the [tun] address %v: give the guests a separate subnet", n, a.Prefix)
+					return fmt.Errorf(
+						"[vm]: the guest network %v overlaps the [tun] address %v: give the guests a separate subnet",
+						n, a.Prefix)
 				}
 			}
 		}
 	}
 	for _, a := range c.Address {
 		if IsGuestAddr(v, a.Addr()) {
-			return fmt.Errorf("address %v is inside the guest network of [vm]: [[forward]] needs an address outside it", a.Addr())
+			return fmt.Errorf("address %v is inside the guest network of [vm]: [[forward]] needs an address outside it",
+				a.Addr())
 		}
 	}
 	if c.Terminate != nil {
@@ -106,9 +109,13 @@ func (v *VM) check() error {
 		case a.Addr().Is4In6() || !a.Addr().IsGlobalUnicast():
 			return fmt.Errorf("address %v: expected a unicast host address, for example 10.1.0.1/24", a.Prefix)
 		case a.Bits() > bits:
-			return fmt.Errorf("address %v leaves no room for guests: add the prefix length of their network, for example 10.1.0.1/24 or fd01::1/64", a.Prefix)
+			return fmt.Errorf(
+				"address %v leaves no room for guests: add the prefix length of their network, for example 10.1.0.1/24 or fd01::1/64",
+				a.Prefix)
 		case isReserved(a.Prefix, a.Addr()):
-			return fmt.Errorf("address %v is a network or broadcast address: the gateway needs a host address, for example %v", a.Prefix, a.Masked().Addr().Next())
+			return fmt.Errorf(
+				"address %v is a network or broadcast address: the gateway needs a host address, for example %v",
+				a.Prefix, a.Masked().Addr().Next())
 		case seen[family]:
 			return fmt.Errorf("address %v: at most one IPv4 and one IPv6 address are allowed", a.Prefix)
 		}

@@ -19,7 +19,8 @@ type VMPort struct {
 	MAC     string   `toml:"mac" json:"mac,omitempty"`                  // MAC is learned if empty.
 	Address Prefixes `toml:"address" json:"address,omitempty,omitzero"` // Address is leased if empty.
 	CID     uint32   `toml:"cid" json:"cid,omitempty"`                  // CID is the guest's vsock context ID.
-	User    string   `toml:"user" json:"user,omitempty"`                // User runs the hypervisor, and may connect to the socket.
+	// User runs the hypervisor, and may connect to the socket.
+	User string `toml:"user" json:"user,omitempty"`
 }
 
 // These are the kinds of port.
@@ -76,7 +77,8 @@ func (p *VMPort) HardwareAddr() net.HardwareAddr {
 
 // Same reports whether two ports have the same configuration.
 func (p *VMPort) Same(q *VMPort) bool {
-	return p.Name == q.Name && p.At == q.At && p.Dial == q.Dial && p.MAC == q.MAC && p.CID == q.CID && p.User == q.User && slices.Equal(p.Address, q.Address)
+	return p.Name == q.Name && p.At == q.At && p.Dial == q.Dial && p.MAC == q.MAC &&
+		p.CID == q.CID && p.User == q.User && slices.Equal(p.Address, q.Address)
 }
 
 // resolve resolves a relative socket path against dir.
@@ -94,17 +96,22 @@ func (p *VMPort) check() error {
 	path := p.Path()
 	switch {
 	case p.At == "":
-		return errors.New(`at is missing: set it to KIND:PATH of the socket, for example "vhost-user:/run/sheaf/meter-1.sock"`)
+		return errors.New(
+			`at is missing: set it to KIND:PATH of the socket, for example "vhost-user:/run/sheaf/meter-1.sock"`)
 	case kind == "":
 		return fmt.Errorf("at = %q: expected KIND:PATH, where KIND is one of %s", p.At, strings.Join(PortKinds, ", "))
 	case path == "":
-		return fmt.Errorf(`at = %q: the path of the socket is missing, for example "%s:/run/sheaf/meter-1.sock"`, p.At, kind)
+		return fmt.Errorf(`at = %q: the path of the socket is missing, for example "%s:/run/sheaf/meter-1.sock"`,
+			p.At, kind)
 	case len(path) > MaxSocketPath:
-		return fmt.Errorf("at = %q: the path has %d bytes, but a socket path is limited to %d: choose a shorter one", p.At, len(path), MaxSocketPath)
+		return fmt.Errorf("at = %q: the path has %d bytes, but a socket path is limited to %d: choose a shorter one",
+			p.At, len(path), MaxSocketPath)
 	case p.Dial && (kind == KindDgram || kind == KindPasst):
-		return fmt.Errorf("dial applies only to %s, %s and %s: for %s the gateway creates the socket; remove it", KindVhostUser, KindStream, KindVsock, kind)
+		return fmt.Errorf("dial applies only to %s, %s and %s: for %s the gateway creates the socket; remove it",
+			KindVhostUser, KindStream, KindVsock, kind)
 	case p.Dial && p.User != "":
-		return errors.New("user applies only to a socket that the gateway creates, and with dial the hypervisor creates it: remove one of the two")
+		return errors.New(
+			"user applies only to a socket that the gateway creates, and with dial the hypervisor creates it: remove one of the two")
 	case len(p.User) > maxUserName || strings.ContainsAny(p.User, ": \t\n"):
 		return fmt.Errorf("user = %q: expected the name or number of one user, for example libvirt-qemu", p.User)
 	}
@@ -113,13 +120,15 @@ func (p *VMPort) check() error {
 		case p.MAC != "":
 			return fmt.Errorf("mac is for a NIC, and %s has none: remove it", KindVsock)
 		case p.CID < minCID || p.CID > maxCID:
-			return fmt.Errorf("cid = %d: a %s port needs the guest's CID, from %d to %d", p.CID, KindVsock, minCID, uint32(maxCID))
+			return fmt.Errorf("cid = %d: a %s port needs the guest's CID, from %d to %d",
+				p.CID, KindVsock, minCID, uint32(maxCID))
 		}
 	} else if p.CID != 0 {
 		return fmt.Errorf("cid is for %s, and this is %s: remove it", KindVsock, kind)
 	}
 	if p.MAC != "" {
-		if mac, err := net.ParseMAC(p.MAC); err != nil || len(mac) != 6 || mac[0]&1 != 0 || bytes.Equal(mac, make([]byte, 6)) {
+		if mac, err := net.ParseMAC(p.MAC); err != nil || len(mac) != 6 ||
+			mac[0]&1 != 0 || bytes.Equal(mac, make([]byte, 6)) {
 			return fmt.Errorf("mac = %q: expected a unicast MAC address, for example 52:54:00:12:34:01", p.MAC)
 		}
 	}
@@ -131,7 +140,8 @@ func (p *VMPort) check() error {
 		}
 		switch {
 		case a.Bits() != a.Addr().BitLen():
-			return fmt.Errorf("address %v: expected an address without a prefix length, for example %v", a.Prefix, a.Addr())
+			return fmt.Errorf("address %v: expected an address without a prefix length, for example %v",
+				a.Prefix, a.Addr())
 		case seen[family]:
 			return fmt.Errorf("address %v: at most one IPv4 and one IPv6 address are allowed", a.Addr())
 		}

@@ -129,7 +129,9 @@ func (c *Client) ConfigFor(device Device) (*tls.Config, error) {
 	}
 	if files.pair != nil {
 		// With Certificates, crypto/tls would silently send none unless the server lists its issuer.
-		cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return files.pair, nil }
+		cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			return files.pair, nil
+		}
 	}
 	return cfg, nil
 }
@@ -144,7 +146,8 @@ func loadPair(certificatePath, keyPath string) (*tls.Certificate, error) {
 		return nil, fmt.Errorf("private_key: %w", err)
 	}
 	defer clear(key)
-	pair, err := certfile.ParsePair(certfile.File{Path: certificatePath, Content: certificate}, certfile.File{Path: keyPath, Content: key})
+	pair, err := certfile.ParsePair(certfile.File{Path: certificatePath, Content: certificate},
+		certfile.File{Path: keyPath, Content: key})
 	if err != nil {
 		return nil, err
 	}

@@ -174,7 +174,8 @@ func (c *Credentials) load() error {
 			return err
 		}
 	}
-	pair, err := certfile.ParsePair(certfile.File{Path: c.cfg.Certificate, Content: content[fileCertificate]}, certfile.File{Path: c.cfg.PrivateKey, Content: content[fileKey]})
+	pair, err := certfile.ParsePair(certfile.File{Path: c.cfg.Certificate, Content: content[fileCertificate]},
+		certfile.File{Path: c.cfg.PrivateKey, Content: content[fileKey]})
 	if err != nil {
 		return err
 	}
@@ -187,8 +188,12 @@ func (c *Credentials) load() error {
 		// Send each message from the backend as one record. Small initial records
 		// would cost 22 bytes each, and help only browsers.
 		DynamicRecordSizingDisabled: true,
-		WrapSession:                 func(_ tls.ConnectionState, s *tls.SessionState) ([]byte, error) { return c.sessions.add("", s) },
-		UnwrapSession:               func(id []byte, _ tls.ConnectionState) (*tls.SessionState, error) { return c.sessions.get(id) },
+		WrapSession: func(_ tls.ConnectionState, s *tls.SessionState) ([]byte, error) {
+			return c.sessions.add("", s)
+		},
+		UnwrapSession: func(id []byte, _ tls.ConnectionState) (*tls.SessionState, error) {
+			return c.sessions.get(id)
+		},
 	}}
 	if c.cfg.ClientCA != "" {
 		if err := c.configureClientAuth(snap, content[fileClientCA], content[fileCRL]); err != nil {
@@ -210,7 +215,9 @@ func (c *Credentials) configFor(base *tls.Config, client net.Addr) *tls.Config {
 	tcp, _ := client.(*net.TCPAddr) // A nil address converts to the zero AddrPort.
 	owner := c.cfg.Owner(tcp.AddrPort().Addr().Unmap())
 	cfg := base.Clone()
-	cfg.WrapSession = func(_ tls.ConnectionState, s *tls.SessionState) ([]byte, error) { return c.sessions.add(owner, s) }
+	cfg.WrapSession = func(_ tls.ConnectionState, s *tls.SessionState) ([]byte, error) {
+		return c.sessions.add(owner, s)
+	}
 	return cfg
 }
 

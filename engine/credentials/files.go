@@ -31,7 +31,12 @@ var ErrPermissions = errors.New("other users can read the private key")
 
 // paths returns the path of each file, or "" if it is not configured.
 func (c *Credentials) paths() [numFiles]string {
-	return [...]string{fileCertificate: c.cfg.Certificate, fileKey: c.cfg.PrivateKey, fileClientCA: c.cfg.ClientCA, fileCRL: c.cfg.CRL}
+	return [...]string{
+		fileCertificate: c.cfg.Certificate,
+		fileKey:         c.cfg.PrivateKey,
+		fileClientCA:    c.cfg.ClientCA,
+		fileCRL:         c.cfg.CRL,
+	}
 }
 
 // A fileVersion holds the metadata that shows whether a file has changed. The

@@ -74,7 +74,13 @@ func parseLists(b []byte, authorities []*x509.Certificate) (lists, error) {
 		if err != nil {
 			return nil, err
 		}
-		l := &list{issuer: crl.Issuer.String(), scope: covered, from: crl.ThisUpdate, until: crl.NextUpdate, serials: make(map[string]bool)}
+		l := &list{
+			issuer:  crl.Issuer.String(),
+			scope:   covered,
+			from:    crl.ThisUpdate,
+			until:   crl.NextUpdate,
+			serials: make(map[string]bool),
+		}
 		for _, e := range crl.RevokedCertificateEntries {
 			l.serials[string(e.SerialNumber.Bytes())] = true
 		}
@@ -155,7 +161,9 @@ func (l lists) check(chain []*x509.Certificate, now time.Time) error {
 		switch {
 		case i > 0 || covered:
 		case current:
-			return fmt.Errorf("%w: the Issuing Distribution Point of its list excludes this certificate, which names the lists %q", ErrNoList, c.CRLDistributionPoints)
+			return fmt.Errorf(
+				"%w: the Issuing Distribution Point of its list excludes this certificate, which names the lists %q",
+				ErrNoList, c.CRLDistributionPoints)
 		default:
 			return ErrNoList
 		}

@@ -45,14 +45,17 @@ func parseScope(crl *x509.RevocationList) (s scope, err error) {
 		}
 	}
 	if s.OnlyReasons.Bytes != nil || s.Indirect || s.OnlyAttributes || s.Name.Relative.FullBytes != nil {
-		return s, errors.New("is indirect, has a relative name, or covers only some reasons or attribute certificates: use the issuer's complete list")
+		return s, errors.New(
+			"is indirect, has a relative name, or covers only some reasons or attribute certificates: use the issuer's complete list")
 	}
 	return s, nil
 }
 
 // equal reports whether two lists cover the same certificates, so that the newer replaces the older.
 func (s scope) equal(other scope) bool {
-	return s.OnlyUsers == other.OnlyUsers && s.OnlyCAs == other.OnlyCAs && slices.EqualFunc(s.Name.Full, other.Name.Full, sameName)
+	return s.OnlyUsers == other.OnlyUsers &&
+		s.OnlyCAs == other.OnlyCAs &&
+		slices.EqualFunc(s.Name.Full, other.Name.Full, sameName)
 }
 
 func sameName(a, b asn1.RawValue) bool { return bytes.Equal(a.FullBytes, b.FullBytes) }

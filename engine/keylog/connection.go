@@ -47,7 +47,8 @@ func (c *connection) has(l label) bool { return c.secrets[l].n > 0 }
 
 // complete reports whether every secret of the handshake has been logged.
 func (c *connection) complete() bool {
-	return c.has(master) || (c.has(clientHandshake) && c.has(serverHandshake) && c.has(clientTraffic) && c.has(serverTraffic))
+	return c.has(master) ||
+		(c.has(clientHandshake) && c.has(serverHandshake) && c.has(clientTraffic) && c.has(serverTraffic))
 }
 
 // bind makes flow the owner if there is none, and reports whether it is the owner.

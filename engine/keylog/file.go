@@ -174,7 +174,9 @@ func (t *file) erase() {
 	begin := t.punched - t.punched%int64(t.stat.Blksize)
 	err := unix.Fallocate(int(t.f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, begin, end-begin)
 	if err != nil {
-		t.eraseErr = fmt.Errorf("%s is not emptied: %w; empty = true needs a file system that can punch holes: tmpfs, ext4, XFS or Btrfs", t.f.Name(), err)
+		t.eraseErr = fmt.Errorf(
+			"%s is not emptied: %w; empty = true needs a file system that can punch holes: tmpfs, ext4, XFS or Btrfs",
+			t.f.Name(), err)
 		return
 	}
 	t.punched = end

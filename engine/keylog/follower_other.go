@@ -16,7 +16,10 @@ func newFollower(_ *Store, c FileConfig) *Follower {
 
 // Inspect reports that key logs cannot be followed on this system.
 func Inspect(c FileConfig) FileStatus {
-	return FileStatus{Path: c.Path, Fault: fmt.Errorf("%w: following %s requires Linux; use TLS termination instead", ErrRefused, c.Path)}
+	return FileStatus{
+		Path:  c.Path,
+		Fault: fmt.Errorf("%w: following %s requires Linux; use TLS termination instead", ErrRefused, c.Path),
+	}
 }
 
 // Look does nothing.

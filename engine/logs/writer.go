@@ -29,7 +29,12 @@ type Writer struct {
 // NewWriter starts a Writer, which must be closed. The format applies to its
 // own warning about dropped lines.
 func NewWriter(to io.Writer, format Format) *Writer {
-	w := &Writer{format: format, waiting: make(chan []byte, maxWaiting), closing: make(chan struct{}), done: make(chan struct{})}
+	w := &Writer{
+		format:  format,
+		waiting: make(chan []byte, maxWaiting),
+		closing: make(chan struct{}),
+		done:    make(chan struct{}),
+	}
 	go func() {
 		defer close(w.done)
 		for {

@@ -88,7 +88,8 @@ func Serve(token string, status http.Handler) http.Handler {
 		h.Set("X-Content-Type-Options", "nosniff")
 		h.Set("Cache-Control", "no-store")
 		if token == "" && !Loopback((&url.URL{Host: r.Host}).Hostname()) {
-			http.Error(w, "open this page as localhost or 127.0.0.1; any other name needs http_token_file", http.StatusForbidden)
+			http.Error(w,
+				"open this page as localhost or 127.0.0.1; any other name needs http_token_file", http.StatusForbidden)
 			return
 		}
 		mux.ServeHTTP(w, r)

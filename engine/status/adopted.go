@@ -8,7 +8,8 @@ type AdoptedServer struct {
 	Sites  int    `json:"sites"`  // Sites counts the sites that have the entry.
 	// Addresses lists the addresses that those sites get.
 	Addresses []netip.AddrPort `json:"addresses"`
-	// OnHost lists the host's own addresses that get packets from the devices' addresses. Its firewall must accept them.
+	// OnHost lists the host's own addresses that get packets from the devices' addresses.
+	// Its firewall must accept them.
 	OnHost []netip.AddrPort `json:"on_host,omitempty"`
 	// Connections counts the connections that the hub has relayed.
 	Connections uint64 `json:"connections"`

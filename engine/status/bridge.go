@@ -47,7 +47,8 @@ type BridgeRefusal struct {
 	Code uint8 `json:"code"`
 	// Topic is the start of the message's topic, or of the subscription's filter.
 	Topic string `json:"topic"`
-	// IsCommand is true if the site's broker has refused a message, and false if the central broker has refused something.
+	// IsCommand is true if the site's broker has refused a message, and false if the central
+	// broker has refused something.
 	IsCommand      bool `json:"command,omitempty"`
 	IsSubscription bool `json:"subscription,omitempty"`
 }
@@ -57,10 +58,12 @@ type BridgeCondition string
 
 // These are the conditions of a bridge.
 const (
-	BridgeStalled      BridgeCondition = "stalled"      // It is connected, but does not send what the site's broker has accepted.
+	// It is connected, but does not send what the site's broker has accepted.
+	BridgeStalled      BridgeCondition = "stalled"
 	BridgeDisconnected BridgeCondition = "disconnected" // It is not connected, although the tunnel is up.
 	BridgeSilent       BridgeCondition = "silent"       // The site's broker does not connect to the gateway.
 	BridgeDropping     BridgeCondition = "dropping"     // A message was dropped for its size, and that is [Recent].
 	BridgeBehind       BridgeCondition = "behind"       // It sends, but its oldest message has waited too long.
-	BridgeRefused      BridgeCondition = "refused"      // A broker refuses a subscription or QoS 1, or has ended the connection at a message.
+	// A broker refuses a subscription or QoS 1, or has ended the connection at a message.
+	BridgeRefused BridgeCondition = "refused"
 )

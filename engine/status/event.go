@@ -61,7 +61,9 @@ func ranked(events []Event) []bool {
 	}
 	is := make([]bool, len(events))
 	for _, weight := range weights {
-		slices.SortFunc(named, func(i, j int) int { return cmp.Or(cmp.Compare(weight(&events[j]), weight(&events[i])), i-j) })
+		slices.SortFunc(named, func(i, j int) int {
+			return cmp.Or(cmp.Compare(weight(&events[j]), weight(&events[i])), i-j)
+		})
 		for _, i := range named[:min(len(named), MaxEvents)] {
 			is[i] = true
 		}
@@ -73,7 +75,11 @@ func ranked(events []Event) []bool {
 // per message kind. It reorders its argument.
 func TopEvents(events []Event) []Event {
 	slices.SortFunc(events, func(a, b Event) int {
-		return cmp.Or(cmp.Compare(b.BytesIn, a.BytesIn), cmp.Compare(a.Event, b.Event), cmp.Compare(a.Message, b.Message))
+		return cmp.Or(
+			cmp.Compare(b.BytesIn, a.BytesIn),
+			cmp.Compare(a.Event, b.Event),
+			cmp.Compare(a.Message, b.Message),
+		)
 	})
 	var out []Event
 	rest := make(map[MessageKind]int) // The values index out.

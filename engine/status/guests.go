@@ -61,7 +61,12 @@ func (s *Guests) Names() map[netip.Addr]string {
 // Losses returns the counts of dropped frames, packets and vsock streams by metric label.
 func (p *Port) Losses() map[string]uint64 {
 	if v := p.Vsock; v != nil {
-		return map[string]uint64{"invalid": p.Link.Invalid, "refused": v.Refused, "violation": v.Violations, "overdue": v.Overdue}
+		return map[string]uint64{
+			"invalid":   p.Link.Invalid,
+			"refused":   v.Refused,
+			"violation": v.Violations,
+			"overdue":   v.Overdue,
+		}
 	}
 	c := &p.Counters
 	return map[string]uint64{

@@ -183,7 +183,9 @@ type LinkBytes struct {
 // All yields the counts by metric label.
 func (b LinkBytes) All(yield func(kind string, bytes uint64) bool) {
 	_ = yield("frames", b.Frames) && yield("headers", b.Headers) && yield("handshakes", b.Handshakes) &&
-		yield("keepalives", b.Keepalives) && yield("acknowledgements", b.Acknowledgements) && yield("retransmissions", b.Retransmissions)
+		yield("keepalives", b.Keepalives) &&
+		yield("acknowledgements", b.Acknowledgements) &&
+		yield("retransmissions", b.Retransmissions)
 }
 
 // Datagrams counts the frames that were sent to a peer as thin datagrams.

@@ -30,7 +30,9 @@ var PeerHealths = []string{
 }
 
 // PeerSortKeys lists the values of [PeerQuery.Sort].
-var PeerSortKeys = []string{"name", "state", "seen", "version", "bytes", "savings", "month", "saved", "cost", "forecast", "budget"}
+var PeerSortKeys = []string{
+	"name", "state", "seen", "version", "bytes", "savings", "month", "saved", "cost", "forecast", "budget",
+}
 
 // orders holds a comparison for each of PeerSortKeys that billOrders lacks.
 var orders = map[string]func(a, b *PeerSummary) int{
@@ -139,9 +141,15 @@ func (q *PeerQuery) Check() error {
 // Values returns the query as URL parameters.
 func (q *PeerQuery) Values() url.Values {
 	return url.Values{
-		"search": {q.Search}, "state": {q.State}, "sort": {q.Sort}, "reverse": {strconv.FormatBool(q.Reverse)},
-		"offset": {strconv.Itoa(q.Offset)}, "limit": {strconv.Itoa(q.Limit)},
-		"over_budget": {strconv.FormatBool(q.OverBudget)}, "previous": {strconv.FormatBool(q.Previous)}, "removed": {strconv.FormatBool(q.Removed)},
+		"search":      {q.Search},
+		"state":       {q.State},
+		"sort":        {q.Sort},
+		"reverse":     {strconv.FormatBool(q.Reverse)},
+		"offset":      {strconv.Itoa(q.Offset)},
+		"limit":       {strconv.Itoa(q.Limit)},
+		"over_budget": {strconv.FormatBool(q.OverBudget)},
+		"previous":    {strconv.FormatBool(q.Previous)},
+		"removed":     {strconv.FormatBool(q.Removed)},
 	}
 }
 
@@ -150,7 +158,12 @@ func ParsePeerQuery(v url.Values) (q PeerQuery, err error) {
 	q.Search = v.Get("search")
 	q.State = usertext.Keyword(v.Get("state"))
 	q.Sort = usertext.Keyword(v.Get("sort"))
-	for name, flag := range map[string]*bool{"reverse": &q.Reverse, "over_budget": &q.OverBudget, "previous": &q.Previous, "removed": &q.Removed} {
+	for name, flag := range map[string]*bool{
+		"reverse":     &q.Reverse,
+		"over_budget": &q.OverBudget,
+		"previous":    &q.Previous,
+		"removed":     &q.Removed,
+	} {
 		if *flag, err = strconv.ParseBool(cmp.Or(v.Get(name), "false")); err != nil {
 			return q, fmt.Errorf("%s %q: expected true or false", name, v.Get(name))
 		}

@@ -18,7 +18,8 @@ type Steering struct {
 	Why string `json:"why,omitempty"`
 	// Problem is true if the reason is something other than an outage, and needs the operator's attention.
 	Problem bool `json:"problem,omitempty"`
-	// Return is when the connections, or those of a subnet that From lacks, will return to the tunnel if it stays up, or zero.
+	// Return is when the connections, or those of a subnet that From lacks, will return to the
+	// tunnel if it stays up, or zero.
 	Return time.Time `json:"return,omitzero"`
 	// Direct counts the devices that are on the direct path, and DirectWhy is the latest reason.
 	Direct    int    `json:"direct,omitempty"`

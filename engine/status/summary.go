@@ -35,7 +35,8 @@ type PeerSummary struct {
 	Ways  []WayCount `json:"ways,omitempty"`
 	// PacketMode is as in [Split].
 	PacketMode int `json:"packet_mode_connections,omitempty"`
-	// CrossingTLS says why the TLS of the peer's devices crosses the link, so that split mode cannot batch their messages.
+	// CrossingTLS says why the TLS of the peer's devices crosses the link, so that split
+	// mode cannot batch their messages.
 	CrossingTLS string `json:"crossing_tls,omitempty"`
 	// Warning is the text of the peer's first [Verdict] with [AnswerNo], or else its EndpointFault.
 	Warning string `json:"warning,omitempty"`

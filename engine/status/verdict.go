@@ -31,7 +31,8 @@ const (
 	QuestionReachability Question = "reachability" // Do the clients reach their servers?
 	QuestionSplitMode    Question = "split mode"   // Do the connections work in the configured mode?
 	QuestionSavings      Question = "savings"      // Does the link carry less than it would without sheaf?
-	QuestionBypass       Question = "bypass"       // Do the connections to brokers use the tunnel, and not pass beside it?
+	// Do the connections to brokers use the tunnel, and not pass beside it?
+	QuestionBypass Question = "bypass"
 )
 
 // An Answer is the result of a [Verdict].

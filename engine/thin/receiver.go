@@ -71,7 +71,8 @@ func (e *End) mark(now time.Duration, b []byte) (int, error) {
 	case err != nil:
 		return 0, err
 	case b[0] == recordtype.Skip && v > e.rebuilt-e.position:
-		return 0, fmt.Errorf("%w: the stream skips %d frames, but only %d arrived", wire.ErrFrame, v, e.rebuilt-e.position)
+		return 0, fmt.Errorf("%w: the stream skips %d frames, but only %d arrived",
+			wire.ErrFrame, v, e.rebuilt-e.position)
 	case b[0] == recordtype.Skip:
 		e.position += v
 	case v == 0 || v-1 > e.written:

@@ -21,8 +21,9 @@ var commit string
 
 // A Build describes a program.
 type Build struct {
-	Version  string `json:"version"`        // Version is Number.
-	Commit   string `json:"commit"`         // Commit is 12 hex digits, with "-dirty" if files were modified, or "unknown".
+	Version string `json:"version"` // Version is Number.
+	// Commit is 12 hex digits, with "-dirty" if files were modified, or "unknown".
+	Commit   string `json:"commit"`
 	Go       string `json:"go"`             // Go is the toolchain, such as "go1.26.8".
 	Platform string `json:"platform"`       // Platform is the system and CPU, such as "linux/arm64".
 	Tags     string `json:"tags,omitempty"` // Tags lists the build tags, separated by commas.

@@ -57,7 +57,8 @@ type Limits struct {
 // These limits apply whatever a peer proposes. They bound the state that a lane can hold for a peer,
 // even if that peer's configuration is unknown.
 const (
-	MaxPacket    = 40 + 65535 // MaxPacket is the longest IP packet. IPv6's length field excludes the header (RFC 8200 section 3).
+	// MaxPacket is the longest IP packet. IPv6's length field excludes the header (RFC 8200 section 3).
+	MaxPacket    = 40 + 65535
 	MaxFlows     = 1 << 20
 	MaxTemplates = 1 << 15
 	MaxBodies    = 1 << 28 // This is 256 MiB.
@@ -68,7 +69,15 @@ const (
 // DefaultLimits are enough for a hundred thousand connections and four thousand active topics, with 2 kB
 // of remembered bodies for each topic. They are for lanes without a memory budget. A gateway proposes
 // the limits that fit its budget instead.
-var DefaultLimits = Limits{Flows: 1 << 18, Templates: 1 << 12, Bodies: 8 << 20, Packets: 1 << 13, Bytes: 4 << 20, Model: 4 << 20, History: 4 << 20}
+var DefaultLimits = Limits{
+	Flows:     1 << 18,
+	Templates: 1 << 12,
+	Bodies:    8 << 20,
+	Packets:   1 << 13,
+	Bytes:     4 << 20,
+	Model:     4 << 20,
+	History:   4 << 20,
+}
 
 // magic begins every Hello, and distinguishes a gateway from any other program.
 var magic = []byte("sheaf\x00")

@@ -29,7 +29,8 @@ func (l Limits) checkSizes() error {
 
 func checkSize(name string, size uint32) error {
 	if size != FloorSize(int64(size)) {
-		return fmt.Errorf("%w: %s size is %d, expected 0 or a power of two from %d to %d", ErrHello, name, size, MinSize, MaxSize)
+		return fmt.Errorf("%w: %s size is %d, expected 0 or a power of two from %d to %d",
+			ErrHello, name, size, MinSize, MaxSize)
 	}
 	return nil
 }

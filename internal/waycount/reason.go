@@ -7,8 +7,9 @@ import (
 	"strings"
 )
 
-// These clauses begin a site's reason for the direct path if that reason lies with certain clients. A site sends its hub only
-// the text, and a hub treats a clause that it does not know like any other reason. The clauses must therefore not change.
+// These clauses begin a site's reason for the direct path if that reason lies with certain clients.
+// A site sends its hub only the text, and a hub treats a clause that it does not know like any other reason.
+// The clauses must therefore not change.
 const (
 	ClosesAfterLogin     = "a client closes its connection right after the broker has accepted its login"
 	ClosesAfterHandshake = "a client closes its connection right after the TLS handshake"
@@ -27,7 +28,8 @@ var remedies = map[string]string{
 	ClosesAfterHandshake: "if it is a check of the port, " + ownAddress,
 	LoginRefused: "correct the client's password, or " + ownAddress +
 		"; if it gets in directly, let the broker accept the address that it sees through the tunnel",
-	LoginHidden:     "if it is a health check, or the broker's log shows a wrong password, " + ownAddress + "; see docs/existing-fleet.md for other devices",
+	LoginHidden: "if it is a health check, or the broker's log shows a wrong password, " +
+		ownAddress + "; see docs/existing-fleet.md for other devices",
 	LoginUnfinished: "correct the cause that the broker's log names, or " + ownAddress,
 	HandshakeFails:  "check that the client trusts the broker's certificate, or " + ownAddress,
 	TurnedAway:      "correct the cause that the broker's log names, such as a wrong password or a missing client certificate",

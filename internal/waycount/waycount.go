@@ -9,7 +9,9 @@ import (
 	"sheaf/engine/status"
 )
 
-var waysByCost = []status.Way{status.WayWithoutTLS, status.WayAtSite, status.WayAtHub, status.WayEncrypted, status.WayDirect}
+var waysByCost = []status.Way{
+	status.WayWithoutTLS, status.WayAtSite, status.WayAtHub, status.WayEncrypted, status.WayDirect,
+}
 
 // Phrase returns the words that follow a number of devices.
 func Phrase(w status.Way) string {

@@ -143,7 +143,9 @@ func WriteFile(t testing.TB, path string, b []byte) {
 	}
 }
 
-func sign(t testing.TB, template, parent *x509.Certificate, public crypto.PublicKey, key crypto.Signer) *x509.Certificate {
+func sign(
+	t testing.TB, template, parent *x509.Certificate, public crypto.PublicKey, key crypto.Signer,
+) *x509.Certificate {
 	t.Helper()
 	der, err := x509.CreateCertificate(rand.Reader, template, parent, public, key)
 	if err != nil {

@@ -11,17 +11,19 @@ type Counters struct {
 	Sent     uint64 `json:"sent"`     // forwarded packets that were queued for the guest
 	Dropped  uint64 `json:"dropped"`  // packets and replies for the guest that were dropped because its queue was full
 
-	Spoofed    Spoofed `json:"spoofed"`    // frames with a source address that the guest does not own
-	Malformed  uint64  `json:"malformed"`  // invalid or truncated frames, packets and messages
-	VLAN       uint64  `json:"vlan"`       // frames with a VLAN tag
-	Foreign    uint64  `json:"foreign"`    // frames for a MAC address other than the router's, or with an unknown EtherType
-	Group      uint64  `json:"group"`      // broadcast and multicast that the router does not handle, such as mDNS, MLD and IGMP
-	Local      uint64  `json:"local"`      // packets from or to link-local and other unroutable addresses
-	Isolated   uint64  `json:"isolated"`   // packets to another guest while Config.Between is off
-	TooBig     uint64  `json:"too_big"`    // packets from or to the guest that exceed the MTU
-	Unserved   uint64  `json:"unserved"`   // requests to the router for a service that it lacks or that is at its limit
-	Unresolved uint64  `json:"unresolved"` // packets for the guest that were dropped because its MAC address was unknown
-	Queries    uint64  `json:"queries"`    // DNS queries relayed over UDP
+	Spoofed   Spoofed `json:"spoofed"`   // frames with a source address that the guest does not own
+	Malformed uint64  `json:"malformed"` // invalid or truncated frames, packets and messages
+	VLAN      uint64  `json:"vlan"`      // frames with a VLAN tag
+	// frames for a MAC address other than the router's, or with an unknown EtherType
+	Foreign uint64 `json:"foreign"`
+	// broadcast and multicast that the router does not handle, such as mDNS, MLD and IGMP
+	Group      uint64 `json:"group"`
+	Local      uint64 `json:"local"`      // packets from or to link-local and other unroutable addresses
+	Isolated   uint64 `json:"isolated"`   // packets to another guest while Config.Between is off
+	TooBig     uint64 `json:"too_big"`    // packets from or to the guest that exceed the MTU
+	Unserved   uint64 `json:"unserved"`   // requests to the router for a service that it lacks or that is at its limit
+	Unresolved uint64 `json:"unresolved"` // packets for the guest that were dropped because its MAC address was unknown
+	Queries    uint64 `json:"queries"`    // DNS queries relayed over UDP
 }
 
 // Spoofed counts frames with an address that the guest does not own, by the field that held the address.
@@ -61,12 +63,24 @@ func (s spoof) String() string { return spoofNames[s] }
 
 func (c *counters) read() Counters {
 	return Counters{
-		Received: c.received.Load(), Passed: c.passed.Load(), Answered: c.answered.Load(), Sent: c.sent.Load(), Dropped: c.dropped.Load(),
+		Received: c.received.Load(),
+		Passed:   c.passed.Load(),
+		Answered: c.answered.Load(),
+		Sent:     c.sent.Load(),
+		Dropped:  c.dropped.Load(),
 		Spoofed: Spoofed{
 			MAC: c.spoofed[spoofMAC].Load(), IPv4: c.spoofed[spoofIPv4].Load(), IPv6: c.spoofed[spoofIPv6].Load(),
 			ARP: c.spoofed[spoofARP].Load(), NDP: c.spoofed[spoofNDP].Load(), DHCP: c.spoofed[spoofDHCP].Load(),
 		},
-		Malformed: c.malformed.Load(), VLAN: c.vlan.Load(), Foreign: c.foreign.Load(), Group: c.group.Load(), Local: c.local.Load(),
-		Isolated: c.isolated.Load(), TooBig: c.tooBig.Load(), Unserved: c.unserved.Load(), Unresolved: c.unresolved.Load(), Queries: c.queries.Load(),
+		Malformed:  c.malformed.Load(),
+		VLAN:       c.vlan.Load(),
+		Foreign:    c.foreign.Load(),
+		Group:      c.group.Load(),
+		Local:      c.local.Load(),
+		Isolated:   c.isolated.Load(),
+		TooBig:     c.tooBig.Load(),
+		Unserved:   c.unserved.Load(),
+		Unresolved: c.unresolved.Load(),
+		Queries:    c.queries.Load(),
 	}
 }

@@ -143,7 +143,8 @@ func (p *port) reply(m *dhcpv4.DHCPv4, kind dhcpv4.MessageType, a netip.Addr, op
 		dst = netip.AddrFrom4([4]byte{255, 255, 255, 255})
 		to = broadcast
 	}
-	p.answer(to, etherIPv4, datagram(netip.AddrPortFrom(own, dhcpServer), netip.AddrPortFrom(dst, dhcpClient), answer.ToBytes()))
+	p.answer(to, etherIPv4,
+		datagram(netip.AddrPortFrom(own, dhcpServer), netip.AddrPortFrom(dst, dhcpClient), answer.ToBytes()))
 }
 
 // addr converts an address field of a DHCP message. It returns the zero Addr if the field is absent or 0.0.0.0.

@@ -16,8 +16,9 @@ import (
 // Guests retry over TCP after a truncated DNS response (RFC 7766 section 5). Each port that does so gets its own
 // TCP/IP stack, so that guests do not compete for its connections or memory.
 const (
-	tcpConnections = 8       // the limit per guest on established connections, and also on pending ones
-	tcpBuffer      = 1 << 16 // bytes per connection and direction, enough for the longest message (RFC 1035 section 4.2.2)
+	tcpConnections = 8 // the limit per guest on established connections, and also on pending ones
+	// bytes per connection and direction, enough for the longest message (RFC 1035 section 4.2.2)
+	tcpBuffer = 1 << 16
 )
 
 // overTCP handles a TCP packet to the router's DNS port. The first such packet creates the port's stack, which the

@@ -55,7 +55,8 @@ func groupMAC(a netip.Addr) [6]byte {
 // serialize encodes layers, outermost first, and fills in their lengths and checksums.
 func serialize(all ...gopacket.SerializableLayer) []byte {
 	b := gopacket.NewSerializeBuffer()
-	if err := gopacket.SerializeLayers(b, gopacket.SerializeOptions{FixLengths: true, ComputeChecksums: true}, all...); err != nil {
+	if err := gopacket.SerializeLayers(b,
+		gopacket.SerializeOptions{FixLengths: true, ComputeChecksums: true}, all...); err != nil {
 		panic(err) // Only an invalid address or an oversized packet fails, and this package builds neither.
 	}
 	return b.Bytes()
@@ -80,7 +81,15 @@ const routerTTL = 64
 
 func ipHeader(src, dst netip.Addr, protocol layers.IPProtocol, ttl uint8) gopacket.SerializableLayer {
 	if src.Is4() {
-		return &layers.IPv4{Version: 4, IHL: 5, Flags: layers.IPv4DontFragment, TTL: ttl, Protocol: protocol, SrcIP: src.AsSlice(), DstIP: dst.AsSlice()}
+		return &layers.IPv4{
+			Version:  4,
+			IHL:      5,
+			Flags:    layers.IPv4DontFragment,
+			TTL:      ttl,
+			Protocol: protocol,
+			SrcIP:    src.AsSlice(),
+			DstIP:    dst.AsSlice(),
+		}
 	}
 	return &layers.IPv6{Version: 6, NextHeader: protocol, HopLimit: ttl, SrcIP: src.AsSlice(), DstIP: dst.AsSlice()}
 }

@@ -22,7 +22,8 @@ func (p *port) input(frame []byte) []byte {
 		count.malformed.Add(1)
 		return nil
 	}
-	if id, from := p.identity.Load(), [6]byte(frame[6:]); (id.macState == macPresumed || from != id.mac) && !p.learn(from) {
+	if id, from := p.identity.Load(), [6]byte(frame[6:]); (id.macState == macPresumed || from != id.mac) &&
+		!p.learn(from) {
 		p.refuseMAC(spoofMAC, from)
 		return nil
 	}
@@ -199,7 +200,8 @@ func (p *port) answerIP(packet []byte) {
 // group handles a packet to a broadcast or multicast address. Only DHCP is served here, since the caller has
 // already handled neighbour discovery.
 func (p *port) group(h *ip.Header) {
-	if _, port := h.Ports(); h.Version == 4 && h.Proto == ip.UDP && h.Fragment == ip.Whole && port == dhcpServer && p.router.prefix4.IsValid() {
+	if _, port := h.Ports(); h.Version == 4 && h.Proto == ip.UDP &&
+		h.Fragment == ip.Whole && port == dhcpServer && p.router.prefix4.IsValid() {
 		p.dhcp(h)
 		return
 	}

@@ -81,5 +81,6 @@ func appendEchoReply(dst []byte, h *ip.Header) []byte {
 // Swapping source and destination does not change it, so it also serves for the reply.
 func pseudoHeader(h *ip.Header, n int) uint16 {
 	src, dst := h.Src().As16(), h.Dst().As16()
-	return header.PseudoHeaderChecksum(header.ICMPv6ProtocolNumber, tcpip.AddrFrom16(src), tcpip.AddrFrom16(dst), uint16(n))
+	return header.PseudoHeaderChecksum(header.ICMPv6ProtocolNumber,
+		tcpip.AddrFrom16(src), tcpip.AddrFrom16(dst), uint16(n))
 }

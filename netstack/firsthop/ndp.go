@@ -148,7 +148,8 @@ func (p *port) sendNDP(m ndp.Message, src, dst netip.Addr) {
 	if dst.IsMulticast() {
 		to = groupMAC(dst)
 	}
-	p.answer(to, etherIPv6, serialize(ipHeader(src, dst, layers.IPProtocolICMPv6, hopLimitNDP), gopacket.Payload(message)))
+	p.answer(to, etherIPv6,
+		serialize(ipHeader(src, dst, layers.IPProtocolICMPv6, hopLimitNDP), gopacket.Payload(message)))
 }
 
 // advertiseTo sends a router advertisement (RFC 4861 section 6.2.3) to dst, or to all nodes if dst is unspecified.
@@ -171,7 +172,8 @@ func (p *port) advertiseTo(dst netip.Addr) {
 func (p *port) usesSLAAC() bool {
 	p.router.mu.Lock()
 	defer p.router.mu.Unlock()
-	return p.claims6() || (p.router.prefix6.Bits() == 64 && p.known && p.identity.Load().owns(autoconfigured(p.router.prefix6, p.mac)))
+	return p.claims6() ||
+		(p.router.prefix6.Bits() == 64 && p.known && p.identity.Load().owns(autoconfigured(p.router.prefix6, p.mac)))
 }
 
 // advertised returns the options of a router advertisement.
@@ -180,12 +182,19 @@ func (r *Router) advertised(autonomous bool) []ndp.Option {
 		&ndp.LinkLayerAddress{Direction: ndp.Source, Addr: routerMAC[:]},
 		ndp.NewMTU(uint32(r.mtu)),
 		&ndp.PrefixInformation{
-			PrefixLength: uint8(r.prefix6.Bits()), Prefix: r.prefix6.Masked().Addr(), AutonomousAddressConfiguration: autonomous,
-			ValidLifetime: prefixLifetime, PreferredLifetime: prefixPreferred,
+			PrefixLength:                   uint8(r.prefix6.Bits()),
+			Prefix:                         r.prefix6.Masked().Addr(),
+			AutonomousAddressConfiguration: autonomous,
+			ValidLifetime:                  prefixLifetime,
+			PreferredLifetime:              prefixPreferred,
 		},
 	}
 	if r.dns != nil {
-		options = append(options, &ndp.RecursiveDNSServer{Lifetime: routerLifetime, Servers: []netip.Addr{r.prefix6.Addr()}}) // RFC 8106 section 5.1
+		// RFC 8106 section 5.1
+		options = append(options, &ndp.RecursiveDNSServer{
+			Lifetime: routerLifetime,
+			Servers:  []netip.Addr{r.prefix6.Addr()},
+		})
 	}
 	return options
 }

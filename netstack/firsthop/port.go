@@ -19,8 +19,10 @@ import (
 )
 
 const (
-	portErrors   = 100              // rate per second and burst size of ICMP errors to a guest (RFC 4443 section 2.4 (f))
-	resolveEvery = time.Second      // minimum interval between requests for a guest's MAC address (RFC 1122 section 2.3.2.1)
+	// rate per second and burst size of ICMP errors to a guest (RFC 4443 section 2.4 (f))
+	portErrors = 100
+	// minimum interval between requests for a guest's MAC address (RFC 1122 section 2.3.2.1)
+	resolveEvery = time.Second
 	claimEvery   = time.Second      // interval between a guest's IPv6 address claims, after a burst of maxClaims
 	warnEvery    = 10 * time.Second // minimum interval between log warnings about one port
 )
@@ -90,10 +92,17 @@ func (id *identity) owns(a netip.Addr) bool { return slices.Contains(id.addresse
 
 func newPort(r *Router, name string, l link.Link) *port {
 	p := &port{
-		router: r, name: name, link: l, queue: newQueue(), handed: make(chan struct{}, 1),
-		errors: rate.NewLimiter(portErrors, portErrors), resolveLimit: rate.NewLimiter(rate.Every(resolveEvery), 1),
-		claimLimit: rate.NewLimiter(rate.Every(claimEvery), maxClaims), warning: rate.Sometimes{First: 1, Interval: warnEvery},
-		queries: make(chan struct{}, portQueries), shares: make(map[*queue]*share),
+		router:       r,
+		name:         name,
+		link:         l,
+		queue:        newQueue(),
+		handed:       make(chan struct{}, 1),
+		errors:       rate.NewLimiter(portErrors, portErrors),
+		resolveLimit: rate.NewLimiter(rate.Every(resolveEvery), 1),
+		claimLimit:   rate.NewLimiter(rate.Every(claimEvery), maxClaims),
+		warning:      rate.Sometimes{First: 1, Interval: warnEvery},
+		queries:      make(chan struct{}, portQueries),
+		shares:       make(map[*queue]*share),
 	}
 	p.held.added = make(chan struct{}, 1)
 	p.target = target{kind: toGuest, port: p}

@@ -87,12 +87,18 @@ type record struct {
 // New returns a Router without ports. The caller must close it.
 func New(cfg Config) (*Router, error) {
 	r := &Router{
-		mtu: cfg.MTU, between: cfg.Between, log: cfg.Log,
-		handoff: make(chan *port, maxPorts), answers: make(chan []byte, outsideQueue),
+		mtu:      cfg.MTU,
+		between:  cfg.Between,
+		log:      cfg.Log,
+		handoff:  make(chan *port, maxPorts),
+		answers:  make(chan []byte, outsideQueue),
 		searches: rate.NewLimiter(searchRate, searchBurst),
 		rebound:  make(chan struct{}, 1),
 		errors:   rate.NewLimiter(outsideErrors, outsideErrors),
-		ports:    make(map[string]*port), macs: make(map[[6]byte]*port), names: make(map[string]*record), leased: make(map[netip.Addr]*record),
+		ports:    make(map[string]*port),
+		macs:     make(map[[6]byte]*port),
+		names:    make(map[string]*record),
+		leased:   make(map[netip.Addr]*record),
 	}
 	if r.log == nil {
 		r.log = slog.New(slog.DiscardHandler)
@@ -139,9 +145,12 @@ func (r *Router) setAddresses(addresses []netip.Prefix) error {
 		}
 		switch {
 		case !p.IsValid() || a.Is4In6() || !a.IsGlobalUnicast() || special(a):
-			return fmt.Errorf("guest router: %s: %w: specify a unicast address with a prefix length, such as 10.1.0.1/24", p, ErrAddress)
+			return fmt.Errorf(
+				"guest router: %s: %w: specify a unicast address with a prefix length, such as 10.1.0.1/24",
+				p, ErrAddress)
 		case own.IsValid():
-			return fmt.Errorf("guest router: %s and %s: %w: specify at most one address per family", p, *own, ErrAddress)
+			return fmt.Errorf("guest router: %s and %s: %w: specify at most one address per family",
+				p, *own, ErrAddress)
 		case a.Is4() && p.Bits() < 31 && (a == p.Masked().Addr() || a == lastAddr(p)):
 			return fmt.Errorf("guest router: %s: %w: it is the network or broadcast address", p, ErrAddress)
 		}

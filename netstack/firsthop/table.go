@@ -45,12 +45,19 @@ const (
 // specials lists the prefixes that are never forwarded (RFC 6890), and IPv4-mapped addresses, which must not
 // appear in packets (RFC 4291 section 2.5.5.2).
 var specials = []netip.Prefix{
-	netip.MustParsePrefix("0.0.0.0/8"), netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("169.254.0.0/16"), netip.MustParsePrefix("240.0.0.0/4"),
-	netip.MustParsePrefix("::/127"), netip.MustParsePrefix("fe80::/10"), netip.MustParsePrefix("::ffff:0:0/96"),
+	netip.MustParsePrefix("0.0.0.0/8"),
+	netip.MustParsePrefix("127.0.0.0/8"),
+	netip.MustParsePrefix("169.254.0.0/16"),
+	netip.MustParsePrefix("240.0.0.0/4"),
+	netip.MustParsePrefix("::/127"),
+	netip.MustParsePrefix("fe80::/10"),
+	netip.MustParsePrefix("::ffff:0:0/96"),
 }
 
 var groups = []netip.Prefix{
-	netip.MustParsePrefix("224.0.0.0/4"), netip.MustParsePrefix("255.255.255.255/32"), netip.MustParsePrefix("ff00::/8"),
+	netip.MustParsePrefix("224.0.0.0/4"),
+	netip.MustParsePrefix("255.255.255.255/32"),
+	netip.MustParsePrefix("ff00::/8"),
 }
 
 func special(a netip.Addr) bool {
@@ -136,7 +143,8 @@ func (r *Router) checkPort(cfg PortConfig) error {
 		to := r.lookup(a)
 		switch {
 		case !a.IsValid() || a.Zone() != "" || !r.inPrefix(a) || (to != nil && to.kind != toGuest):
-			return fmt.Errorf("address %s: %w: use a host address in the guest subnet other than the router's", a, ErrAddress)
+			return fmt.Errorf("address %s: %w: use a host address in the guest subnet other than the router's",
+				a, ErrAddress)
 		case slices.Contains(cfg.Addresses[:i], a):
 			return fmt.Errorf("address %s is listed twice: %w: remove one", a, ErrAddress)
 		case to != nil && slices.Contains(to.port.configured, a):
@@ -148,7 +156,9 @@ func (r *Router) checkPort(cfg PortConfig) error {
 
 func (r *Router) checkMAC(mac net.HardwareAddr) error {
 	if len(mac) != 6 || !hostMAC([6]byte(mac)) {
-		return fmt.Errorf("MAC address %s: %w: use a unicast address such as 52:54:00:12:34:01, other than the router's %s", mac, ErrMAC, net.HardwareAddr(routerMAC[:]))
+		return fmt.Errorf(
+			"MAC address %s: %w: use a unicast address such as 52:54:00:12:34:01, other than the router's %s",
+			mac, ErrMAC, net.HardwareAddr(routerMAC[:]))
 	}
 	if q := r.macs[[6]byte(mac)]; q != nil && q.defendsMAC() {
 		return fmt.Errorf("MAC address %s: %w by port %q: each port needs its own", mac, ErrInUse, q.name)
@@ -212,7 +222,9 @@ func autoconfigured(p netip.Prefix, mac [6]byte) netip.Addr {
 // claims6 reports whether the guest may choose its own IPv6 addresses. That requires a /64 prefix, as SLAAC does,
 // and no configured IPv6 address.
 func (p *port) claims6() bool {
-	return p.router.prefix6.IsValid() && p.router.prefix6.Bits() == 64 && !slices.ContainsFunc(p.configured, netip.Addr.Is6)
+	return p.router.prefix6.IsValid() &&
+		p.router.prefix6.Bits() == 64 &&
+		!slices.ContainsFunc(p.configured, netip.Addr.Is6)
 }
 
 // leases reports whether the guest leases its IPv4 address, which it does if none is configured.
@@ -343,7 +355,8 @@ func (p *port) releaseLease(a netip.Addr, declined bool) {
 	p.publish()
 }
 
-// isFree reports whether no guest owns an IPv4 address, and the guest of p has not declined it. The caller must hold r.mu.
+// isFree reports whether no guest owns an IPv4 address, and the guest of p has not declined it.
+// The caller must hold r.mu.
 func (r *Router) isFree(p *port, a netip.Addr) bool {
 	return r.prefix4.Contains(a) && r.lookup(a) == nil && !slices.Contains(p.declined, a)
 }

@@ -48,6 +48,7 @@ func (m *Moderator) Gather() bool {
 	m.reads-- // Hold off at most once per read.
 	runtime.Gosched()
 	t := unix.NsecToTimespec(int64(holdOff))
-	_, _, _ = unix.RawSyscall(unix.SYS_NANOSLEEP, uintptr(unsafe.Pointer(&t)), 0, 0) // A signal may end the sleep early, which is harmless.
+	// A signal may end the sleep early, which is harmless.
+	_, _, _ = unix.RawSyscall(unix.SYS_NANOSLEEP, uintptr(unsafe.Pointer(&t)), 0, 0)
 	return true
 }

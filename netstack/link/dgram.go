@@ -75,7 +75,12 @@ func OpenDgram(c Config) (*Dgram, error) {
 	if err != nil {
 		return nil, fmt.Errorf("dgram: %w", err)
 	}
-	d := &Dgram{config: c, conn: conn, in: newMessages(unix.SYS_RECVMMSG, batchSize), out: newMessages(unix.SYS_SENDMMSG, batchSize)}
+	d := &Dgram{
+		config: c,
+		conn:   conn,
+		in:     newMessages(unix.SYS_RECVMMSG, batchSize),
+		out:    newMessages(unix.SYS_SENDMMSG, batchSize),
+	}
 	_ = conn.SetReadDeadline(time.Now()) // Make the first Read probe for the guest.
 	if d.raw, err = conn.SyscallConn(); err == nil {
 		d.file, err = os.Lstat(c.Path)
@@ -216,7 +221,8 @@ func dialGuest(path string) (*guestSocket, error) {
 // a new file can reuse the inode number of a deleted one.
 func (c *guestSocket) gone() bool {
 	info, err := os.Stat(c.path)
-	return err != nil || !os.SameFile(info, c.file) || !info.ModTime().Equal(c.file.ModTime()) || errors.Is(probeSocket(c.path), unix.ECONNREFUSED)
+	return err != nil || !os.SameFile(info, c.file) || !info.ModTime().Equal(c.file.ModTime()) ||
+		errors.Is(probeSocket(c.path), unix.ECONNREFUSED)
 }
 
 // isGone reports whether err means that the remote socket is closed or missing.

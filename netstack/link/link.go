@@ -58,13 +58,15 @@ type Link interface {
 
 // A Status describes a Link. Its counters are totals over all guests since the link was opened.
 type Status struct {
-	Up       bool      `json:"up"`              // whether a guest is connected and its NIC is ready
-	Idle     bool      `json:"idle,omitempty"`  // whether a hypervisor is connected, but has not started or has stopped the device
-	Since    time.Time `json:"since,omitzero"`  // when Up last changed
-	Fault    string    `json:"fault,omitempty"` // why the last guest was disconnected or is unreachable; cleared when the link comes up
-	Connects uint64    `json:"connects"`        // how often Up became true
-	Received uint64    `json:"received"`        // frames from the guest
-	Sent     uint64    `json:"sent"`            // frames to the guest
-	Dropped  uint64    `json:"dropped"`         // frames to the guest that had an invalid size or found no guest
-	Invalid  uint64    `json:"invalid"`         // input from the guest that was not a valid frame
+	Up bool `json:"up"` // whether a guest is connected and its NIC is ready
+	// whether a hypervisor is connected, but has not started or has stopped the device
+	Idle  bool      `json:"idle,omitempty"`
+	Since time.Time `json:"since,omitzero"` // when Up last changed
+	// why the last guest was disconnected or is unreachable; cleared when the link comes up
+	Fault    string `json:"fault,omitempty"`
+	Connects uint64 `json:"connects"` // how often Up became true
+	Received uint64 `json:"received"` // frames from the guest
+	Sent     uint64 `json:"sent"`     // frames to the guest
+	Dropped  uint64 `json:"dropped"`  // frames to the guest that had an invalid size or found no guest
+	Invalid  uint64 `json:"invalid"`  // input from the guest that was not a valid frame
 }

@@ -78,7 +78,8 @@ func (m *messages) transfer(wait func(func(fd uintptr) bool) error) (done int, e
 // once makes the system call without blocking. It returns false if the socket is not ready.
 func (m *messages) once(fd uintptr) bool {
 	for {
-		n, _, errno := unix.Syscall6(m.call, fd, uintptr(unsafe.Pointer(&m.headers[0])), uintptr(m.count), uintptr(m.flags), 0, 0)
+		n, _, errno := unix.Syscall6(m.call, fd, uintptr(unsafe.Pointer(&m.headers[0])),
+			uintptr(m.count), uintptr(m.flags), 0, 0)
 		switch errno {
 		case 0:
 			m.done = int(n)

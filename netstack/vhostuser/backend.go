@@ -58,7 +58,14 @@ type Backend struct {
 // Open starts serving d. It creates a socket that only the gateway's user can access or, with Config.Dial, keeps
 // dialling the hypervisor's socket. Errors about the path wrap the sentinel errors of package link.
 func Open(c Config, d Device) (*Backend, error) {
-	b := &Backend{config: c, device: d, log: c.Log, logging: rate.NewLimiter(rate.Every(logEvery), logBurst), closing: make(chan struct{}), done: make(chan struct{})}
+	b := &Backend{
+		config:  c,
+		device:  d,
+		log:     c.Log,
+		logging: rate.NewLimiter(rate.Every(logEvery), logBurst),
+		closing: make(chan struct{}),
+		done:    make(chan struct{}),
+	}
 	if b.log == nil {
 		b.log = slog.New(slog.DiscardHandler)
 	}

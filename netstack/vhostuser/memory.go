@@ -60,7 +60,8 @@ func (m *memory) mapRegion(r regionInfo, fd int) ([]byte, error) {
 	if length > math.MaxInt {
 		return nil, fmt.Errorf("a 32-bit process cannot map %d bytes", length)
 	}
-	data, err := unix.Mmap(fd, int64(start), int(length), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED|unix.MAP_NORESERVE)
+	data, err := unix.Mmap(fd, int64(start), int(length),
+		unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED|unix.MAP_NORESERVE)
 	if err != nil {
 		return nil, fmt.Errorf("mmap: %w", err)
 	}
@@ -88,7 +89,8 @@ func blockOf(fd int, r regionInfo) (uint64, error) {
 		return 0, fmt.Errorf("fstat: %w", err)
 	}
 	if r.size == 0 || r.size > maxRegion || r.offset > maxRegion {
-		return 0, fmt.Errorf("size %#x, offset %#x: the region is empty or exceeds %#x", r.size, r.offset, uint64(maxRegion))
+		return 0, fmt.Errorf("size %#x, offset %#x: the region is empty or exceeds %#x",
+			r.size, r.offset, uint64(maxRegion))
 	}
 	if end := r.offset + r.size; st.Size < 0 || end > uint64(st.Size) {
 		return 0, fmt.Errorf("it ends at %#x, beyond the end of its file at %#x", end, st.Size)

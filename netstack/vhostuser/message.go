@@ -89,7 +89,11 @@ type header struct {
 
 // parseHeader parses and validates a request's header. b must hold headerLen bytes.
 func parseHeader(b []byte) (header, error) {
-	h := header{request(binary.LittleEndian.Uint32(b)), binary.LittleEndian.Uint32(b[4:]), binary.LittleEndian.Uint32(b[8:])}
+	h := header{
+		request(binary.LittleEndian.Uint32(b)),
+		binary.LittleEndian.Uint32(b[4:]),
+		binary.LittleEndian.Uint32(b[8:]),
+	}
 	switch {
 	case h.flags&versionMask != version || h.flags&flagReply != 0 || h.flags&^flagsKnown != 0:
 		return h, fmt.Errorf("%v: flags %#x are invalid for a request of version 1", h.request, h.flags)

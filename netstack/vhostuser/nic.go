@@ -218,7 +218,8 @@ func (r *reader) takeAll(q *virtio.Queue) error {
 			return err
 		}
 		frame := size - len(r.header)
-		if frame < link.MinFrame || frame > link.MaxFrame || r.header[headerFlags]&flagNeedsPartial != 0 || r.header[headerGSO] != 0 {
+		if frame < link.MinFrame || frame > link.MaxFrame ||
+			r.header[headerFlags]&flagNeedsPartial != 0 || r.header[headerGSO] != 0 {
 			r.invalid++
 			continue
 		}

@@ -65,7 +65,11 @@ func (f *session) queue(v *vring) (q *virtio.Queue, err error) {
 		guest *uint64
 		user  uint64
 		n     int
-	}{{&c.Desc, v.address.desc, descLen * v.size}, {&c.Avail, v.address.avail, 6 + availLen*v.size}, {&c.Used, v.address.used, 6 + usedLen*v.size}} {
+	}{
+		{&c.Desc, v.address.desc, descLen * v.size},
+		{&c.Avail, v.address.avail, 6 + availLen*v.size},
+		{&c.Used, v.address.used, 6 + usedLen*v.size},
+	} {
 		if *part.guest, err = f.memory.table.UserToGuest(part.user, uint64(part.n)); err != nil {
 			return nil, err
 		}
@@ -242,7 +246,14 @@ func (f *session) startDevice() error {
 		if err != nil {
 			return fmt.Errorf("ring %d: %w", i, err)
 		}
-		rings[i] = &Ring{direction: f.offer.Queues[i], queue: q, memory: f.memory, kick: v.kick, call: v.call, enabled: f.enabled(v)}
+		rings[i] = &Ring{
+			direction: f.offer.Queues[i],
+			queue:     q,
+			memory:    f.memory,
+			kick:      v.kick,
+			call:      v.call,
+			enabled:   f.enabled(v),
+		}
 		rings[i].failed = f.failed(i, rings[i])
 		rings[i].lossless = f.offer.Resume != nil
 		positions[i] = q.Base()

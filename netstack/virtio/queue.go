@@ -16,7 +16,8 @@ const (
 	FeatureAccess     = 1 << 33 // VIRTIO_F_ACCESS_PLATFORM: addresses may be behind an IOMMU
 	FeaturePacked     = 1 << 34 // VIRTIO_F_RING_PACKED
 
-	FeaturesOfRings = FeatureIndirect | FeatureEventIndex | FeatureVersion1 // the ring features that a device should offer
+	// the ring features that a device should offer
+	FeaturesOfRings = FeatureIndirect | FeatureEventIndex | FeatureVersion1
 )
 
 // MaxSize is the largest ring size (virtio 1.2 section 2.7). It is the highest power of two for which 16-bit
@@ -155,7 +156,8 @@ func (q *Queue) ready(index uint16) (bool, error) {
 		// At most size buffers can be outstanding, since the driver gets none back before they are published. The
 		// driver also must not move its index backwards (section 2.7.6.1).
 		if n := q.seen - q.published; n > q.size || n < index-q.published {
-			return false, q.fail(fmt.Errorf("%w: index %d after %d, published %d", ErrIndex, q.seen, index, q.published))
+			return false, q.fail(fmt.Errorf("%w: index %d after %d, published %d",
+				ErrIndex, q.seen, index, q.published))
 		}
 	}
 	q.drained = index == q.seen

@@ -64,7 +64,8 @@ func ParseAddr(s string) (Addr, error) {
 	case guest != "":
 		cid, err := strconv.ParseUint(guest, 10, 32)
 		if err != nil || cid < firstCID || cid >= anyCID {
-			return Addr{}, fmt.Errorf("%q: %w: CID %s: a guest CID must be %d to %d", s, ErrAddress, guest, firstCID, uint32(anyCID-1))
+			return Addr{}, fmt.Errorf("%q: %w: CID %s: a guest CID must be %d to %d",
+				s, ErrAddress, guest, firstCID, uint32(anyCID-1))
 		}
 		a.CID = uint32(cid)
 	}

@@ -63,7 +63,8 @@ type port struct {
 // ErrInUse, os.ErrClosed or an error from vhostuser.Open.
 func (h *Host) Plug(name string, c PortConfig) error {
 	if c.CID < firstCID || c.CID == anyCID {
-		return fmt.Errorf("vsock port %s: %w: CID %d: a guest CID must be %d to %d", name, ErrAddress, c.CID, firstCID, uint32(anyCID-1))
+		return fmt.Errorf("vsock port %s: %w: CID %d: a guest CID must be %d to %d",
+			name, ErrAddress, c.CID, firstCID, uint32(anyCID-1))
 	}
 	p := &port{host: h, name: name, cid: c.CID}
 	// A device that offers no feature bits supports only stream sockets (virtio 1.2 section 5.10.3).
@@ -80,7 +81,8 @@ func (h *Host) Plug(name string, c PortConfig) error {
 	}
 	for _, o := range h.ports {
 		if o.name == name || o.cid == c.CID {
-			return fmt.Errorf("vsock port %s: %w: port %s already has this name or CID %d", name, ErrInUse, o.name, o.cid)
+			return fmt.Errorf("vsock port %s: %w: port %s already has this name or CID %d",
+				name, ErrInUse, o.name, o.cid)
 		}
 	}
 	var err error

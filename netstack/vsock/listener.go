@@ -23,7 +23,13 @@ type listener struct {
 }
 
 func newListener(h *Host, port uint32) *listener {
-	return &listener{host: h, port: port, changed: make(chan struct{}, 1), outside: make(chan net.Conn), done: make(chan struct{})}
+	return &listener{
+		host:    h,
+		port:    port,
+		changed: make(chan struct{}, 1),
+		outside: make(chan net.Conn),
+		done:    make(chan struct{}),
+	}
 }
 
 // push queues c for Accept. If l is closed, it returns false and the caller still owns c.

@@ -64,7 +64,9 @@ func (t *table) handleShutdown(s *stream, flags uint32) {
 
 func (t *table) handleData(s *stream, h *header, payload []byte) {
 	switch {
-	case s.phase == connecting || s.peerEnds&noSend != 0 || int64(h.length) > int64(s.in.size)-int64(s.received-s.forwarded):
+	case s.phase == connecting ||
+		s.peerEnds&noSend != 0 ||
+		int64(h.length) > int64(s.in.size)-int64(s.received-s.forwarded):
 		t.violate(s)
 	case s.ends&noReceive != 0: // Discard data that crossed our shutdown in flight.
 		s.received += h.length

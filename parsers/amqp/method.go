@@ -11,7 +11,10 @@ var methods = [...]struct {
 	text          string
 	arguments     string
 }{
-	{10, 10, ConnectionStart, "connection.start", "version-major:1 version-minor:1 server-properties:t mechanisms:l locales:l"},
+	{
+		10, 10, ConnectionStart, "connection.start",
+		"version-major:1 version-minor:1 server-properties:t mechanisms:l locales:l",
+	},
 	{10, 11, ConnectionStartOK, "connection.start-ok", "client-properties:t mechanism:s response:l locale:s"},
 	{10, 20, ConnectionSecure, "connection.secure", "challenge:l"},
 	{10, 21, ConnectionSecureOK, "connection.secure-ok", "response:l"},

@@ -87,7 +87,9 @@ func weigh(b []byte, budget *int) (c chain) {
 			return c
 		}
 		if c.whole == 0 {
-			c.conclusive = hdr.kind == typePreamble || (hdr.kind == typeMethod && hdr.name != Method) || (hdr.kind == typeHeader && bad == ok)
+			c.conclusive = hdr.kind == typePreamble ||
+				(hdr.kind == typeMethod && hdr.name != Method) ||
+				(hdr.kind == typeHeader && bad == ok)
 		}
 		c.good = true
 		if bad == short || hdr.size > len(b) {

@@ -195,7 +195,13 @@ func (s *Scanner) cut(dst []parsers.Span, b, p []byte) []parsers.Span {
 		}
 	}
 	if !s.follows {
-		s.name = [...]Name{typeMethod: Method, typeHeader: ContentHeader, typeBody: ContentBody, typeHeartbeat: Heartbeat, typePreamble: ProtocolHeader}[s.kind]
+		s.name = [...]Name{
+			typeMethod:    Method,
+			typeHeader:    ContentHeader,
+			typeBody:      ContentBody,
+			typeHeartbeat: Heartbeat,
+			typePreamble:  ProtocolHeader,
+		}[s.kind]
 		if hdr.name != 0 {
 			s.name = hdr.name
 		}
@@ -268,7 +274,8 @@ func (s *Scanner) take(dst []parsers.Span, n int, hdr *header, topic []byte) []p
 	dst = s.span(dst, n, topic)
 	sp := &dst[len(dst)-1]
 	base := sp.Len - n
-	if at := max(frameHeaderLen-int(s.seen), 0); s.kind == typeBody && at < n && sp.Body == sp.Len && s.size > frameOverhead {
+	if at := max(frameHeaderLen-int(s.seen), 0); s.kind == typeBody &&
+		at < n && sp.Body == sp.Len && s.size > frameOverhead {
 		sp.Body = base + at
 	}
 	if hdr != nil && hdr.channel != 0 {

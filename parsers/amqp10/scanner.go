@@ -94,7 +94,8 @@ func (fr *framer) link(b []byte, hdr *header, whole *parsers.Span) {
 			topic = handleTopics[hdr.handle]
 		} else {
 			h := hdr.handle
-			number := [5]byte{0, byte(h >> 24), byte(h >> 16), byte(h >> 8), byte(h)} // No real address starts with 0, so this cannot collide.
+			// No real address starts with 0, so this cannot collide.
+			number := [5]byte{0, byte(h >> 24), byte(h >> 16), byte(h >> 8), byte(h)}
 			whole.Key = parsers.MessageKey(whole.Protocol, whole.Name, number[:], len(number))
 			return
 		}

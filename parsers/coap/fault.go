@@ -35,5 +35,10 @@ var faults = [...]struct{ section, what string }{
 }
 
 func (bad fault) err(off int) error {
-	return &parsers.Error{Protocol: "coap", Off: off, Clause: "RFC 7252, " + faults[bad].section, What: faults[bad].what}
+	return &parsers.Error{
+		Protocol: "coap",
+		Off:      off,
+		Clause:   "RFC 7252, " + faults[bad].section,
+		What:     faults[bad].what,
+	}
 }

@@ -38,7 +38,14 @@ func Parse(b []byte) (Message, error) {
 	if bad := parseHeader(b, &hdr); bad != ok {
 		return Message{}, bad.err(hdr.body)
 	}
-	m := Message{Name: hdr.name, Type: hdr.kind, Code: hdr.code, ID: binary.BigEndian.Uint16(b[2:]), TokenLen: hdr.token.len, Body: hdr.body}
+	m := Message{
+		Name:     hdr.name,
+		Type:     hdr.kind,
+		Code:     hdr.code,
+		ID:       binary.BigEndian.Uint16(b[2:]),
+		TokenLen: hdr.token.len,
+		Body:     hdr.body,
+	}
 	for o := (options{at: hdr.options}); o.next(b); {
 		m.Options = append(m.Options, Option{Number: o.number, Off: o.value.off, Len: o.value.len})
 	}

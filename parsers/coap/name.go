@@ -34,11 +34,28 @@ const (
 )
 
 var names = [...]string{
-	Ack: "ACK", Rst: "RST", Ping: "PING",
-	GET: "GET", POST: "POST", PUT: "PUT", DELETE: "DELETE", FETCH: "FETCH", PATCH: "PATCH", IPATCH: "iPATCH", Request: "REQUEST",
-	Content: "2.05 Content", Notification: "2.05 Notification", Created: "2.01 Created", Deleted: "2.02 Deleted",
-	Valid: "2.03 Valid", Changed: "2.04 Changed", Continue: "2.31 Continue", Success: "2.xx Success",
-	ClientError: "4.xx Client Error", NotFound: "4.04 Not Found", ServerError: "5.xx Server Error",
+	Ack:          "ACK",
+	Rst:          "RST",
+	Ping:         "PING",
+	GET:          "GET",
+	POST:         "POST",
+	PUT:          "PUT",
+	DELETE:       "DELETE",
+	FETCH:        "FETCH",
+	PATCH:        "PATCH",
+	IPATCH:       "iPATCH",
+	Request:      "REQUEST",
+	Content:      "2.05 Content",
+	Notification: "2.05 Notification",
+	Created:      "2.01 Created",
+	Deleted:      "2.02 Deleted",
+	Valid:        "2.03 Valid",
+	Changed:      "2.04 Changed",
+	Continue:     "2.31 Continue",
+	Success:      "2.xx Success",
+	ClientError:  "4.xx Client Error",
+	NotFound:     "4.04 Not Found",
+	ServerError:  "5.xx Server Error",
 }
 
 // String returns the name.

@@ -131,7 +131,9 @@ func (hdr *header) typical(b []byte) bool {
 		if hdr.version >= 1 {
 			times = 8
 		}
-		return r.member(hdr.version >= 6, times) && (hdr.version < 5 || r.instance(hdr.version >= 6)) && r.text(hdr.version >= 6)
+		return r.member(hdr.version >= 6, times) &&
+			(hdr.version < 5 || r.instance(hdr.version >= 6)) &&
+			r.text(hdr.version >= 6)
 	case heartbeat, syncGroup:
 		return r.member(hdr.version >= 4, 4)
 	}

@@ -60,5 +60,11 @@ func (bad fault) err(name Name, off int) error {
 	if bad == short {
 		return parsers.ErrCut
 	}
-	return &parsers.Error{Protocol: "mqtt", Name: name.String(), Off: off, Clause: faults[bad].clause, What: faults[bad].what}
+	return &parsers.Error{
+		Protocol: "mqtt",
+		Name:     name.String(),
+		Off:      off,
+		Clause:   faults[bad].clause,
+		What:     faults[bad].what,
+	}
 }

@@ -29,5 +29,10 @@ var faults = [...]struct{ section, what string }{
 }
 
 func (bad fault) err(off int) error {
-	return &parsers.Error{Protocol: "mqttsn", Off: off, Clause: "MQTT-SN 1.2, " + faults[bad].section, What: faults[bad].what}
+	return &parsers.Error{
+		Protocol: "mqttsn",
+		Off:      off,
+		Clause:   "MQTT-SN 1.2, " + faults[bad].section,
+		What:     faults[bad].what,
+	}
 }

@@ -33,7 +33,13 @@ func Parse(b []byte) (Message, error) {
 	if bad := parseHeader(b, &hdr); bad != ok {
 		return Message{}, bad.err(hdr.body)
 	}
-	m := Message{Name: hdr.name, Forwarded: hdr.encapLen > 0, Flags: hdr.flags, Text: string(hdr.text.of(b)), Body: hdr.body}
+	m := Message{
+		Name:      hdr.name,
+		Forwarded: hdr.encapLen > 0,
+		Flags:     hdr.flags,
+		Text:      string(hdr.text.of(b)),
+		Body:      hdr.body,
+	}
 	if hdr.topic > 0 {
 		m.Topic = binary.BigEndian.Uint16(b[hdr.topic:])
 	}

@@ -12,7 +12,9 @@ import (
 
 // Parses checks that parse consumes exactly message when more bytes follow, and that show formats the result as
 // want. It returns the result.
-func Parses[M any, B Text](t TB, parse func([]byte) (M, int, error), show func(M, []byte) string, message B, want string) M {
+func Parses[M any, B Text](
+	t TB, parse func([]byte) (M, int, error), show func(M, []byte) string, message B, want string,
+) M {
 	t.Helper()
 	b := append([]byte(message), "what follows"...)
 	m, n, err := parse(b)

@@ -112,7 +112,13 @@ func checkMask(t TB, h parsers.Hole, whole parsers.Span) {
 // then checks that each message is found when it starts a segment after a loss; found reports whether sp is the
 // right span for m. If evidence is not nil, messages for which it returns false are skipped, because s cannot
 // recognise them on their own.
-func (u *Suite[B]) Loss(t *testing.T, scanner func() parsers.Scanner, draw func(*rapid.T) []B, evidence func(s parsers.Scanner, m B) bool, found func(m B, sp parsers.Span) bool) {
+func (u *Suite[B]) Loss(
+	t *testing.T,
+	scanner func() parsers.Scanner,
+	draw func(*rapid.T) []B,
+	evidence func(s parsers.Scanner, m B) bool,
+	found func(m B, sp parsers.Span) bool,
+) {
 	rapid.Check(t, func(t *rapid.T) {
 		list := draw(t)
 		s := scanner()
@@ -131,7 +137,9 @@ func (u *Suite[B]) Loss(t *testing.T, scanner func() parsers.Scanner, draw func(
 
 // Garbage checks that each stream ends with one whole span for message, with the given topic, whatever precedes
 // it.
-func (u *Suite[B]) Garbage(t *testing.T, scanner func() parsers.Scanner, message B, topic string, streams map[string][]B) {
+func (u *Suite[B]) Garbage(
+	t *testing.T, scanner func() parsers.Scanner, message B, topic string, streams map[string][]B,
+) {
 	t.Helper()
 	for name, pieces := range streams {
 		spans := u.ScanAll(t, scanner(), pieces...)
@@ -203,7 +211,9 @@ func AtBoundary[B Text](message B) func(parsers.Scanner) bool {
 
 // FuzzSplit checks that if b scans as whole messages, it gives the same messages when split at offset at. atEnd
 // reports whether a scanner is at a message boundary.
-func (u *Suite[B]) FuzzSplit(t *testing.T, scanner func() parsers.Scanner, atEnd func(parsers.Scanner) bool, b B, at uint16) {
+func (u *Suite[B]) FuzzSplit(
+	t *testing.T, scanner func() parsers.Scanner, atEnd func(parsers.Scanner) bool, b B, at uint16,
+) {
 	s := scanner()
 	whole, ok := u.whole(t, s, b)
 	if !ok || !atEnd(s) {
@@ -215,7 +225,9 @@ func (u *Suite[B]) FuzzSplit(t *testing.T, scanner func() parsers.Scanner, atEnd
 
 // FuzzSplitKeys is a weaker FuzzSplit, for protocols in which a split can assign bytes to a different message. It
 // checks only that every span that does not end at the split ends where a message did, with the same key.
-func (u *Suite[B]) FuzzSplitKeys(t *testing.T, scanner func() parsers.Scanner, atEnd func(parsers.Scanner) bool, b B, at uint16) {
+func (u *Suite[B]) FuzzSplitKeys(
+	t *testing.T, scanner func() parsers.Scanner, atEnd func(parsers.Scanner) bool, b B, at uint16,
+) {
 	s := scanner()
 	whole, ok := u.whole(t, s, b)
 	if !ok || !atEnd(s) {

@@ -78,7 +78,8 @@ func (u *Suite[B]) CheckSpans(t TB, spans []parsers.Span, p B) {
 	t.Helper()
 	sum := 0
 	for _, sp := range spans {
-		if sp.Len <= 0 || sp.At < 0 || sp.Body < 0 || sp.Body > sp.Len || sp.NumHoles < 0 || sp.NumHoles > parsers.MaxHoles {
+		if sp.Len <= 0 || sp.At < 0 || sp.Body < 0 || sp.Body > sp.Len ||
+			sp.NumHoles < 0 || sp.NumHoles > parsers.MaxHoles {
 			t.Fatalf("span out of bounds: %+v", sp)
 		}
 		sum += sp.Len

@@ -59,7 +59,8 @@ const (
 
 var names = [...]string{
 	"", "COMMAND", "PUBLISH", "SPUBLISH", "SUBSCRIBE", "PSUBSCRIBE", "SSUBSCRIBE", "UNSUBSCRIBE",
-	"PUNSUBSCRIBE", "SUNSUBSCRIBE", "XADD", "XREAD", "XREADGROUP", "XACK", "PING", "HELLO", "AUTH", "QUIT", "RESET", "EMPTY",
+	"PUNSUBSCRIBE", "SUNSUBSCRIBE", "XADD", "XREAD", "XREADGROUP",
+	"XACK", "PING", "HELLO", "AUTH", "QUIT", "RESET", "EMPTY",
 	"message", "pmessage", "smessage", "subscribe", "psubscribe", "ssubscribe", "unsubscribe",
 	"punsubscribe", "sunsubscribe", "push",
 	"+OK", "+PONG", "Status", "Error", "Integer", "Bulk", "Null", "Boolean", "Double", "Big number",

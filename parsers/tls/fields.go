@@ -224,7 +224,8 @@ func (d *Dissector) next() {
 		s = d.extension()
 	case d.ext > 0 && (s.field == fieldNone || d.field == fieldBinder):
 		s = step{fieldExt, d.ext}
-	case d.ext == 0 && d.field >= fieldExt && d.field <= fieldTicket12: // The extension has ended, even if only after the group, as in a HelloRetryRequest.
+	case d.ext == 0 && d.field >= fieldExt && d.field <= fieldTicket12:
+		// The extension has ended, even if only after the group, as in a HelloRetryRequest.
 		s = step{fieldExtHead, 4}
 	case s.field == fieldNone:
 		s = step{fieldRest, d.left}

@@ -19,7 +19,9 @@ import (
 )
 
 // feedWindows lists the batching windows that are measured. The first is the default.
-var feedWindows = []time.Duration{window, 20 * time.Millisecond, 100 * time.Millisecond, 500 * time.Millisecond, time.Second, 2 * time.Second}
+var feedWindows = []time.Duration{
+	window, 20 * time.Millisecond, 100 * time.Millisecond, 500 * time.Millisecond, time.Second, 2 * time.Second,
+}
 
 const (
 	// aheadShare is the share of feeds on which sheaf must need fewer bytes than the bridge.
@@ -168,8 +170,13 @@ func feedPackets(messages []msglog.Message, n int) *msglog.Synthesiser {
 // replayFeed replays the first n messages with the window w. With compare, the report includes the rivals.
 func replayFeed(messages []msglog.Message, n int, w time.Duration, compare bool) (*replay.Report, error) {
 	r, err := replay.New(replay.Config{
-		Lane:    aggregate.Config{Window: w, Registry: builtin.Registry()},
-		Link:    &replay.Link{Carrier: tunnel.QUIC, RTT: 20 * time.Millisecond, Stall: new(engine.Config).StallTime(), Datagrams: true},
+		Lane: aggregate.Config{Window: w, Registry: builtin.Registry()},
+		Link: &replay.Link{
+			Carrier:   tunnel.QUIC,
+			RTT:       20 * time.Millisecond,
+			Stall:     new(engine.Config).StallTime(),
+			Datagrams: true,
+		},
 		Compare: compare,
 	})
 	if err != nil {
@@ -187,7 +194,10 @@ func feedTable(all []Feed) *table {
 	t := &table{
 		title:   "bytes per message of real payloads",
 		heading: []string{"feed", "MB/s", "plain", "bridge", "bodies"},
-		notes:   []string{"MB/s: topics and bodies that the whole encoder takes per CPU second, at the median", "bodies: sheaf's bytes for topics and bodies; times: its link bytes with that window"},
+		notes: []string{
+			"MB/s: topics and bodies that the whole encoder takes per CPU second, at the median",
+			"bodies: sheaf's bytes for topics and bodies; times: its link bytes with that window",
+		},
 	}
 	for _, w := range feedWindows {
 		t.heading = append(t.heading, w.String())
@@ -212,7 +222,8 @@ func missedFeeds(all []Feed) (missed []string) {
 		}
 		for i, link := range f.Link {
 			if link > windowTolerance*least {
-				missed = append(missed, fmt.Sprintf("%s: %.1f B with a window of %v, but %.1f B with a shorter one", f.Name, link, feedWindows[i], least))
+				missed = append(missed, fmt.Sprintf("%s: %.1f B with a window of %v, but %.1f B with a shorter one",
+					f.Name, link, feedWindows[i], least))
 			}
 			least = min(least, link)
 		}

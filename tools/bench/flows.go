@@ -38,9 +38,10 @@ type Flows struct {
 
 const (
 	flowPasses = 3
-	flowAgain  = 3       // A small number of flows is measured this many times in each pass.
-	flowFew    = 10_000  // A number of flows up to this limit counts as small.
-	flowRounds = 2       // The warm-up and the measurement each have at least this many rounds, of two packets per flow.
+	flowAgain  = 3      // A small number of flows is measured this many times in each pass.
+	flowFew    = 10_000 // A number of flows up to this limit counts as small.
+	// The warm-up and the measurement each have at least this many rounds, of two packets per flow.
+	flowRounds = 2
 	flowLeast  = 100_000 // The measurement has at least this many packets.
 )
 
@@ -139,7 +140,8 @@ func (f *Flows) heap() float64 { return max(f.Heap[up], f.Heap[down]) }
 
 func flowTable(all []Flows) *table {
 	t := &table{
-		title: fmt.Sprintf("flows: each gets a PUBLISH of some 60 bytes in turn and acknowledges it, one core, least of %d or more passes", flowPasses),
+		title: fmt.Sprintf("flows: each gets a PUBLISH of some 60 bytes in turn and acknowledges it, one core, least of %d or more passes",
+			flowPasses),
 		heading: []string{
 			"flows", "packets", "encode ns/packet", "decode ns/packet", "growth", "target", "",
 			"clients' end B/flow", "broker's end B/flow", "target", "",

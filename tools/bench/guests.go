@@ -181,11 +181,14 @@ func guestTable(all []Guest) *table {
 			target = fmt.Sprintf("%d ns, 0 allocs", targetRings)
 			met = verdict(g.fast() && g.allocates() == "")
 		}
-		t.add(g.Name, fmt.Sprintf("%.0f", g.Time[up].Median), fmt.Sprintf("%.0f", g.Time[up].Min), fmt.Sprintf("%.4f", g.Allocs[up]),
-			fmt.Sprintf("%.0f", g.Time[down].Median), fmt.Sprintf("%.0f", g.Time[down].Min), fmt.Sprintf("%.4f", g.Allocs[down]), target, met)
+		t.add(g.Name, fmt.Sprintf("%.0f", g.Time[up].Median),
+			fmt.Sprintf("%.0f", g.Time[up].Min), fmt.Sprintf("%.4f", g.Allocs[up]),
+			fmt.Sprintf("%.0f", g.Time[down].Median), fmt.Sprintf("%.0f", g.Time[down].Min),
+			fmt.Sprintf("%.4f", g.Allocs[down]), target, met)
 	}
 	times := func(d int) string { return fmt.Sprintf("%.1f", last.Time[d].Median/first.Time[d].Median) }
-	t.add(last.Name+" / "+first.Name, times(up), "", "", times(down), "", "", fmt.Sprintf("%.1f both ways, from %d", first.times(last), targetStream), verdict(first.ahead(last)))
+	t.add(last.Name+" / "+first.Name, times(up), "", "", times(down), "", "",
+		fmt.Sprintf("%.1f both ways, from %d", first.times(last), targetStream), verdict(first.ahead(last)))
 	return t
 }
 
@@ -197,7 +200,8 @@ func (g *Guest) fast() bool {
 func (g *Guest) allocates() string {
 	for d, n := range g.Allocs {
 		if n >= targetAllocs {
-			return fmt.Sprintf("%s allocate %.4f objects a frame %s, target 0", g.Name, n, [...]string{up: "up", down: "down"}[d])
+			return fmt.Sprintf("%s allocate %.4f objects a frame %s, target 0",
+				g.Name, n, [...]string{up: "up", down: "down"}[d])
 		}
 	}
 	return ""
@@ -220,10 +224,12 @@ func missedGuests(all []Guest) (hard, soft []string) {
 		hard = append(hard, s)
 	}
 	if !first.fast() {
-		soft = append(soft, fmt.Sprintf("%s take %.0f ns a frame up and %.0f down, target %d ns", first.Name, first.Time[up].Median, first.Time[down].Median, targetRings))
+		soft = append(soft, fmt.Sprintf("%s take %.0f ns a frame up and %.0f down, target %d ns",
+			first.Name, first.Time[up].Median, first.Time[down].Median, targetRings))
 	}
 	if !first.ahead(last) {
-		soft = append(soft, fmt.Sprintf("%s carry %.1f times as many frames as a %s, target %d", first.Name, first.times(last), last.Name, targetStream))
+		soft = append(soft, fmt.Sprintf("%s carry %.1f times as many frames as a %s, target %d",
+			first.Name, first.times(last), last.Name, targetStream))
 	}
 	return hard, soft
 }

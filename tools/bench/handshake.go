@@ -46,7 +46,12 @@ func (s *securer) flights13(c *secureConn, client [seal.RandomLen]byte, hello, a
 	for i := range all {
 		all[i] = s.bytes(s.suite.SecretLen())
 	}
-	s.secrets[client] = seal.Secrets{ClientHandshake: all[0], ServerHandshake: all[1], ClientTraffic: all[2], ServerTraffic: all[3]}
+	s.secrets[client] = seal.Secrets{
+		ClientHandshake: all[0],
+		ServerHandshake: all[1],
+		ClientTraffic:   all[2],
+		ServerTraffic:   all[3],
+	}
 	if err := s.keys(c, all[0], all[1]); err != nil {
 		return nil, err
 	}
@@ -78,7 +83,11 @@ func (s *securer) flights12(c *secureConn, randoms [2][seal.RandomLen]byte, hell
 	return [][]byte{
 		hello,
 		record(handshake, slices.Concat(answer, s.certificate(), message(12, exchange), message(14, nil))),
-		slices.Concat(record(handshake, message(16, share)), change, c.flows[up].seal(handshake, message(20, s.bytes(verifyLen)))),
+		slices.Concat(
+			record(handshake, message(16, share)),
+			change,
+			c.flows[up].seal(handshake, message(20, s.bytes(verifyLen))),
+		),
 		slices.Concat(change, c.flows[down].seal(handshake, message(20, s.bytes(verifyLen)))),
 	}, nil
 }

@@ -144,15 +144,19 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	flags.StringVar(&o.captures, "captures", "", "measure captures of real brokers in `DIR` too")
 	flags.StringVar(&o.feeds, "feeds", "", "measure the message logs `DIR`/*.jsonl* too")
 	flags.StringVar(&o.recorded, "recorded", defaultRecorded, "`DIR` of the recorded captures")
-	flags.StringVar(&o.page, "page", "", "update the data files and tables of the page `FILE`, such as docs/benchmarks.md")
+	flags.StringVar(&o.page, "page", "",
+		"update the data files and tables of the page `FILE`, such as docs/benchmarks.md")
 	flags.StringVar(&o.page, "readme", "", "deprecated name of -page")
-	flags.BoolVar(&o.short, "short", false, "take less time: leave out the largest captures and flow numbers, repeat less")
+	flags.BoolVar(&o.short, "short", false,
+		"take less time: leave out the largest captures and flow numbers, repeat less")
 	flags.BoolVar(&o.check, "check", false, "exit with 1 when a size, the allocations or the memory miss their targets")
 	flags.StringVar(&only, "only", "", "measure only `SECTIONS`, separated by commas: "+strings.Join(sections, ", "))
-	flags.IntVar(&o.passes, "passes", 0, "take the times of speed from `N` passes, more for a profile (default 9 with targets, 3 without)")
+	flags.IntVar(&o.passes, "passes", 0,
+		"take the times of speed from `N` passes, more for a profile (default 9 with targets, 3 without)")
 	flags.StringVar(&o.json, "json", "", "write the results to `FILE` too")
 	flags.StringVar(&o.cpuProfile, "cpuprofile", "", "write a CPU profile to `FILE`")
-	flags.StringVar(&o.memProfile, "memprofile", "", "write a heap profile to `FILE`, taken while the most flows are remembered")
+	flags.StringVar(&o.memProfile, "memprofile", "",
+		"write a heap profile to `FILE`, taken while the most flows are remembered")
 	if err := flags.Parse(args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
 			return o, err
@@ -303,7 +307,8 @@ func conclude(r *Result, check bool, w io.Writer) error {
 	sizes := slices.Concat(r.Sizes, r.Real)
 	for i := range sizes {
 		if s := &sizes[i]; s.Opaque > 0 && !s.Noise && s.Kept() < mustKeep {
-			hard = append(hard, fmt.Sprintf("savings on %s without parsers: %.2f of those with them, must %.2g", s.Name, s.Kept(), mustKeep))
+			hard = append(hard, fmt.Sprintf("savings on %s without parsers: %.2f of those with them, must %.2g",
+				s.Name, s.Kept(), mustKeep))
 		}
 	}
 	if len(r.Speed) > 0 {

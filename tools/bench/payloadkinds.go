@@ -60,7 +60,12 @@ func vehiclePositions(r *rand.Rand) generator {
 	}
 	fleet := make([]vehicle, 200)
 	for i := range fleet {
-		fleet[i] = vehicle{route: 1000 + r.IntN(40), heading: r.IntN(360), lat: 60.1 + r.Float64()/5, long: 24.8 + r.Float64()/3}
+		fleet[i] = vehicle{
+			route:   1000 + r.IntN(40),
+			heading: r.IntN(360),
+			lat:     60.1 + r.Float64()/5,
+			long:    24.8 + r.Float64()/3,
+		}
 	}
 	now := payloadEpoch
 	return batches(func(dst []byte) []byte {
@@ -74,7 +79,8 @@ func vehiclePositions(r *rand.Rand) generator {
 		v.lat += north * v.speed / 111_000
 		v.long += east * v.speed / 55_000
 		const format = `{"vehicle":%d,"route":"%d","direction":%d,"time":"%s","speed":%.2f,"heading":%d,"lat":%.6f,"long":%.6f,"odometer":%d,"doors_open":%t}`
-		return fmt.Appendf(dst, format, i, v.route, 1+i%2, now.Format(milliseconds), v.speed, v.heading, v.lat, v.long, v.odometer, v.speed == 0)
+		return fmt.Appendf(dst, format, i, v.route, 1+i%2, now.Format(milliseconds),
+			v.speed, v.heading, v.lat, v.long, v.odometer, v.speed == 0)
 	})
 }
 
@@ -85,7 +91,8 @@ func opcUASamples(r *rand.Rand) generator {
 	return batches(func(dst []byte) []byte {
 		sequence++
 		now := payloadEpoch.Add(time.Duration(sequence) * time.Second).Format(time.RFC3339)
-		dst = fmt.Appendf(dst, `{"MessageType":"ua-data","PublisherId":"pump-1","Messages":[{"SequenceNumber":%d,"Payload":{`, sequence)
+		dst = fmt.Appendf(dst,
+			`{"MessageType":"ua-data","PublisherId":"pump-1","Messages":[{"SequenceNumber":%d,"Payload":{`, sequence)
 		for i, tag := range tags {
 			value := math.Pow(3, float64(i)) * (1 + r.NormFloat64()/100)
 			dst = fmt.Appendf(dst, `"%s":{"Value":%.5g,"SourceTimestamp":"%s"},`, tag, value, now)
@@ -115,7 +122,8 @@ func deviceInventory(r *rand.Rand) generator {
 				d.seen = now.Add(time.Duration(r.IntN(60)) * time.Second)
 			}
 			const format = `{"name":"meter-%d","serial":"%08x","room":"%d.%02d","firmware":"2.4.%d","battery":%d,"rssi":%d,"last_seen":"%s"},`
-			b = fmt.Appendf(b, format, i, d.serial, i/100, i%100/4, d.serial%3, d.battery, d.rssi, d.seen.Format(time.RFC3339))
+			b = fmt.Appendf(b, format, i, d.serial, i/100, i%100/4,
+				d.serial%3, d.battery, d.rssi, d.seen.Format(time.RFC3339))
 		}
 		now = now.Add(time.Minute)
 		return append(b[:len(b)-1], "]}"...), nil
@@ -132,7 +140,8 @@ func accessLog(r *rand.Rand) generator {
 		dst = now.AppendFormat(dst, time.Stamp)
 		n := popular.Uint64()
 		if r.IntN(20) == 0 {
-			return fmt.Appendf(dst, " gateway api[812]: WARN the cache has no entry for key %d, so the database is asked", n)
+			return fmt.Appendf(dst,
+				" gateway api[812]: WARN the cache has no entry for key %d, so the database is asked", n)
 		}
 		const format = " gateway api[812]: INFO 10.0.%d.%d GET /v1/%s/%d status=200 bytes=%d"
 		return fmt.Appendf(dst, format, n%4, n*37%250, resources[n%5], n, 200+n*n%9000)

@@ -77,7 +77,8 @@ func (p *Payload) measure(messages []msglog.Message) error {
 	if err != nil {
 		return err
 	}
-	p.Sheaf = report.Where[aggregate.PartTopics.String()].BytesWire + report.Where[aggregate.PartBodies.String()].BytesWire
+	p.Sheaf = report.Where[aggregate.PartTopics.String()].BytesWire +
+		report.Where[aggregate.PartBodies.String()].BytesWire
 	for _, m := range messages {
 		p.Plain += float64(len(m.Topic) + len(m.Payload))
 	}

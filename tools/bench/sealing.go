@@ -10,7 +10,8 @@ import (
 
 // These are the targets for decrypting and re-encrypting TLS.
 const (
-	targetSealing = 1500 // This is the extra time in ns for a record of about 150 bytes, compared with its content alone.
+	// This is the extra time in ns for a record of about 150 bytes, compared with its content alone.
+	targetSealing = 1500
 
 	// targetSealingAllocs is the number of allocations per packet. Only a flow's ring of records may
 	// allocate. It grows six times, which takes long for a client that sends little.
@@ -190,7 +191,8 @@ func sealingTable(all []Sealing) *table {
 	t := &table{
 		title: "sealing: fan-out to 100 in TLS records, decrypted and re-encrypted; CPU time of the fastest pass",
 		heading: []string{
-			"", "packets", "records", "B/record down", "frame B/record", "encode ns/packet", "decode ns/packet", "allocs/packet",
+			"", "packets", "records", "B/record down", "frame B/record",
+			"encode ns/packet", "decode ns/packet", "allocs/packet",
 			"TLS us/record", "target", "",
 		},
 		notes: []string{"TLS us/record: encode and decode time, minus the time without TLS"},
@@ -208,7 +210,8 @@ func sealingTable(all []Sealing) *table {
 			met = verdict(s.Beyond <= targetSealing)
 		}
 		t.add(s.Name, grouped(s.Packets), grouped(s.Records), fmt.Sprintf("%.0f", s.Bytes), fmt.Sprintf("%.2f", s.Wire),
-			fmt.Sprintf("%.0f", s.Encode), fmt.Sprintf("%.0f", s.Decode), fmt.Sprintf("%.4f", s.Allocs), beyond, target, met)
+			fmt.Sprintf("%.0f", s.Encode), fmt.Sprintf("%.0f", s.Decode),
+			fmt.Sprintf("%.4f", s.Allocs), beyond, target, met)
 	}
 	return t
 }
@@ -221,7 +224,8 @@ func missedSealing(all []Sealing) (hard, soft []string) {
 			hard = append(hard, fmt.Sprintf("%s allocates %.4f objects a packet, target 0", s.Name, s.Allocs))
 		}
 		if s.Opened && s.Beyond > targetSealing {
-			soft = append(soft, fmt.Sprintf("%s takes %.0f ns a record beyond what it takes without TLS, target %d ns", s.Name, s.Beyond, targetSealing))
+			soft = append(soft, fmt.Sprintf("%s takes %.0f ns a record beyond what it takes without TLS, target %d ns",
+				s.Name, s.Beyond, targetSealing))
 		}
 	}
 	return hard, soft

@@ -37,7 +37,9 @@ type secrets map[[seal.RandomLen]byte]seal.Secrets
 // Secrets implements seal.Source.
 func (s secrets) Secrets(random *[seal.RandomLen]byte) seal.Secrets {
 	of := s[*random]
-	for _, b := range []*[]byte{&of.Master, &of.ClientHandshake, &of.ServerHandshake, &of.ClientTraffic, &of.ServerTraffic} {
+	for _, b := range []*[]byte{
+		&of.Master, &of.ClientHandshake, &of.ServerHandshake, &of.ClientTraffic, &of.ServerTraffic,
+	} {
 		*b = bytes.Clone(*b) // The caller clears the secrets that it gets.
 	}
 	return of
@@ -186,7 +188,8 @@ func (s *securer) write(p *packet, r rewrite) {
 	t.SetSequenceNumber(r.seq)
 	t.SetAckNumber(r.ack)
 	t.SetChecksum(0)
-	sum := header.PseudoHeaderChecksum(header.TCPProtocolNumber, h.SourceAddress(), h.DestinationAddress(), uint16(len(t)))
+	sum := header.PseudoHeaderChecksum(header.TCPProtocolNumber,
+		h.SourceAddress(), h.DestinationAddress(), uint16(len(t)))
 	t.SetChecksum(^checksum.Checksum(t, sum))
 	s.out = append(s.out, packet{p.at + r.later, dir, b})
 }

@@ -29,7 +29,8 @@ type capture struct {
 	messages  int // messages is the divisor for the bytes. If it is 0, the messages are counted.
 	delivered bool
 	must, aim float64 // These are targets in bytes per message, or 0 for none.
-	noise     bool    // noise is set if the messages are masked, encrypted or random, so that they cannot be compared without parsers.
+	// noise is set if the messages are masked, encrypted or random, so that they cannot be compared without parsers.
+	noise bool
 }
 
 // recorded returns the repository's captures in the order of the benchmark page's table. Package record
@@ -44,21 +45,51 @@ func recorded(dir string) []capture {
 		{name: "telemetry of 200 devices, QoS 1", open: file(dir, "mqtt-telemetry-200-qos1")},
 		{name: "commands to and status of 200 units", open: file(dir, "mqtt-control-200")},
 		{name: "50 topics, 20 subscribers each, bodies to 2 kB", open: file(dir, "mqtt-mixed-50x20")},
-		{name: "fan-out to 100, QoS 1, distinct packet IDs", open: file(dir, "mqtt-fanoutskew-100-qos1"), delivered: true},
+		{
+			name:      "fan-out to 100, QoS 1, distinct packet IDs",
+			open:      file(dir, "mqtt-fanoutskew-100-qos1"),
+			delivered: true,
+		},
 		{name: "NATS, fan-out to 100", open: file(dir, "nats-fanout-100")},
 		{name: "the same, distinct subscription IDs", open: file(dir, "nats-fanoutskew-100")},
 		{name: "Redis, fan-out to 100", open: file(dir, "redis-fanout-100")},
 		{name: "RabbitMQ, fan-out to 100", open: file(dir, "amqp-fanout-100")},
 		{name: "one device, a message a second, QoS 1", open: file(dir, "mqtt-single-qos1")},
 		{name: "50 devices, 64 random bytes every 2 s, QoS 1", open: file(dir, "mqtt-noise-50-qos1"), noise: true},
-		{name: "fan-out to 20 over WebSocket, QoS 1 (simulated)", open: file(simulated, "fanout-20-qos1-ws"), delivered: true},
-		{name: "telemetry of 40 devices over WebSocket, masked (simulated)", open: file(simulated, "telemetry-40-ws"), noise: true},
-		{name: "fan-out to 100 over TLS, not decrypted", open: file(dir, "mqtt-tls-fanout-100"), messages: 100 * 20, noise: true},
+		{
+			name:      "fan-out to 20 over WebSocket, QoS 1 (simulated)",
+			open:      file(simulated, "fanout-20-qos1-ws"),
+			delivered: true,
+		},
+		{
+			name:  "telemetry of 40 devices over WebSocket, masked (simulated)",
+			open:  file(simulated, "telemetry-40-ws"),
+			noise: true,
+		},
+		{
+			name:     "fan-out to 100 over TLS, not decrypted",
+			open:     file(dir, "mqtt-tls-fanout-100"),
+			messages: 100 * 20,
+			noise:    true,
+		},
 		{name: "fan-out to 20 over TLS 1.3, decrypted", open: opened(dir, "mqtt-tls13-fanout-20"), noise: true},
-		{name: "fan-out to 20, QoS 1, over TLS 1.2, decrypted", open: opened(dir, "mqtt-tls12-fanout-20-qos1"), delivered: true, noise: true},
-		{name: "telemetry of 20 devices with certificates over TLS 1.3, decrypted", open: opened(dir, "mqtt-mtls13-telemetry-20-qos1"), noise: true},
+		{
+			name:      "fan-out to 20, QoS 1, over TLS 1.2, decrypted",
+			open:      opened(dir, "mqtt-tls12-fanout-20-qos1"),
+			delivered: true,
+			noise:     true,
+		},
+		{
+			name:  "telemetry of 20 devices with certificates over TLS 1.3, decrypted",
+			open:  opened(dir, "mqtt-mtls13-telemetry-20-qos1"),
+			noise: true,
+		},
 		{name: "NATS, fan-out to 20 over TLS 1.3, decrypted", open: opened(dir, "nats-tls13-fanout-20"), noise: true},
-		{name: "5 devices that connect over TLS 1.3 for each message, decrypted", open: opened(dir, "mqtt-tls13-reconnect-5"), noise: true},
+		{
+			name:  "5 devices that connect over TLS 1.3 for each message, decrypted",
+			open:  opened(dir, "mqtt-tls13-reconnect-5"),
+			noise: true,
+		},
 		{name: "a download of random bytes, per kB", open: file(dir, "bulk"), messages: 300, noise: true},
 	}
 }
@@ -237,7 +268,8 @@ func replayed(c *capture, reg *parsers.Registry, compare bool) (*replay.Report, 
 	}
 	report := r.Report(c.name, nil)
 	if !report.Exact() {
-		return nil, fmt.Errorf("%d of %d packets came out different: %s", report.Mismatched, report.Packets, report.Difference)
+		return nil, fmt.Errorf("%d of %d packets came out different: %s",
+			report.Mismatched, report.Packets, report.Difference)
 	}
 	return report, nil
 }
@@ -306,7 +338,8 @@ func publishes(r *replay.Report, delivered bool) int {
 // sizeTable returns the table of sizes. Its first columns are those of the benchmark page.
 func sizeTable(of string, all []Size) *table {
 	t := &table{
-		title: fmt.Sprintf("sizes of %s: bytes on the wire for a message, window %v, transport overhead %d B per packet of up to %d B",
+		title: fmt.Sprintf(
+			"sizes of %s: bytes on the wire for a message, window %v, transport overhead %d B per packet of up to %d B",
 			of, window, carrierOverhead, linksize.UDPPayload),
 		heading: []string{
 			"capture", "plain", "zstd -3", "zstd -19", "sheaf", "set-up excluded",
@@ -316,7 +349,9 @@ func sizeTable(of string, all []Size) *table {
 			"both directions with connection set-up; set-up excluded: sheaf from the first pause of a second on;",
 			"zstd: one stream each way, flushed at sheaf's frames, same transport;",
 			"headers: a model of header compression alone; opaque: sheaf without parsers;",
-			fmt.Sprintf("kept: the share of the advantage over zstd -19 that remains without parsers; at least %.2g, except for masked, encrypted or random payloads", mustKeep),
+			fmt.Sprintf("kept: the share of the advantage over zstd -19 that remains without parsers; "+
+				"at least %.2g, except for masked, encrypted or random payloads",
+				mustKeep),
 		},
 	}
 	for i := range all {
@@ -339,7 +374,8 @@ func sizeTable(of string, all []Size) *table {
 			kept = fmt.Sprintf("%.2f", s.Kept())
 		}
 		row := append([]string{s.Name}, s.figures()...)
-		t.add(append(row, grouped(s.Messages), figure(s.Headers), fmt.Sprintf("%.1f", s.Zstd19/s.Sheaf), figure(s.Opaque), kept, must, aim, state)...)
+		t.add(append(row, grouped(s.Messages), figure(s.Headers),
+			fmt.Sprintf("%.1f", s.Zstd19/s.Sheaf), figure(s.Opaque), kept, must, aim, state)...)
 	}
 	return t
 }

@@ -157,7 +157,8 @@ func (s *Speed) table() *table {
 	row("decode (Expand)", s.Decode, fmt.Sprintf("%.4f", s.DecodeAllocs),
 		fmt.Sprintf("%d ns, 0 allocs", targetDecode), s.Decode.Median <= targetDecode && s.DecodeAllocs < targetAllocs)
 	t.add("zstd SpeedDefault", fmt.Sprintf("%.0f", s.Zstd.Median), fmt.Sprintf("%.0f", s.Zstd.Min), "", "", "")
-	t.add("encode / zstd", fmt.Sprintf("%.2f", s.Ratio), fmt.Sprintf("%.2f", s.Encode.Min/s.Zstd.Min), "", "below 1", verdict(s.Ratio < 1))
+	t.add("encode / zstd", fmt.Sprintf("%.2f", s.Ratio),
+		fmt.Sprintf("%.2f", s.Encode.Min/s.Zstd.Min), "", "below 1", verdict(s.Ratio < 1))
 	return t
 }
 

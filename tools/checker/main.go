@@ -56,7 +56,8 @@ type options struct {
 
 func parse(args []string) (o options, err error) {
 	f := flag.NewFlagSet("checker", flag.ExitOnError)
-	f.StringVar(&o.Protocol, "protocol", "mqtt1", "one of "+strings.Join(slices.Sorted(maps.Keys(check.Protocols)), ", "))
+	f.StringVar(&o.Protocol, "protocol", "mqtt1",
+		"one of "+strings.Join(slices.Sorted(maps.Keys(check.Protocols)), ", "))
 	f.StringVar(&o.broker, "broker", "", "`ADDRESS[:PORT]` of the broker through the tunnel")
 	f.StringVar(&o.plain, "plain", "", "`ADDRESS[:PORT]` of the broker without the tunnel, for comparison")
 	f.StringVar(&o.User, "user", "", "`name` at the broker; the password is in CHECKER_PASSWORD")
@@ -85,7 +86,10 @@ func (o options) start(address string) (*check.Run, error) {
 		at = netip.AddrPortFrom(host, check.Protocols[o.Protocol].Port)
 	}
 	one := []pubsub.Caller{{Broker: at, Dial: new(net.Dialer).DialContext}}
-	return check.Start(o.Config, check.Way{Publishers: slices.Repeat(one, int(o.publishers)), Subscribers: slices.Repeat(one, int(o.subscribers))})
+	return check.Start(o.Config, check.Way{
+		Publishers:  slices.Repeat(one, int(o.publishers)),
+		Subscribers: slices.Repeat(one, int(o.subscribers)),
+	})
 }
 
 func run(ctx context.Context, args []string, out io.Writer) error {

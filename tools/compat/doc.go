@@ -58,7 +58,8 @@
 //	replicas  the heartbeats, arrivals and requests to reload of mixed replicas
 //	rootless  an ordinary user's gateway with the default control socket, and the other build's commands
 //
-// Adoption needs a router, so the upgrade tests in e2e check it, together with signed handshakes and client certificates.
+// Adoption needs a router, so the upgrade tests in e2e check it, together with signed
+// handshakes and client certificates.
 //
 // Separate tests check that split mode and site settings do not disturb a release that has neither.
 //

@@ -170,7 +170,8 @@ map = { %q = %q }
 	if err != nil {
 		return err
 	}
-	if d.relay, err = netem.NewRelay(netip.MustParseAddrPort("127.0.0.1:0"), d.ends[1].Addr(), netem.Link{}, netem.Link{}); err != nil {
+	if d.relay, err = netem.NewRelay(netip.MustParseAddrPort("127.0.0.1:0"),
+		d.ends[1].Addr(), netem.Link{}, netem.Link{}); err != nil {
 		return fmt.Errorf("relay: %w", err)
 	}
 	err = d.start(run, 0, fmt.Sprintf(`

@@ -64,8 +64,10 @@ func show(ctx context.Context, cfg Config, stdout io.Writer) error {
 	var last Figures
 	cfg.Progress = func(f Figures) {
 		f.Crossed = max(f.Crossed, last.Crossed) // Set-up is counted before it reaches the relay.
-		_, err := fmt.Fprintf(stdout, "%5.0fs  %9d  %9d  %5d  %11s/s  %8s/s  %5.1fx\n", f.Elapsed.Seconds(), f.Published, f.Delivered, f.Wrong,
-			size(float64(f.Plain-last.Plain)), size(float64(f.Crossed-last.Crossed)), quotient(f.Plain-last.Plain, f.Crossed-last.Crossed))
+		_, err := fmt.Fprintf(stdout, "%5.0fs  %9d  %9d  %5d  %11s/s  %8s/s  %5.1fx\n",
+			f.Elapsed.Seconds(), f.Published, f.Delivered, f.Wrong,
+			size(float64(f.Plain-last.Plain)), size(float64(f.Crossed-last.Crossed)),
+			quotient(f.Plain-last.Plain, f.Crossed-last.Crossed))
 		last = f
 		if err != nil { // nobody looks at it any more
 			end()
@@ -77,9 +79,12 @@ func show(ctx context.Context, cfg Config, stdout io.Writer) error {
 		end()
 	}
 	if f.Published > 0 {
-		fmt.Fprintf(stdout, "\n%d messages published, %d delivered, %d wrong, in %.1f s\n", f.Published, f.Delivered, f.Wrong, f.Elapsed.Seconds())
-		fmt.Fprintf(stdout, "without sheaf: %s in %d packets\nwith sheaf:    %s in %d packets, %.1fx less\ntunnel set-up: %s (not included above)\n",
-			size(float64(f.Plain)), f.InPackets, size(float64(f.Crossed)), f.Packets, quotient(f.Plain, f.Crossed), size(float64(f.Setup)))
+		fmt.Fprintf(stdout, "\n%d messages published, %d delivered, %d wrong, in %.1f s\n",
+			f.Published, f.Delivered, f.Wrong, f.Elapsed.Seconds())
+		fmt.Fprintf(stdout,
+			"without sheaf: %s in %d packets\nwith sheaf:    %s in %d packets, %.1fx less\ntunnel set-up: %s (not included above)\n",
+			size(float64(f.Plain)), f.InPackets, size(float64(f.Crossed)),
+			f.Packets, quotient(f.Plain, f.Crossed), size(float64(f.Setup)))
 		if f.Delivered > 0 {
 			fmt.Fprintf(stdout, "per delivered message: %.1f bytes with sheaf, %.1f without\n",
 				float64(f.Crossed)/float64(f.Delivered), float64(f.Plain)/float64(f.Delivered))

@@ -33,7 +33,14 @@ func startSite(ctx context.Context, length time.Duration) (wait func() (siteFigu
 	for i, mode := range siteModes {
 		all.Go(func() {
 			var err error
-			figures[i], err = Run(ctx, Config{Subscribers: 1, Publishers: siteDevices, Interval: siteInterval, For: length, Site: true, Split: mode.split})
+			figures[i], err = Run(ctx, Config{
+				Subscribers: 1,
+				Publishers:  siteDevices,
+				Interval:    siteInterval,
+				For:         length,
+				Site:        true,
+				Split:       mode.split,
+			})
 			if err != nil && !errors.Is(err, context.Canceled) { // An interruption during set-up leaves no figures.
 				errs[i] = fmt.Errorf("the site in %s: %w", mode.name, err)
 			}
@@ -52,7 +59,9 @@ func printSite(w io.Writer, figures siteFigures) {
 	if packet.Delivered == 0 {
 		return
 	}
-	fmt.Fprintf(w, "\nMeanwhile, an ordinary site: %d devices, each with one small message every %v at QoS 0, and no fan-out\n\n", siteDevices, siteInterval)
+	fmt.Fprintf(w,
+		"\nMeanwhile, an ordinary site: %d devices, each with one small message every %v at QoS 0, and no fan-out\n\n",
+		siteDevices, siteInterval)
 	fmt.Fprintf(w, "  %-22s  messages  bytes each   ratio\n", "")
 	plain := quotient(packet.Plain, packet.Delivered)
 	row := func(name string, bytes, messages uint64) {

@@ -65,7 +65,8 @@ func launch() (int, error) {
 		return codeSetUp, adviseOnPrivileges(err)
 	}
 	if err != nil {
-		return codeSetUp, fmt.Errorf(`%w; load the driver with "sudo modprobe tun", or give this container the device`, err)
+		return codeSetUp,
+			fmt.Errorf(`%w; load the driver with "sudo modprobe tun", or give this container the device`, err)
 	}
 	driver.Close()
 	code, err := sandbox.Launch()

@@ -20,7 +20,8 @@ type tunBytes struct {
 	without, with, setUp uint64
 }
 
-// settledBytes reads the counters until they stand still, because a publisher can exit before its messages have crossed.
+// settledBytes reads the counters until they stand still, because a publisher can exit
+// before its messages have crossed.
 func settledBytes(read func() (tunBytes, error)) (tunBytes, error) {
 	deadline := time.Now().Add(maxSettling)
 	var previous tunBytes

@@ -39,10 +39,12 @@ func newTUNNetwork(box *sandbox.Init) (*tunNetwork, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := sandbox.Connect("wan0", sandbox.End{Host: site, Address: siteWAN}, sandbox.End{Host: hub, Address: hubWAN}); err != nil {
+	if err := sandbox.Connect("wan0", sandbox.End{Host: site, Address: siteWAN},
+		sandbox.End{Host: hub, Address: hubWAN}); err != nil {
 		return nil, err
 	}
-	if err := sandbox.Connect("lan0", sandbox.End{Host: hub, Address: hubLAN}, sandbox.End{Host: broker, Address: brokerLAN}); err != nil {
+	if err := sandbox.Connect("lan0", sandbox.End{Host: hub, Address: hubLAN},
+		sandbox.End{Host: broker, Address: brokerLAN}); err != nil {
 		return nil, err
 	}
 	if err := errors.Join(site.EnableForwarding(), hub.EnableForwarding(), broker.SetRouter(hubLAN)); err != nil {

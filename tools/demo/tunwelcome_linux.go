@@ -36,7 +36,8 @@ func printWelcome(w io.Writer) {
 	_, _ = io.WriteString(w, welcome)
 	for _, p := range suggestedPrograms {
 		if _, err := exec.LookPath(p.name); err != nil {
-			fmt.Fprintf(w, "%s is missing: install it from another terminal (on Debian, %s).\n", p.name, p.debianPackage)
+			fmt.Fprintf(w, "%s is missing: install it from another terminal (on Debian, %s).\n",
+				p.name, p.debianPackage)
 		}
 	}
 	fmt.Fprintln(w)

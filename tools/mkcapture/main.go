@@ -50,15 +50,18 @@ func run(args []string, stdout, stderr io.Writer) error {
 	flags.SetOutput(stderr)
 	flags.Usage = func() { usage(flags) }
 	flags.StringVar(&dir, "dir", "", "write all standard captures into `DIR`, which must exist")
-	flags.StringVar(&file.Name, "o", "", "write one capture to `FILE`, gzipped if it ends in .gz; - for standard output")
+	flags.StringVar(&file.Name, "o", "",
+		"write one capture to `FILE`, gzipped if it ends in .gz; - for standard output")
 	flags.Func("workload", "`NAME` of the workload of that capture", func(s string) error {
 		file.Workload = capgen.Workload(s)
 		return nil
 	})
 	flags.IntVar(&cfg.Clients, "clients", 0, "client connections; for flows the flows (0: as the workload has it)")
 	flags.IntVar(&cfg.Hosts, "hosts", 0, "client hosts (0: one for each client)")
-	flags.IntVar(&cfg.Messages, "messages", 0, "messages per publisher; for mixed over all topics, for flows rounds (0: as the workload has it)")
-	flags.Float64Var(&cfg.Rate, "rate", 0, "messages a second per publisher; for mixed of the fastest topic (0: as the workload has it)")
+	flags.IntVar(&cfg.Messages, "messages", 0,
+		"messages per publisher; for mixed over all topics, for flows rounds (0: as the workload has it)")
+	flags.Float64Var(&cfg.Rate, "rate", 0,
+		"messages a second per publisher; for mixed of the fastest topic (0: as the workload has it)")
 	flags.IntVar(&cfg.QoS, "qos", 0, "1, or -1 for QoS 0 (0: as the workload has it)")
 	flags.DurationVar(&cfg.RTT, "rtt", 0, "round-trip time between clients and broker (0: some microseconds)")
 	flags.Uint64Var(&cfg.Seed, "seed", 1, "seed of all randomness")
@@ -66,7 +69,8 @@ func run(args []string, stdout, stderr io.Writer) error {
 	flags.BoolVar(&cfg.WebSocket, "websocket", false, "MQTT over WebSocket instead of over TCP alone")
 	flags.StringVar(&rec.dir, "record", "", "record real clients and brokers into `DIR`, which must exist")
 	flags.StringVar(&rec.only, "only", "", "with -record: `NAMES` of workloads, separated by commas (default all)")
-	flags.StringVar(&rec.Broker, "broker", "", "with -record: `ADDRESS` of a broker of this machine's in the place of an embedded one")
+	flags.StringVar(&rec.Broker, "broker", "",
+		"with -record: `ADDRESS` of a broker of this machine's in the place of an embedded one")
 	flags.DurationVar(&rec.Length, "length", 0, "with -record: how long the steady part is (0: as the workload has it)")
 	flags.BoolVar(&file.Nanos, "nanos", false, "times in nanoseconds instead of microseconds")
 	if err := flags.Parse(args); err != nil {

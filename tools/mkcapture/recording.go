@@ -36,7 +36,8 @@ func (r *recording) run(stdout io.Writer) error {
 		all = some
 	}
 	for _, w := range all {
-		err := writeFile(filepath.Join(r.dir, w.File()), func(out io.Writer) (int, error) { return r.write(w, out) }, stdout)
+		err := writeFile(filepath.Join(r.dir, w.File()),
+			func(out io.Writer) (int, error) { return r.write(w, out) }, stdout)
 		if errors.Is(err, record.ErrNoBroker) && r.only == "" {
 			fix := "name one: -only " + w.Name + " -broker ADDRESS"
 			if w.TLS() {

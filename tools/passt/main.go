@@ -41,7 +41,8 @@ func main() {
 func run(args []string) error {
 	port := value(args, "--port")
 	if port == "" {
-		return errors.New("needs --port PATH, the socket of a passt port on the gateway; in QEMU, add param=--port,param=PATH")
+		return errors.New(
+			"needs --port PATH, the socket of a passt port on the gateway; in QEMU, add param=--port,param=PATH")
 	}
 	if slices.Contains(args, "--stay") {
 		return stay(port)

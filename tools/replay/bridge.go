@@ -79,7 +79,13 @@ type bridgeStream struct {
 }
 
 func newBridge(cfg *Config, window time.Duration) (*bridge, error) {
-	b := &bridge{registry: cfg.Lane.Registry, window: window, headers: estimate.TCPHeaders, fanOuts: make(map[uint64]fanOut), seed: maphash.MakeSeed()}
+	b := &bridge{
+		registry: cfg.Lane.Registry,
+		window:   window,
+		headers:  estimate.TCPHeaders,
+		fanOuts:  make(map[uint64]fanOut),
+		seed:     maphash.MakeSeed(),
+	}
 	if cfg.Link != nil && cfg.Link.IPv6 {
 		b.headers += estimate.IPv6Extra
 	}
@@ -93,7 +99,13 @@ func newBridge(cfg *Config, window time.Duration) (*bridge, error) {
 		if err != nil {
 			return nil, err
 		}
-		b.ways[d] = bridgeWay{never, [2]bridgeStream{{compressor: z.enc, batch: &z.out}, {compressor: deflate, batch: deflated, implied: syncMarker}}}
+		b.ways[d] = bridgeWay{
+			never,
+			[2]bridgeStream{
+				{compressor: z.enc, batch: &z.out},
+				{compressor: deflate, batch: deflated, implied: syncMarker},
+			},
+		}
 	}
 	return b, nil
 }
@@ -148,7 +160,9 @@ func (b *bridge) scan(f *flow, packet []byte) []byte {
 
 // recordOf returns what the bridge sends for a span. The result is borrowed until the next call.
 func (b *bridge) recordOf(span *parsers.Span, data []byte) []byte {
-	masked := slices.ContainsFunc(span.Holes[:span.NumHoles], func(h parsers.Hole) bool { return h.Kind == parsers.HoleMask })
+	masked := slices.ContainsFunc(span.Holes[:span.NumHoles], func(h parsers.Hole) bool {
+		return h.Kind == parsers.HoleMask
+	})
 	switch {
 	case span.Class != parsers.ClassData:
 		return nil

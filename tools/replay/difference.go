@@ -24,7 +24,8 @@ func firstDifference(sent, rebuilt []byte) string {
 	}
 	for i := range sent {
 		if sent[i] != rebuilt[i] {
-			return fmt.Sprintf("%d bytes long, came out with %#02x instead of %#02x at byte %d", len(sent), rebuilt[i], sent[i], i)
+			return fmt.Sprintf("%d bytes long, came out with %#02x instead of %#02x at byte %d",
+				len(sent), rebuilt[i], sent[i], i)
 		}
 	}
 	return "came out the same"

@@ -152,7 +152,11 @@ func protocols(rows []Row) map[string]*ProtocolReport {
 		r := &rows[i]
 		p := out[r.Protocol]
 		if p == nil {
-			p = &ProtocolReport{Encrypted: r.encrypted, Names: make(map[string]*MessageCounts), Events: make(map[string]*MessageCounts)}
+			p = &ProtocolReport{
+				Encrypted: r.encrypted,
+				Names:     make(map[string]*MessageCounts),
+				Events:    make(map[string]*MessageCounts),
+			}
 			out[r.Protocol] = p
 		}
 		p.add(r)

@@ -15,8 +15,9 @@ const maxPadded = 50
 // An ipStart is the part of an IP header that has the length and the checksum.
 type ipStart [12]byte
 
-// withLength returns a copy of an offloaded TCP segment with its captured length in the IP header, or nil for any other
-// packet. A sender with segmentation offload may leave that field 0 for the network card, so a gateway never sees it so.
+// withLength returns a copy of an offloaded TCP segment with its captured length in the IP header,
+// or nil for any other packet. A sender with segmentation offload may leave that field 0 for the network card,
+// so a gateway never sees it so.
 func withLength(packet []byte) []byte {
 	if len(packet) <= maxPadded {
 		return nil

@@ -103,9 +103,10 @@ func (e *FaultError) Unwrap() error { return e.Err }
 
 // A Replay is two gateways that are joined in memory. Each capture needs a new one from New.
 type Replay struct {
-	cfg    Config
-	ends   [tunnel.NumClasses][2]*end // ends is indexed by lane, and by the Direction in which they send.
-	tables [2]*seal.Table             // tables holds the gateways' TLS connections. They are nil without Config.Secrets.
+	cfg  Config
+	ends [tunnel.NumClasses][2]*end // ends is indexed by lane, and by the Direction in which they send.
+	// tables holds the gateways' TLS connections. They are nil without Config.Secrets.
+	tables [2]*seal.Table
 	seg    parsers.Segment
 	parse  parsers.Decoder
 	ways   [2]Counts // ways excludes Carried, which the link counts.

@@ -13,9 +13,10 @@ import (
 
 // A Report holds the results of a replay. `sheaf replay --json` prints it.
 type Report struct {
-	File       string  `json:"file"`
-	Error      string  `json:"error,omitempty"`      // Error says why the capture was not replayed to its end.
-	Damage     string  `json:"damage,omitempty"`     // Damage says where the file is damaged. All before that was replayed.
+	File  string `json:"file"`
+	Error string `json:"error,omitempty"` // Error says why the capture was not replayed to its end.
+	// Damage says where the file is damaged. All before that was replayed.
+	Damage     string  `json:"damage,omitempty"`
 	Fault      string  `json:"fault,omitempty"`      // Fault says why the lane failed.
 	Difference string  `json:"difference,omitempty"` // Difference describes the first packet that changed.
 	Seconds    float64 `json:"seconds"`              // Seconds is the duration of the capture.
@@ -27,18 +28,20 @@ type Report struct {
 	Directions   Directions                 `json:"directions"`
 	Protocols    map[string]*ProtocolReport `json:"protocols"`
 	FlushReasons map[string]uint64          `json:"flush_reasons"`
-	Similarity   map[string]uint64          `json:"similarity"` // Similarity counts spans by how their prediction was found.
-	Where        map[string]Share           `json:"where"`
-	Guests       []GuestReport              `json:"guests,omitempty"`  // Guests has the most bytes first.
-	Secrets      *SecretsReport             `json:"secrets,omitempty"` // Secrets describes the TLS session keys, if any.
-	Contexts     uint64                     `json:"contexts"`          // Contexts counts the flows that a frame has introduced to the decoder.
-	Verbatim     uint64                     `json:"verbatim"`          // Verbatim counts the packets with uncompressed headers.
-	EncodeNs     float64                    `json:"encode_ns_per_packet"`
-	DecodeNs     float64                    `json:"decode_ns_per_packet"`
-	Compare      []Rival                    `json:"compare,omitempty"`
-	Bill         *Bill                      `json:"bill,omitempty"` // Bill is set by Price.
-	Survey       *Survey                    `json:"survey,omitempty"`
-	Live         *pcap.LiveStats            `json:"live,omitempty"` // The caller sets Live for a live capture.
+	// Similarity counts spans by how their prediction was found.
+	Similarity map[string]uint64 `json:"similarity"`
+	Where      map[string]Share  `json:"where"`
+	Guests     []GuestReport     `json:"guests,omitempty"`  // Guests has the most bytes first.
+	Secrets    *SecretsReport    `json:"secrets,omitempty"` // Secrets describes the TLS session keys, if any.
+	// Contexts counts the flows that a frame has introduced to the decoder.
+	Contexts uint64          `json:"contexts"`
+	Verbatim uint64          `json:"verbatim"` // Verbatim counts the packets with uncompressed headers.
+	EncodeNs float64         `json:"encode_ns_per_packet"`
+	DecodeNs float64         `json:"decode_ns_per_packet"`
+	Compare  []Rival         `json:"compare,omitempty"`
+	Bill     *Bill           `json:"bill,omitempty"` // Bill is set by Price.
+	Survey   *Survey         `json:"survey,omitempty"`
+	Live     *pcap.LiveStats `json:"live,omitempty"` // The caller sets Live for a live capture.
 	// Resent estimates the retransmissions that the gateways' delay would cause. BytesWire includes
 	// them.
 	Resent uint64 `json:"resent"`
@@ -54,9 +57,9 @@ type Report struct {
 	// connection, or if SplitOmitted says that the capture exceeded a limit of the SplitConfig.
 	Split        []SplitReport `json:"split,omitempty"`
 	SplitOmitted bool          `json:"split_omitted,omitempty"`
-	// Terminated predicts the bytes on the link in split mode if the site terminates TLS, from the sizes and times of the
-	// records. It ranges from typical bodies to ones that do not compress. It is zero without SplitConfig.TerminateTLS,
-	// and if the capture has no TLS data.
+	// Terminated predicts the bytes on the link in split mode if the site terminates TLS,
+	// from the sizes and times of the records. It ranges from typical bodies to ones that do not compress.
+	// It is zero without SplitConfig.TerminateTLS, and if the capture has no TLS data.
 	Terminated Range `json:"-"`
 	// Unsplit is the busiest TCP port that split mode would leave to packet mode, or zero.
 	Unsplit OddPort `json:"-"`

@@ -42,7 +42,11 @@ type coder interface {
 }
 
 func newRivals(cfg *Config) ([]*rival, error) {
-	rivals := []*rival{{name: "header-compression", coders: [2]coder{headers{newHeaderModel()}, headers{newHeaderModel()}}, link: newRivalLink(cfg)}}
+	rivals := []*rival{{
+		name:   "header-compression",
+		coders: [2]coder{headers{newHeaderModel()}, headers{newHeaderModel()}},
+		link:   newRivalLink(cfg),
+	}}
 	for _, level := range []int{3, 19} {
 		v := &rival{name: fmt.Sprintf("zstd-%d", level), link: newRivalLink(cfg)}
 		for d := range v.coders {

@@ -30,7 +30,8 @@ func ParseEndpoint(s string) (Endpoint, error) {
 		}
 	}
 	if err != nil || addr.Zone() != "" {
-		return Endpoint{}, fmt.Errorf("bad broker address %q: expected ADDR or ADDR:PORT, for example 10.2.0.10:1883 or [fd00::10]:1883", s)
+		return Endpoint{},
+			fmt.Errorf("bad broker address %q: expected ADDR or ADDR:PORT, for example 10.2.0.10:1883 or [fd00::10]:1883", s)
 	}
 	return Endpoint{Addr: addr.Unmap(), Port: port}, nil
 }
@@ -200,7 +201,8 @@ func (s *sides) byHosts(key parsers.FlowKey) (dir Direction, ok bool) {
 		return dir, true
 	}
 	// A host at either end may use a service such as DNS.
-	if hasServer := min(key.SrcPort, key.DstPort) < firstUserPort || s.known[key.SrcPort] != s.known[key.DstPort]; hasServer {
+	if hasServer := min(key.SrcPort, key.DstPort) < firstUserPort ||
+		s.known[key.SrcPort] != s.known[key.DstPort]; hasServer {
 		return Up, false
 	}
 	if dir, ok := s.senders[key.SrcAddr()]; ok {

@@ -23,11 +23,12 @@ func (s *sides) serves(server netip.AddrPort) bool { return s.servers[server] }
 
 // A TLSReport counts the TLS records that were decrypted, and those that were carried unchanged.
 type TLSReport struct {
-	Connections uint64            `json:"connections"`      // Connections counts those with a decrypted record.
-	Records     uint64            `json:"records"`          // Records counts the decrypted ones.
-	Bytes       uint64            `json:"bytes"`            // Bytes is the size of their plaintext.
-	Carried     map[string]uint64 `json:"carried"`          // Carried counts the other encrypted records, by reason.
-	Suites      map[string]uint64 `json:"suites,omitempty"` // Suites counts the connections with unsupported cipher suites.
+	Connections uint64            `json:"connections"` // Connections counts those with a decrypted record.
+	Records     uint64            `json:"records"`     // Records counts the decrypted ones.
+	Bytes       uint64            `json:"bytes"`       // Bytes is the size of their plaintext.
+	Carried     map[string]uint64 `json:"carried"`     // Carried counts the other encrypted records, by reason.
+	// Suites counts the connections with unsupported cipher suites.
+	Suites map[string]uint64 `json:"suites,omitempty"`
 }
 
 // A SecretsReport describes the TLS session keys that were supplied. The caller fills it in.

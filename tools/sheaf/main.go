@@ -61,8 +61,10 @@ SHEAF_CONFIG names another file.`,
 	// The first three groups follow the manual's guide.
 	addGroup(root, "Find out whether it helps", replay.New(), inspect.New(replay.NewPlayer), demo.New())
 	addGroup(root, "Set up a hub and its sites", append(enrol.New(up.Run), up.New())...)
-	addGroup(root, "Watch the sites and lower the bill", status.New(), peer.New(), set.New(), bridge.New(), doctor.New())
-	addGroup(root, "Maintain a gateway", reload.New(), drain.New(), rotate.New(), identity.New(), down.New(bridge.PlanRemoval))
+	addGroup(root, "Watch the sites and lower the bill", status.New(),
+		peer.New(), set.New(), bridge.New(), doctor.New())
+	addGroup(root, "Maintain a gateway", reload.New(), drain.New(),
+		rotate.New(), identity.New(), down.New(bridge.PlanRemoval))
 	addGroup(root, "Configure by hand", keygen.New(), route.New(), port.New(machine.Machine{}))
 	help := addGroup(root, "Diagnose and get help", ping.New(), bugreport.New(), version.New(), man.New())
 	root.SetHelpCommandGroupID(help)

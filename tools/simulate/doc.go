@@ -62,25 +62,26 @@
 //
 // Each seed of TestDifferential gives a scenario in each of four families:
 //
-//   - A fleet has up to three sites and two hubs, with clients and servers of several protocols. It has faults of links,
-//     gateways and servers, changes of settings, a memory limit, upstreams with TLS and identities, and a gateway with
-//     an older wire version.
+//   - A fleet has up to three sites and two hubs, with clients and servers of several protocols.
+//     It has faults of links, gateways and servers, changes of settings, a memory limit, upstreams with TLS and
+//     identities, and a gateway with an older wire version.
 //   - An adopted fleet has the same clients and faults at one site, whose hub adopts their servers. It runs in split
 //     or packet mode. MQTT may use TLS, which passes through or ends at either gateway. Some clients abandon their
 //     handshakes, or close behind a backlog while their server writes.
 //   - A case of adoption has devices that keep reconnecting to one broker. The faults are gaps, a blocked or stalled
 //     tunnel, stops and crashes of either gateway, restarts of the broker, and a broker that turns the hub away.
-//   - A case of ways is a case of adoption with a single passing fault. That may also be a renewal of the certificate, a
-//     stalled or busy broker, a restart behind a proxy, or a wrong clock. Its devices and its broker have peculiarities
-//     of TLS, of which some rule the cheaper ways out.
-//   - A case of neighbours is a case of ways whose devices are programs on one host. One of them is broken, and the broker
-//     may speak first, before or after the TLS handshake.
+//   - A case of ways is a case of adoption with a single passing fault. That may also be a renewal
+//     of the certificate, a stalled or busy broker, a restart behind a proxy, or a wrong clock.
+//     Its devices and its broker have peculiarities of TLS, of which some rule the cheaper ways out.
+//   - A case of neighbours is a case of ways whose devices are programs on one host. One of them is broken,
+//     and the broker may speak first, before or after the TLS handshake.
 //
 // The direct path of an adopted site shares its link. Each scenario runs once, and must pass the next two checks.
 //
 // # Safety
 //
-// Safety has no bound on the time of a delivery, so chance cannot make it fail. Each exception is a sentence of the manual.
+// Safety has no bound on the time of a delivery, so chance cannot make it fail.
+// Each exception is a sentence of the manual.
 //
 //   - Each host reads exactly the bytes that the other one has written, once and in order, apart from MQTT's pings.
 //     Only the other host can therefore confirm a message.
@@ -92,19 +93,19 @@
 //   - A client's connections reach the server in order, and no abandoned attempt displaces a session. A server that is
 //     not adopted sees no more attempts than the clients have made.
 //   - A server sees only the address and the identity that belong to its client.
-//   - A gateway keeps no connection that its hosts have ended. It stops within the time that the manual states, and leaves
-//     no open socket and no goroutine.
+//   - A gateway keeps no connection that its hosts have ended. It stops within the time that the manual states,
+//     and leaves no open socket and no goroutine.
 //
 // # Recovery
 //
 // Within 15 minutes of the last fault or session, every client is served again, and each host that only listens
 // has learnt that its connection has ended. In a case of adoption, every device also returns to the tunnel in the end.
 //
-// In a case of ways, every device is on the cheapest way that works for it 10 minutes after the fault. The hosts show
-// that way: by the address that the broker sees, by whose ClientHello it gets, and by how soon a ping is answered. The
-// gateways then leave the device alone, apart from four trials of a cheaper way on the first day and one on each
-// further day. The tests named TestWays run chosen cases. TestTableOfWays runs every combination of some clients, brokers
-// and neighbours, and compares the lost attempts and the final ways with testdata/ways.txt.
+// In a case of ways, every device is on the cheapest way that works for it 10 minutes after the fault. The hosts
+// show that way: by the address that the broker sees, by whose ClientHello it gets, and by how soon a ping is answered.
+// The gateways then leave the device alone, apart from four trials of a cheaper way on the first day and one on
+// each further day. The tests named TestWays run chosen cases. TestTableOfWays runs every combination of some clients,
+// brokers and neighbours, and compares the lost attempts and the final ways with testdata/ways.txt.
 //
 // # Kept scenarios
 //
@@ -117,12 +118,12 @@
 //
 // # Quality
 //
-// TestQuality (`make quality`) runs the scenarios of 250 seeds of each generator but those of ways and neighbours, with gateways and without them. It
-// measures delay, wills, lost messages and bytes, and compares each scenario with its figures in the last release,
-// which testdata/quality.json.gz holds. One run is chaotic, so only classes of scenarios are judged, with a signed-rank
-// test. It overlooks a change that affects fewer than 14 scenarios of a class, or that is below 5 % of their delay or
-// 3 % of their bytes. Such a regression needs a scripted test. More delay or bytes do not count against a scenario in
-// which more messages arrive.
+// TestQuality (`make quality`) runs the scenarios of 250 seeds of each generator but those of ways and neighbours,
+// with gateways and without them. It measures delay, wills, lost messages and bytes, and compares each scenario
+// with its figures in the last release, which testdata/quality.json.gz holds. One run is chaotic, so only classes of
+// scenarios are judged, with a signed-rank test. It overlooks a change that affects fewer than 14 scenarios of a class,
+// or that is below 5 % of their delay or 3 % of their bytes. Such a regression needs a scripted test.
+// More delay or bytes do not count against a scenario in which more messages arrive.
 //
 // # Bills
 //

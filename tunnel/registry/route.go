@@ -34,7 +34,10 @@ func (r *Route[P]) peers() []P {
 
 // without returns a copy of the route that does not refer to peer.
 func (r *Route[P]) without(peer P) *Route[P] {
-	c := &Route[P]{Prefix: r.Prefix, Sources: slices.DeleteFunc(slices.Clone(r.Sources), func(p P) bool { return p == peer })}
+	c := &Route[P]{
+		Prefix:  r.Prefix,
+		Sources: slices.DeleteFunc(slices.Clone(r.Sources), func(p P) bool { return p == peer }),
+	}
 	if r.NextHop != peer {
 		c.NextHop = r.NextHop
 	}

@@ -194,12 +194,14 @@ func (x *codec) codeAck(g *Group) error {
 // A selectedField describes a header field that has several likely values. A selector is the index of one of them.
 // The functions take the index of a member of the group.
 type selectedField struct {
-	column   *model.Column                             // model for the selectors
-	explicit *model.Column                             // model for the differences from base, used if no selector matches
-	other    int                                       // number of likely values, and the selector that means none of them
-	field    func(i int) *uint32                       // returns the member's field
-	predict  func(i, selector int) (v uint32, ok bool) // returns the selector's value, or false if it has none
-	base     func(i int) uint32
+	column *model.Column // model for the selectors
+	// model for the differences from base, used if no selector matches
+	explicit *model.Column
+	// number of likely values, and the selector that means none of them
+	other   int
+	field   func(i int) *uint32                       // returns the member's field
+	predict func(i, selector int) (v uint32, ok bool) // returns the selector's value, or false if it has none
+	base    func(i int) uint32
 }
 
 // selector returns the first selector that matches the i-th member's field, or w.other if none does.

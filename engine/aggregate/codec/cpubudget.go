@@ -35,7 +35,8 @@ type cpuBudget struct {
 	slack time.Duration // slack is what remains of the current frame's.
 	debt  time.Duration // debt is the time used beyond the slack and not yet regained.
 	frame time.Duration // frame is the model's time in the current frame.
-	ample bool          // ample is set if the latest frame began with ampleSlack, so that even a small gain is worth its time.
+	// ample is set if the latest frame began with ampleSlack, so that even a small gain is worth its time.
+	ample bool
 
 	measured bool          // measured is set once the caller has timed a frame.
 	slower   time.Duration // slower is how much longer than decisionTime a decision takes.

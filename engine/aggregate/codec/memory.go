@@ -118,8 +118,9 @@ const (
 	fieldModelBytes = int(unsafe.Sizeof(models{}))
 	contextBytes    = int(unsafe.Sizeof(context{}))
 	templateBytes   = int(unsafe.Sizeof(template{})+15)&^15 + 160 // as allocated, including its holes
-	unpairedBytes   = 112                                         // an entry of Encoder.unpaired, just after the map has grown
-	notesBytes      = 240                                         // a template's entries in the Encoder's two maps, just after they have grown
+	// an entry of Encoder.unpaired, just after the map has grown
+	unpairedBytes = 112
+	notesBytes    = 240 // a template's entries in the Encoder's two maps, just after they have grown
 
 	// maxIntBytes bounds the memory that a direction's model.Int values allocate.
 	maxIntBytes = 128 << 10
@@ -145,8 +146,10 @@ func (x *codec) held() int {
 	t := &x.templates
 	return fieldModelBytes*b2i(x.models != nil) + x.modelBytes() + x.history.Held() + x.coder.Allocated() +
 		Held(x.contexts) + len(x.contexts)*contextBytes + x.extras + Held(x.marks) +
-		Held(t.table) + len(t.table)*templateBytes + t.bytes + Held(t.free) + Held(x.ackSet) + len(x.layouts.table)*layoutBytes +
-		Held(x.items) + Held(x.texts) + Held(x.sacks) + Held(x.residuals) + Held(x.explicit) + Held(x.sacked) + Held(x.listed) +
+		Held(t.table) + len(t.table)*templateBytes + t.bytes +
+		Held(t.free) + Held(x.ackSet) + len(x.layouts.table)*layoutBytes +
+		Held(x.items) + Held(x.texts) + Held(x.sacks) + Held(x.residuals) +
+		Held(x.explicit) + Held(x.sacked) + Held(x.listed) +
 		Held(x.present) + Held(x.holes) + Held(x.body) + Held(x.scratch) + Held(x.views.expected.nodes)
 }
 
@@ -160,7 +163,8 @@ func Received(e *Encoder, d *Decoder) int {
 
 // Sent returns how many bytes a gateway's Encoder and Decoder hold because of its own frames.
 func Sent(e *Encoder, d *Decoder) int {
-	return int(unsafe.Sizeof(*e)) + e.held() + Held(e.positions) + Held(e.notes) + len(e.notes)*notesBytes + len(e.layoutCache)*layoutBytes +
+	return int(unsafe.Sizeof(*e)) + e.held() + Held(e.positions) + Held(e.notes) +
+		len(e.notes)*notesBytes + len(e.layoutCache)*layoutBytes +
 		Held(e.sentLog.unacked.all) + Held(e.sentLog.items.all) + Held(d.views.table) +
 		e.search.finder.Held()
 }
@@ -179,12 +183,14 @@ func MostReceived(l wire.Limits) int {
 	packets := int(l.Packets)
 	templates := int(l.Templates)
 
-	contexts := MostHeld[*context](flows) + flows*contextBytes + maxExtras(&l) + 2*MostHeld[uint32](flows) + MostHeld[expectedNode](flows)
+	contexts := MostHeld[*context](flows) + flows*contextBytes + maxExtras(&l) +
+		2*MostHeld[uint32](flows) + MostHeld[expectedNode](flows)
 	views := MostHeld[view](flows) + flows*unpairedBytes + MostHeld[pair](maxPairs)
 
 	set := sizeClass(min(setLimit, packets) * int(unsafe.Sizeof(setMember{})))
 	bodies := max(int(l.Bodies), templateDepth*maxBody+set+privateBytes) // The newest template is never evicted.
-	tables := MostHeld[*template](templates) + templates*templateBytes + MostHeld[templateNumber](templates) + bodies + set +
+	tables := MostHeld[*template](templates) + templates*templateBytes +
+		MostHeld[templateNumber](templates) + bodies + set +
 		min(maxLayouts, templates)*layoutBytes + dedup.MaxHeld(int(l.History)) + maxModelBytes(l)
 
 	members := MostHeld[Member](packets) + MostHeld[item](packets) +
@@ -192,5 +198,6 @@ func MostReceived(l wire.Limits) int {
 	payload := MostHeld[Span](MaxSpans) + MostHeld[Hole](MaxSpans*parsers.MaxHoles) + MostHeld[uint64](MaxValues) +
 		MostHeld[byte](min(MaxValues*parsers.MaxHoleText, int(l.Bytes))) + 3*MostHeld[byte](maxFilled)
 
-	return int(unsafe.Sizeof(Decoder{})) + fieldModelBytes + maxIntBytes + contexts + views + tables + members + payload + MostHeld[byte](int(l.Bytes))
+	return int(unsafe.Sizeof(Decoder{})) + fieldModelBytes + maxIntBytes +
+		contexts + views + tables + members + payload + MostHeld[byte](int(l.Bytes))
 }

@@ -63,7 +63,8 @@ func (x *codec) codeMixedTemplate(s *Span, p *payloadCoding, which int) error {
 	}
 
 	// Templates are coded as their index plus one, and 0 stands for a new template.
-	v := x.mixer().Number(&x.coder, mix.ForTemplate, &contexts, guess.index()+1, (s.template.index()+1)*uint32(b2i(s.known)))
+	v := x.mixer().
+		Number(&x.coder, mix.ForTemplate, &contexts, guess.index()+1, (s.template.index()+1)*uint32(b2i(s.known)))
 	s.known = v != 0
 	if s.known {
 		s.template = templateAt(v - 1)
@@ -163,7 +164,12 @@ func (x *codec) codeMixedText(t []byte, counter uint8) ([]byte, error) {
 		return t, nil
 	}
 
-	return x.codeMessage(&x.scratch, &mix.Message{Topic: topic, Base: x.newestText[counter], Limit: parsers.MaxHoleText, Bytes: t})
+	return x.codeMessage(&x.scratch, &mix.Message{
+		Topic: topic,
+		Base:  x.newestText[counter],
+		Limit: parsers.MaxHoleText,
+		Bytes: t,
+	})
 }
 
 // codeMessage runs the model and accounts for its CPU time. The decoder stores the result in *buf.

@@ -344,7 +344,8 @@ func matchingBytes(a, b []byte) int {
 		return 0
 	}
 	if n > 2*most {
-		return (matchingBytes(a[:most], b[:most]) + matchingBytes(a[len(a)-most:], b[len(b)-most:])) * (len(b) / most) / 2
+		return (matchingBytes(a[:most], b[:most]) + matchingBytes(a[len(a)-most:], b[len(b)-most:])) *
+			(len(b) / most) / 2
 	}
 
 	a0 := a[len(a)-n:]

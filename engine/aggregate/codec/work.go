@@ -37,7 +37,8 @@ var errWork = pastLimit("work of a frame")
 // checkWork returns an error in the decoder as soon as the frame can no longer finish within its work budget.
 func (x *codec) checkWork() error {
 	// The packets' total length is not known yet, so the check assumes the largest allowance that they can earn.
-	if w := x.coder.Work; w > workPerByte*workBytes && x.coder.Reading() && (w > MaxWork || minControl(w, workBytes) > x.length) {
+	if w := x.coder.Work; w > workPerByte*workBytes && x.coder.Reading() &&
+		(w > MaxWork || minControl(w, workBytes) > x.length) {
 		return errWork
 	}
 	return nil
@@ -70,7 +71,8 @@ const (
 	// pairsWork covers the frame's head, including the announced pairs of flows.
 	pairsWork = workFree + 2*20*maxPairs
 	// segmentWork is the largest value that MostWork can return.
-	segmentWork = packetWork + headerWork*(maxHeader+maxSecrets) + MaxSpans*(spanWork+parsers.MaxHoles*valueWork) + textWork*wire.MaxPacket
+	segmentWork = packetWork + headerWork*(maxHeader+maxSecrets) +
+		MaxSpans*(spanWork+parsers.MaxHoles*valueWork) + textWork*wire.MaxPacket
 
 	// FullWork is the sum of MostWork at which the caller must stop adding segments to a frame.
 	FullWork = MaxWork - editWork - lastEditWork - pairsWork - segmentWork

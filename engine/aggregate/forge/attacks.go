@@ -89,7 +89,8 @@ func (p *Peer) Contexts(first, n int, fat bool) {
 		values := []uint64(nil)
 		batch := int(l.Packets)
 		if fat {
-			batch = min(batch, codec.MaxValues/parsers.NumCounters, int(l.Bytes)/(80+parsers.NumCounters*parsers.MaxHoleText))
+			batch = min(batch, codec.MaxValues/parsers.NumCounters,
+				int(l.Bytes)/(80+parsers.NumCounters*parsers.MaxHoleText))
 			options = append(append(options, 254, 28), make([]byte, 26)...)
 			var holes []parsers.Hole
 			for counter := range uint8(parsers.NumCounters) {
@@ -101,7 +102,8 @@ func (p *Peer) Contexts(first, n int, fat bool) {
 		for range min(batch, end-first) {
 			b := p.segment(first, options...)
 			if fat {
-				binary.BigEndian.PutUint16(b[38:], uint16(first)) // A distinct urgent pointer gives the flow its own layout.
+				// A distinct urgent pointer gives the flow its own layout.
+				binary.BigEndian.PutUint16(b[38:], uint16(first))
 				codectest.FixSum(b)
 			}
 			p.member(first%int(l.Flows), b, values...)

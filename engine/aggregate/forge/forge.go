@@ -132,7 +132,8 @@ func (p *Peer) write(f wire.Frame) {
 func (p *Peer) flush() { p.write(p.encode()) }
 
 var compressor = sync.OnceValue(func() *zstd.Encoder {
-	z, _ := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(wire.MaxFrame)) // The options are constants.
+	// The options are constants.
+	z, _ := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(wire.MaxFrame))
 	return z
 })
 

@@ -127,7 +127,10 @@ func open(s *Script, g *codec.Group) {
 			g.Secrets = s.corrupt(secrets)
 		}
 	}
-	all := [][]byte{{0x20, 0, 1, 7}, {0x20 | 23, 0, 1, 7}, {6}, {4, 9, 0}, {0x24, 1, 0}, takeKeys, {2, 23, 0, 3, 7}, {3, 7, 23}, {0x40 | 22, 1, 0, 7}}
+	all := [][]byte{
+		{0x20, 0, 1, 7}, {0x20 | 23, 0, 1, 7}, {6}, {4, 9, 0}, {0x24, 1, 0},
+		takeKeys, {2, 23, 0, 3, 7}, {3, 7, 23}, {0x40 | 22, 1, 0, 7},
+	}
 	for range 1 + s.Choose(3) {
 		items = append(items, all[s.Choose(len(all))]...)
 	}
@@ -154,7 +157,13 @@ func anyHoles(s *Script, body int) (holes []parsers.Hole) {
 	for i := range max(0, s.Choose(2*parsers.MaxHoles)-parsers.MaxHoles+1) {
 		n := s.Choose(256)
 		at = min(at+n%3, body)
-		h := parsers.Hole{Off: at, Len: 1 + n>>5, Kind: parsers.HoleKind(n & 3), Counter: uint8(n >> 2 & 3), Step: uint8(n >> 4 & 1)}
+		h := parsers.Hole{
+			Off:     at,
+			Len:     1 + n>>5,
+			Kind:    parsers.HoleKind(n & 3),
+			Counter: uint8(n >> 2 & 3),
+			Step:    uint8(n >> 4 & 1),
+		}
 		if h.Kind == parsers.HoleMask && i > 0 {
 			h.Kind = parsers.HoleText
 		} else if h.Kind == parsers.HoleMask {
@@ -171,7 +180,14 @@ func anyHeaders(s *Script, slot, kind int, flags uint8) []byte {
 	n := s.Choose(256)
 	options := [8][]byte{6: codectest.SACKOption([2]uint32{uint32(n), 300}), 7: {254, 4, byte(n), 0}}[n%8]
 	b := codectest.Segment{
-		Client: slot, Port: n / 240, IPv6: kind == 6, Flags: flags, Seq: uint32(n), Ack: uint32(n / 16), TSval: uint32(n / 32), Options: options,
+		Client:  slot,
+		Port:    n / 240,
+		IPv6:    kind == 6,
+		Flags:   flags,
+		Seq:     uint32(n),
+		Ack:     uint32(n / 16),
+		TSval:   uint32(n / 32),
+		Options: options,
 	}.Packet()
 	if kind == 7 {
 		b = [][]byte{codectest.UDP(), codectest.ICMP(), codectest.Fragment()}[n%3]

@@ -22,7 +22,8 @@ type Conn struct {
 	receiving  bool // whether the decoder tracks the inbound flow
 	outClosed  bool // whether the outbound direction has ended
 	inClosed   bool // whether the inbound direction has ended
-	ended      bool // whether the outbound direction has ever ended, after which the peer may discard the keys that it promised to keep
+	// whether the outbound direction has ever ended, after which the peer may discard the keys that it promised to keep
+	ended bool
 
 	usage       usage // its current contribution to table.usage
 	own         bool  // whether its memory is charged to local senders instead of the peer

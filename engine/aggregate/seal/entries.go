@@ -11,7 +11,8 @@ import (
 //
 // The flags below say which fields are present. An entry with entryFinished has only a hash of 8 bytes instead.
 const (
-	entryReverse = 1 // The keys are for the receiver to decrypt the reverse direction. A recent sequence number is included.
+	// The keys are for the receiver to decrypt the reverse direction. A recent sequence number is included.
+	entryReverse = 1
 	entryFirst   = 2 // All keys sent earlier for this direction are void.
 	entryClient  = 4 // The flow goes from the client to the server.
 	entryTraffic = 8 // The keys are traffic keys, not handshake keys.

@@ -33,7 +33,8 @@ func messageLen(message []byte) int {
 // helloIn returns the hello message of the given type and its session ID, if b is exactly one record that holds
 // only this message. Both results are borrowed from b.
 func helloIn(b []byte, kind byte) (message, session []byte, ok bool) {
-	if len(b) <= HeadLen+helloSession || !hello(b) || b[HeadLen] != kind || len(b) != HeadLen+int(binary.BigEndian.Uint16(b[3:])) {
+	if len(b) <= HeadLen+helloSession || !hello(b) || b[HeadLen] != kind ||
+		len(b) != HeadLen+int(binary.BigEndian.Uint16(b[3:])) {
 		return nil, nil, false
 	}
 	message = b[HeadLen:]
@@ -117,7 +118,8 @@ func (o *Opener) answer(w *writer, record []byte) bool {
 	name := nameOf(client)
 	_, known := o.scratch.texts.received[name]
 	_, _, retry, _ := tls.ServerHello(record)
-	if own, _ := sessionOf(client); !c.TLS13() || !c.table.supports(c.suite) || !known || retry || !bytes.Equal(own, session) {
+	if own, _ := sessionOf(client); !c.TLS13() || !c.table.supports(c.suite) ||
+		!known || retry || !bytes.Equal(own, session) {
 		return false
 	}
 	o.opened = true
@@ -163,6 +165,7 @@ func appendSession(dst, record, session []byte) []byte {
 	dst = append(dst, record[at+1+int(record[at]):]...)
 	b := dst[from:]
 	binary.BigEndian.PutUint16(b[3:], uint16(len(record)-HeadLen+grown))
-	binary.BigEndian.PutUint16(b[HeadLen+2:], uint16(len(record)-HeadLen-messageHead+grown)) // A message within one record is shorter than 2^16.
+	// A message within one record is shorter than 2^16.
+	binary.BigEndian.PutUint16(b[HeadLen+2:], uint16(len(record)-HeadLen-messageHead+grown))
 	return dst
 }

@@ -108,7 +108,9 @@ func (c *Conn) updateUsage() {
 		received: cap(in.received) * materialBytes, spare: cap(in.client) + cap(in.part.inner) - in.partialLen(),
 		sent: cap(out.part.inner) + cap(out.ring.entries)*int(unsafe.Sizeof(ringEntry{})),
 	}
-	for _, k := range [...]*Keys{in.keys, out.keys.current, out.keys.before, out.keys.ready[0].keys, out.keys.ready[1].keys} {
+	for _, k := range [...]*Keys{
+		in.keys, out.keys.current, out.keys.before, out.keys.ready[0].keys, out.keys.ready[1].keys,
+	} {
 		if k != nil {
 			w.received += keysBytes
 		}

@@ -9,13 +9,16 @@ const (
 	CarriedSuite                   // The cipher suite is not supported.
 	CarriedMismatch                // The secrets do not decrypt it, or its sequence number was not found.
 	CarriedUnnamed                 // The server is not configured for decryption.
-	CarriedShort                   // It is part of a handshake so short that sending the secret would cost more than it saves.
-	CarriedMemory                  // The peer has no memory for the keys or the record.
+	// It is part of a handshake so short that sending the secret would cost more than it saves.
+	CarriedShort
+	CarriedMemory // The peer has no memory for the keys or the record.
 	NumCarried
 )
 
 func (c Carried) String() string {
-	return [...]string{"no secrets", "cipher suite", "secrets do not fit", "server not named", "short handshake", "no memory"}[c]
+	return [...]string{
+		"no secrets", "cipher suite", "secrets do not fit", "server not named", "short handshake", "no memory",
+	}[c]
 }
 
 // Stats counts the decryption of outbound records.

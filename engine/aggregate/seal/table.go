@@ -343,7 +343,8 @@ func (t *Table) Knows(key *parsers.FlowKey) bool {
 		return c.Out.keys.any()
 	}
 	c := t.received(key)
-	return c != nil && (c.In.keys != nil || c.inboundKeys[stageHandshake].material != nil || c.inboundKeys[stageTraffic].material != nil)
+	return c != nil && (c.In.keys != nil || c.inboundKeys[stageHandshake].material != nil ||
+		c.inboundKeys[stageTraffic].material != nil)
 }
 
 // Begin starts a new connection when an outbound SYN with the sequence number seq is seen.

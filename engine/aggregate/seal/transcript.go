@@ -139,7 +139,8 @@ func (s *Sealer) follow(r *reader, kind byte, content []byte, omitted bool) []by
 func (o *Opener) predictFinished() {
 	c := o.conn
 	inbound := &c.inboundKeys[stageHandshake]
-	if c.fromClient || c.certificates || !o.messages.signed || inbound.material == nil || inbound.suite != o.keys.current.Suite() {
+	if c.fromClient || c.certificates || !o.messages.signed ||
+		inbound.material == nil || inbound.suite != o.keys.current.Suite() {
 		return
 	}
 	keys, err := NewKeys(inbound.suite, inbound.material)

@@ -73,7 +73,8 @@ func (o *Opener) canSendKeys() bool {
 	if f.keys != k.current && !o.conn.table.supports(k.current.Suite()) {
 		return false // The peer was downgraded while the connection was open.
 	}
-	return f.keys == k.current || (o.changes < maxChanges && ((f.keys == k.before && k.before != nil) || f.next < maxKeys))
+	return f.keys == k.current ||
+		(o.changes < maxChanges && ((f.keys == k.before && k.before != nil) || f.next < maxKeys))
 }
 
 // write writes a complete record, omitting the last known bytes of its content, which the Sealer can compute. last

@@ -25,7 +25,8 @@ const slim = false
 
 func metricsHandler(g Reporter, summary bool) http.Handler {
 	reg := prometheus.NewRegistry()
-	reg.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), &collector{source: g, summary: summary})
+	reg.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
+		&collector{source: g, summary: summary})
 	return promhttp.HandlerFor(reg, promhttp.HandlerOpts{})
 }
 
@@ -166,7 +167,11 @@ func (out scrape) gateway(s *status.Gateway) {
 		out.gauge(halfOpen, float64(n.HalfOpen), transport)
 		out.count(retries, n.Retries, transport)
 		out.counts(incoming, map[string]uint64{
-			"accepted": n.Accepted, "refused": n.Refused, "evicted": n.Evicted, "busy": n.Busy, "unfinished": n.Unfinished,
+			"accepted":   n.Accepted,
+			"refused":    n.Refused,
+			"evicted":    n.Evicted,
+			"busy":       n.Busy,
+			"unfinished": n.Unfinished,
 		}, transport)
 	}
 }
@@ -216,7 +221,8 @@ func (out scrape) bills(peers []status.PeerSummary, all *status.Bills, summary b
 // until their month ends, and tell them from those of a new hub at the same address.
 func (out scrape) billingMonth(b *status.FleetBill) {
 	if !b.End.IsZero() {
-		out.gauge(billEnd, float64(b.End.Unix()), b.Start.UTC().Format(time.DateOnly), b.Since.UTC().Format(time.RFC3339))
+		out.gauge(billEnd, float64(b.End.Unix()),
+			b.Start.UTC().Format(time.DateOnly), b.Since.UTC().Format(time.RFC3339))
 	}
 }
 
@@ -300,7 +306,8 @@ func (out scrape) ways(peers []status.PeerSummary, summary bool) {
 
 // counters reports what can be summed over peers.
 func (out scrape) counters(p *status.Peer) {
-	out.counts(peerRefused, map[string]uint64{"source": p.Refusals.Source, "reach": p.Refusals.Reach, "rate": p.Refusals.Rate}, p.Name)
+	out.counts(peerRefused,
+		map[string]uint64{"source": p.Refusals.Source, "reach": p.Refusals.Reach, "rate": p.Refusals.Rate}, p.Name)
 	out <- prometheus.MustNewConstMetric(peerThrottled, prometheus.CounterValue, p.Throttled.Seconds(), p.Name)
 	out.gauge(peerMemory, float64(p.Memory.Received), p.Name, "received")
 	out.gauge(peerMemory, float64(p.Memory.Sent), p.Name, "sent")
@@ -313,7 +320,8 @@ func (out scrape) counters(p *status.Peer) {
 		out.count(peerPackets, t.Packets, p.Name, direction)
 		out.count(peerFrames, t.Frames, p.Name, direction)
 		out.count(transportPackets, t.CarrierPackets, p.Name, direction)
-		out.counts(peerBytes, map[string]uint64{"ip": t.Bytes, "frames": t.BytesFrames, "wire": t.BytesWire}, p.Name, direction)
+		out.counts(peerBytes, map[string]uint64{"ip": t.Bytes, "frames": t.BytesFrames, "wire": t.BytesWire},
+			p.Name, direction)
 	}
 	if p.Split != nil {
 		out.split(p.Name, p.Split)
@@ -333,7 +341,11 @@ func (out scrape) counters(p *status.Peer) {
 func (out scrape) split(peer string, s *status.Split) {
 	out.gauge(splitOpen, float64(s.Connections), peer)
 	out.counts(splitEvents, map[string]uint64{
-		"opened": s.Opened, "failed": s.Failed, "overflowed": s.Overflowed, "expired": s.Expired, "abandoned": s.Abandoned,
+		"opened":     s.Opened,
+		"failed":     s.Failed,
+		"overflowed": s.Overflowed,
+		"expired":    s.Expired,
+		"abandoned":  s.Abandoned,
 	}, peer)
 	out.counts(splitPings, map[string]uint64{"answered": s.PingsAnswered, "sent": s.PingsSent}, peer)
 	out.count(splitResent, s.Resent, peer)
@@ -388,7 +400,12 @@ func (out scrape) lane(peer string, l *status.Lane) {
 }
 
 func (out scrape) secrets(s *status.Secrets) {
-	out.counts(tlsSecrets, map[string]uint64{"found": s.Connections, "met": s.Asked, "evicted": s.Evicted, "bad": s.Bad})
+	out.counts(tlsSecrets, map[string]uint64{
+		"found":   s.Connections,
+		"met":     s.Asked,
+		"evicted": s.Evicted,
+		"bad":     s.Bad,
+	})
 	for _, k := range s.KeyLogs {
 		out.flag(tlsKeyLogUp, k.Fault == "", k.Path)
 	}
@@ -415,7 +432,8 @@ func (out scrape) stack(s *netstack.StackStats) {
 	out.gauge(stackMemory, float64(s.Memory.Share), "share")
 	for role, e := range map[string]netstack.EndStats{"forward": s.Forward, "terminate": s.Terminal} {
 		out.gauge(stackOpen, float64(e.Active), role)
-		out.counts(stackConnections, map[string]uint64{"opened": e.Opened, "refused": e.Refused, "failed": e.Failed, "evicted": e.Evicted}, role)
+		out.counts(stackConnections,
+			map[string]uint64{"opened": e.Opened, "refused": e.Refused, "failed": e.Failed, "evicted": e.Evicted}, role)
 	}
 }
 

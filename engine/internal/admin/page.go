@@ -88,7 +88,9 @@ func newFleet(peers []status.PeerSummary) *fleet {
 
 // first sorts peers, with ties by name, and returns copies of the first attentionRows.
 func first(peers []*status.PeerSummary, order func(a, b *status.PeerSummary) int) (rows []status.PeerSummary) {
-	slices.SortFunc(peers, func(a, b *status.PeerSummary) int { return cmp.Or(order(a, b), cmp.Compare(a.Name, b.Name)) })
+	slices.SortFunc(peers, func(a, b *status.PeerSummary) int {
+		return cmp.Or(order(a, b), cmp.Compare(a.Name, b.Name))
+	})
 	for _, p := range peers[:min(len(peers), attentionRows)] {
 		rows = append(rows, *p)
 	}

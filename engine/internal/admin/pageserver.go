@@ -104,7 +104,12 @@ func (s *pageSocket) serve(source Reporter) {
 	if s.server != nil {
 		return
 	}
-	s.server = &http.Server{Handler: s, ReadTimeout: requestTimeout, WriteTimeout: requestTimeout, MaxHeaderBytes: 32 << 10}
+	s.server = &http.Server{
+		Handler:        s,
+		ReadTimeout:    requestTimeout,
+		WriteTimeout:   requestTimeout,
+		MaxHeaderBytes: 32 << 10,
+	}
 	s.running.Go(func() { _ = s.server.Serve(netutil.LimitListener(s.listener, maxViewers)) })
 }
 

@@ -79,13 +79,16 @@ func Listen(cfg Config) (*Server, error) {
 	return s, nil
 }
 
-// SetPage changes the page's address and token, which are as in [Config]. If the address cannot be used, neither changes.
+// SetPage changes the page's address and token, which are as in [Config]. If the address
+// cannot be used, neither changes.
 func (s *Server) SetPage(address, token string) error { return s.page.configure(address, token) }
 
 // listenTCP listens on the address of a configuration key.
 func listenTCP(network localnet.Network, key, address string) (net.Listener, error) {
 	if slim {
-		return nil, fmt.Errorf("%s = %q: the slim build does not include this feature; remove the key, or install the full build", key, address)
+		return nil, fmt.Errorf(
+			"%s = %q: the slim build does not include this feature; remove the key, or install the full build",
+			key, address)
 	}
 	l, err := network.ListenTCP(address)
 	if err != nil {

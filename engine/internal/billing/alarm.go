@@ -30,12 +30,15 @@ func (a *linkAlarms) raise(log *slog.Logger, m *status.Month) {
 		}
 	}
 	if reached > a.percent {
-		log.Warn("monthly budget threshold reached; traffic is not limited", "percent", reached, "bytes", m.Bytes, "budget", budget)
+		log.Warn("monthly budget threshold reached; traffic is not limited",
+			"percent", reached, "bytes", m.Bytes, "budget", budget)
 	}
 	a.percent = reached
-	if id := (bill.Month{Name: m.Name, Bytes: budget}); m.Bytes < budget && m.Forecast.Bytes > budget && id != a.forecast {
+	if id := (bill.Month{Name: m.Name, Bytes: budget}); m.Bytes < budget &&
+		m.Forecast.Bytes > budget && id != a.forecast {
 		a.forecast = id
-		log.Warn("the forecast exceeds the monthly budget; traffic is not limited", "bytes", m.Bytes, "forecast", m.Forecast.Bytes, "budget", budget)
+		log.Warn("the forecast exceeds the monthly budget; traffic is not limited",
+			"bytes", m.Bytes, "forecast", m.Forecast.Bytes, "budget", budget)
 	}
 }
 
@@ -88,6 +91,7 @@ func (l *Ledger) logWarnings(all []warning) {
 		l.log.Warn(message, "peer", w.peer, "bytes", w.bill.Link, "forecast", w.bill.Forecast, "budget", w.bill.Budget)
 	}
 	if more := len(all) - maxWarnings; more > 0 {
-		l.log.Warn("more peers' forecasts exceed their monthly budgets; run: sheaf peer list --over-budget", "peers", more)
+		l.log.Warn("more peers' forecasts exceed their monthly budgets; run: sheaf peer list --over-budget",
+			"peers", more)
 	}
 }

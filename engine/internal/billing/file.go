@@ -47,7 +47,8 @@ func (l *Ledger) open(path string) error {
 		return nil
 	}
 	if _, err := os.Lstat(path); f.lock != nil && err == nil {
-		l.log.Warn("the peers' bills stay in their file until a restart, because the new one exists", "file", f.path, "new", path)
+		l.log.Warn("the peers' bills stay in their file until a restart, because the new one exists",
+			"file", f.path, "new", path)
 		return nil
 	}
 	if f.lock != nil { // The bills move to the new file.

@@ -42,7 +42,8 @@ func parseSheet(text []byte) (*sheet, error) {
 	err := json.Unmarshal(text, &file) // A field of another type does not stop the decoder.
 	switch {
 	case file.Version > fileVersion:
-		return nil, fmt.Errorf("format version %d needs a newer sheaf; this one reads up to version %d", file.Version, fileVersion)
+		return nil, fmt.Errorf("format version %d needs a newer sheaf; this one reads up to version %d",
+			file.Version, fileVersion)
 	case err != nil:
 		return nil, fmt.Errorf("%w: %w", errDamaged, err)
 	case file.Version < 1 || file.CRC32 != crc32.ChecksumIEEE(file.Bills):

@@ -27,7 +27,8 @@ func (l *Ledger) openMonthFile(path string) error {
 	}
 	f, err := monthfile.Open(path, l.now)
 	if f == nil {
-		l.reportMonthFile(fmt.Errorf("%w; set month_file to a writable file that only this gateway uses, and reload", err))
+		l.reportMonthFile(
+			fmt.Errorf("%w; set month_file to a writable file that only this gateway uses, and reload", err))
 		if errors.Is(err, syscall.EROFS) || errors.Is(err, fs.ErrPermission) { // Otherwise it may be another gateway's.
 			stored, _ := monthfile.Read(path)
 			l.continueMonthFile(stored)
@@ -78,7 +79,8 @@ func sheetOf(t *monthfile.Totals) *sheet {
 	s := &sheet{Calendar: t.Calendar()}
 	now := volume{Link: t.Current.Bytes}
 	if p := t.Savings.Month; p.Name == t.Current.Name {
-		now.Plain = p.Plain + now.Link - min(p.Link, now.Link) // Bytes from before the savings were counted saved nothing.
+		// Bytes from before the savings were counted saved nothing.
+		now.Plain = p.Plain + now.Link - min(p.Link, now.Link)
 	}
 	s.Rest[current].CarriedOver = now
 	s.Rest[previous].CarriedOver = volume{Link: t.Previous.Bytes}
@@ -122,7 +124,12 @@ func (l *Ledger) totals() monthfile.Totals {
 func (l *Ledger) thisMonth() bill.Period {
 	m := &l.sheet.Months[current]
 	sum := l.sheet.total(current)
-	return bill.Period{Name: cmp.Or(m.Name, l.day.MonthOf(l.now)), Since: cmp.Or(m.Since, l.today.Since), Plain: sum.Plain, Link: sum.Link}
+	return bill.Period{
+		Name:  cmp.Or(m.Name, l.day.MonthOf(l.now)),
+		Since: cmp.Or(m.Since, l.today.Since),
+		Plain: sum.Plain,
+		Link:  sum.Link,
+	}
 }
 
 // reportMonthFile records the result of opening or writing the month file. It logs only the first of

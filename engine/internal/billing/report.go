@@ -37,7 +37,12 @@ func (s *sheet) billOf(e *entry, index int, now time.Time) status.Bill {
 		u.Pending = true
 	}
 	return status.Bill{
-		Month: m.Name, Usage: u, Rate: perMonth, Tariff: c.Tariff, Cost: c.Of(u.Link).Money, ForecastCost: c.Of(u.Forecast).Money,
+		Month:        m.Name,
+		Usage:        u,
+		Rate:         perMonth,
+		Tariff:       c.Tariff,
+		Cost:         c.Of(u.Link).Money,
+		ForecastCost: c.Of(u.Forecast).Money,
 		// A removed peer needs no attention, but last month's bill stays as it was.
 		OverBudget: c.Budget > 0 && u.Forecast > c.Budget && (e.present || index == previous),
 	}

@@ -9,15 +9,16 @@ const (
 	// maxBacklog exceeds the size of the full queue that sheaf bridge configures, encoded as packets. At this size, the
 	// relay stops reading from the site.
 	maxBacklog = 32 << 20
-	// maxUnqueued is the corresponding limit for messages at QoS 0. mosquitto's queue does not limit those messages, and a
-	// router has little memory.
+	// maxUnqueued is the corresponding limit for messages at QoS 0. mosquitto's queue does not limit those messages,
+	// and a router has little memory.
 	maxUnqueued = 2 << 20
 	chunkSize   = 32 << 10
 )
 
-// A backlog is a pipe with a large buffer. mosquitto 2.0.12 and earlier write their whole queue to the connection at once.
-// The relay takes those messages into the backlog, so that the acknowledgements of commands do not wait behind them.
-// The messages only move from mosquitto's send buffer, and stay in its queue until the central broker has answered.
+// A backlog is a pipe with a large buffer. mosquitto 2.0.12 and earlier write their whole queue to the
+// connection at once. The relay takes those messages into the backlog, so that the acknowledgements of commands
+// do not wait behind them. The messages only move from mosquitto's send buffer, and stay in its queue until
+// the central broker has answered.
 type backlog struct {
 	mu      sync.Mutex
 	changed sync.Cond

@@ -50,10 +50,10 @@ type culprit struct {
 	at   time.Time
 }
 
-// A blame finds the request that makes one broker close every connection. The sender repeats that request first on each
-// new connection, so it would block all other requests for ever. When the broker closes a connection because of a packet,
-// the unanswered requests become suspects, which the relay then sends one at a time. If a suspect ends a connection
-// again, the relay refuses it for the time [status.Recent].
+// A blame finds the request that makes one broker close every connection. The sender repeats that request first
+// on each new connection, so it would block all other requests for ever. When the broker closes a connection
+// because of a packet, the unanswered requests become suspects, which the relay then sends one at a time.
+// If a suspect ends a connection again, the relay refuses it for the time [status.Recent].
 type blame struct {
 	mu       sync.Mutex
 	suspects map[fingerprint]bool

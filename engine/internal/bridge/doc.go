@@ -13,8 +13,8 @@
 //
 // # What the relay changes
 //
-// The relay's rule is that MQTT 5 must deliver whatever MQTT 3.1.1 does, and that no message or filter stops the others.
-// It handles the features of MQTT 5 as follows.
+// The relay's rule is that MQTT 5 must deliver whatever MQTT 3.1.1 does, and that no message or filter stops
+// the others. It handles the features of MQTT 5 as follows.
 //
 //   - Session Expiry: The relay asks the central broker to keep the session, which mosquitto 2.0 cannot do in MQTT 5.
 //     That broker may set a shorter time (login.go).
@@ -53,7 +53,7 @@
 //   - MQTT 3.1.1 has no way to refuse a message. If a broker closes the connection without a reason code, the relay
 //     cannot find the packet that has caused it.
 //   - A stall is noticed only after the site's broker has accepted another message at QoS 1 or 2.
-//   - Until a new connection has caught up, a device's retained message is taken for a copy if it equals an earlier command
-//     on the same topic. It then counts as dropped (witness.go).
+//   - Until a new connection has caught up, a device's retained message is taken for a copy if it equals an earlier
+//     command on the same topic. It then counts as dropped (witness.go).
 //   - Any program on the host can connect to the port. It gains no access, because the relay holds no credentials.
 package bridge

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// graceTime is how long a message may wait in addition to the tunnel's delay in both directions. That delay counts as at
-	// least graceTime.
+	// graceTime is how long a message may wait in addition to the tunnel's delay in both directions.
+	// That delay counts as at least graceTime.
 	graceTime = 10 * time.Second
 	// absenceTime is how long mosquitto may be silent or disconnected before the judge reports it. It covers a failed
 	// attempt to connect and mosquitto's longest pause, and also two ping intervals.
@@ -20,8 +20,8 @@ const (
 	// maxWaiting limits the messages that the judge tracks. Further messages are ignored until there is room.
 	maxWaiting = 1 << 15
 
-	// If the mean round trip is queueingFactor times the fastest or more, the bottleneck is the link or the broker, and not
-	// the limit on messages in flight.
+	// If the mean round trip is queueingFactor times the fastest or more, the bottleneck is the link or the broker,
+	// and not the limit on messages in flight.
 	queueingFactor = 4
 	// The suggested limit on messages in flight carries twice the devices' rate, and also delivers the waiting messages
 	// within drainTime. It is a multiple of limitStep.
@@ -56,25 +56,25 @@ type Evidence struct {
 	inflight status.BridgeInflight
 }
 
-// An arrival is a message that the site's broker has accepted. The fingerprint 0 stands for any stored messages that the
-// gateway has not seen.
+// An arrival is a message that the site's broker has accepted. The fingerprint 0 stands for any stored
+// messages that the gateway has not seen.
 type arrival struct {
 	message fingerprint
 	at      time.Time
 }
 
-// A judge decides whether a bridge delivers, by the age of the oldest waiting message. It cannot see mosquitto's queue,
-// so it keeps a model of that queue. A message leaves the model when the central broker acknowledges it or a later
-// message. Messages that mosquitto has dropped or let expire leave the model when the connection shows that the queue is
-// empty.
+// A judge decides whether a bridge delivers, by the age of the oldest waiting message.
+// It cannot see mosquitto's queue, so it keeps a model of that queue. A message leaves the model when the central
+// broker acknowledges it or a later message. Messages that mosquitto has dropped or let expire leave the model when
+// the connection shows that the queue is empty.
 type judge struct {
 	// lastSeenAt is when the site's broker was last known to run. excusedAt is when the bridge was last not known to be
 	// disconnected while the tunnel was up.
 	lastSeenAt, excusedAt time.Time
 	// watchedSince is when the watch connection was opened. It is zero while there is none.
 	watchedSince time.Time
-	// blockedAt is the time of the last sample at which the bridge had no connection or no tunnel. A message's wait before
-	// that time does not count as overdue.
+	// blockedAt is the time of the last sample at which the bridge had no connection or no tunnel.
+	// A message's wait before that time does not count as overdue.
 	blockedAt time.Time
 	// progressAt is when a message was last known to be on its way.
 	progressAt time.Time
@@ -176,7 +176,8 @@ func (j *judge) sample(now time.Time, e Evidence) (b status.Bridge) {
 	return b
 }
 
-// neededLimit returns a limit on messages in flight with which the bridge would keep up, or 0 if that limit is not the cause.
+// neededLimit returns a limit on messages in flight with which the bridge would keep up,
+// or 0 if that limit is not the cause.
 func (j *judge) neededLimit(e Evidence) uint16 {
 	if e.Connection != Full || e.inflight.Limit == 0 || e.load.mean >= queueingFactor*e.load.fastest {
 		return 0

@@ -26,20 +26,20 @@ var errWill = errors.New("the central broker refuses the QoS or the retain flag 
 // terms holds the features that the central broker has turned off in its CONNACK (section 3.2.2.3).
 type terms struct{ lacksQoS1, lacksWildcards, lacksSharing bool }
 
-// login passes on the CONNECT and the CONNACK, and reports whether the central broker has accepted the connection. If the
-// broker refuses the will's QoS or retain flag, login clears that flag in connect and returns errWill, so that the caller
-// tries again. If mosquitto saw that refusal, it would stop using the feature until it restarts.
+// login passes on the CONNECT and the CONNACK, and reports whether the central broker has accepted the connection.
+// If the broker refuses the will's QoS or retain flag, login clears that flag in connect and returns errWill,
+// so that the caller tries again. If mosquitto saw that refusal, it would stop using the feature until it restarts.
 func (r *relay) login(connect *mqttpacket.Connect) (bool, error) {
 	c := *connect
 	r.level = c.Level
 	isRelease21 := c.Properties.Number(mqttpacket.TopicAliasMaximum) > 0 // Earlier bridges have no topic aliases.
-	// The probes of sheaf bridge have neither property. If a bridge has a will, its first message reports its connection
-	// state.
+	// The probes of sheaf bridge have neither property. If a bridge has a will, its first
+	// message reports its connection state.
 	isMosquitto := c.Properties.Value(mqttpacket.ReceiveMaximum) != nil || isRelease21
 	r.expectsState = isMosquitto && c.Flags&mqttpacket.FlagWill != 0
-	// Topic aliases are turned off, because a dropped message could define one. Receive Maximum is removed, because
-	// mosquitto accepts any number of commands at QoS 1. The central broker's own limit on messages in flight then applies,
-	// as in MQTT 3.1.1.
+	// Topic aliases are turned off, because a dropped message could define one.
+	// Receive Maximum is removed, because mosquitto accepts any number of commands at QoS 1.
+	// The central broker's own limit on messages in flight then applies, as in MQTT 3.1.1.
 	c.Properties = c.Properties.Without(mqttpacket.TopicAliasMaximum, mqttpacket.ReceiveMaximum)
 	if c.Flags&mqttpacket.FlagClean == 0 && c.Properties.Number(mqttpacket.SessionExpiry) == 0 {
 		c.Properties = append(c.Properties.Without(mqttpacket.SessionExpiry), mqttpacket.KeepSession())
@@ -60,7 +60,8 @@ func (r *relay) login(connect *mqttpacket.Connect) (bool, error) {
 	case body[1] == codeNoQoS && c.Flags&mqttpacket.FlagWillQoS1 != 0:
 		connect.Flags &^= mqttpacket.FlagWillQoS1
 		return false, errWill
-	case body[1] == codeVersion: // mosquitto falls back to MQTT 3.1.1 only if it gets that version's code for this refusal.
+	case body[1] == codeVersion:
+		// mosquitto falls back to MQTT 3.1.1 only if it gets that version's code for this refusal.
 		body = []byte{0, 1}
 	case isAccepted && len(body) > 2:
 		if offered, _, err = mqttpacket.ParseProperties(body[2:]); err != nil {
@@ -122,10 +123,17 @@ func (r *relay) accept(offered mqttpacket.Properties, roundTrip time.Duration) {
 // limits itself, because mosquitto would not apply them to the messages that it has already queued, and would keep the
 // limits until it restarts.
 func (r *relay) siteProperties(offered mqttpacket.Properties, keepalive uint16) mqttpacket.Properties {
-	all := mqttpacket.Properties{{ID: mqttpacket.ReceiveMaximum, Value: binary.BigEndian.AppendUint16(nil, r.inflight.Limit)}}
+	all := mqttpacket.Properties{{
+		ID:    mqttpacket.ReceiveMaximum,
+		Value: binary.BigEndian.AppendUint16(nil, r.inflight.Limit),
+	}}
 	// With a longer interval or none, mosquitto would notice a dead connection too late.
-	if seconds := offered.Number(mqttpacket.ServerKeepalive); seconds != 0 && (seconds < uint32(keepalive) || keepalive == 0) {
-		all = append(all, mqttpacket.Property{ID: mqttpacket.ServerKeepalive, Value: offered.Value(mqttpacket.ServerKeepalive)})
+	if seconds := offered.Number(mqttpacket.ServerKeepalive); seconds != 0 &&
+		(seconds < uint32(keepalive) || keepalive == 0) {
+		all = append(all, mqttpacket.Property{
+			ID:    mqttpacket.ServerKeepalive,
+			Value: offered.Value(mqttpacket.ServerKeepalive),
+		})
 	}
 	return all
 }

@@ -16,11 +16,11 @@ const (
 	promptInterval = 10 * time.Millisecond
 )
 
-// A prompter keeps the bridge of mosquitto 2.0 from stalling on expired messages. That release takes messages from its
-// queue only when it gets an acknowledgement. If all the messages that it takes have expired, it sends nothing, and so
-// gets no further acknowledgement. While nothing is in flight, the prompter therefore sends mosquitto a PUBCOMP, called a
-// prompt. PUBCOMP belongs to QoS 2, so it cannot release one of the bridge's messages at QoS 1, even if the packet
-// identifiers match. Prompts never cross the link.
+// A prompter keeps the bridge of mosquitto 2.0 from stalling on expired messages. That release takes messages from
+// its queue only when it gets an acknowledgement. If all the messages that it takes have expired, it sends nothing,
+// and so gets no further acknowledgement. While nothing is in flight, the prompter therefore sends mosquitto a PUBCOMP,
+// called a prompt. PUBCOMP belongs to QoS 2, so it cannot release one of the bridge's messages at QoS 1,
+// even if the packet identifiers match. Prompts never cross the link.
 //
 // If mosquitto 2.0.12 or earlier gets a prompt while its flight is full, its next message overtakes the queue. A ping
 // therefore precedes each batch, and its answer shows that no message is still on its way to the relay.

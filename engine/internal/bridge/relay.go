@@ -19,8 +19,8 @@ import (
 //	mosquitto |       `-- acknowledgements, pings ---+--> central broker
 //	          +<----------- readCentre --------------+
 
-// localPongInterval is how often the relay sends mosquitto a PINGRESP while the backlog is full. It is less than half of
-// the shortest keepalive that mosquitto can ask for.
+// localPongInterval is how often the relay sends mosquitto a PINGRESP while the backlog is full.
+// It is less than half of the shortest keepalive that mosquitto can ask for.
 const localPongInterval = 2 * time.Second
 
 // A receiver is one of the two brokers, as the destination of the other's messages.
@@ -80,13 +80,15 @@ type relay struct {
 	held map[fingerprint]crossing
 	// mistaken has the messages in retained that have already been counted as dropped. Only forward uses it.
 	mistaken map[fingerprint]bool
-	// returned holds the topics on which the central broker has sent a device's own message back. Only readCentre uses it.
+	// returned holds the topics on which the central broker has sent a device's own message back.
+	// Only readCentre uses it.
 	returned map[fingerprint]bool
 	// hasCaughtUp is set once both brokers have sent the retained messages that they repeat on a new connection.
 	hasCaughtUp atomic.Bool
 }
 
-// newRelay returns a relay between the site's broker and the central broker. The CONNECT has already been read from site.
+// newRelay returns a relay between the site's broker and the central broker.
+// The CONNECT has already been read from site.
 func newRelay(record *bridgerecord.Record, m *memory, o observer, site *side, centre net.Conn) *relay {
 	r := &relay{memory: m, record: record, observer: o, backlog: newBacklog()}
 	r.mistaken = map[fingerprint]bool{}
@@ -106,8 +108,8 @@ func (r *relay) isIdle() bool {
 	return r.backlogged.Load() == 0 && r.centre.flight.load().oldest.IsZero()
 }
 
-// run carries packets until either connection ends. The function stop must close both connections. run returns no error,
-// because the brokers log the cause.
+// run carries packets until either connection ends. The function stop must close both connections.
+// run returns no error, because the brokers log the cause.
 func (r *relay) run(stop func()) {
 	ended := make(chan struct{})
 	endBacklog := func() {
@@ -217,8 +219,8 @@ func (r *relay) readCentre() error {
 		if err != nil {
 			return err
 		}
-		// While the backlog is full, the relay cannot read mosquitto's pings. It therefore sends PINGRESPs itself, for as long
-		// as packets arrive from the central broker.
+		// While the backlog is full, the relay cannot read mosquitto's pings. It therefore sends PINGRESPs itself,
+		// for as long as packets arrive from the central broker.
 		if time.Since(lastPongAt) >= localPongInterval && r.backlog.isFull() {
 			lastPongAt = time.Now()
 			r.site.send(mqttpacket.Append(nil, mqttpacket.PINGRESP, 0))
@@ -229,7 +231,8 @@ func (r *relay) readCentre() error {
 			err = r.passCommand(h)
 		case mqttpacket.PUBACK, mqttpacket.PUBREC, mqttpacket.PUBCOMP, mqttpacket.SUBACK, mqttpacket.UNSUBACK:
 			packet, err = r.readAnswer(&r.centre, h)
-		case mqttpacket.DISCONNECT: // If mosquitto got this packet, it would assume an orderly end, and keep reporting the bridge as connected.
+		case mqttpacket.DISCONNECT:
+			// If mosquitto got this packet, it would assume an orderly end, and keep reporting the bridge as connected.
 			r.readDisconnect(&r.centre, h)
 			return nil
 		default:
@@ -280,7 +283,8 @@ func (r *relay) readAnswer(from *receiver, h mqttpacket.Header) ([]byte, error) 
 		return mqttpacket.Append(nil, h.Type, h.Flags, body...), nil
 	case h.Type == mqttpacket.PUBCOMP:
 		code = 0 // The only other code of a PUBCOMP says that the exchange has already ended.
-	case code >= mqttpacket.FirstFailure && (code == codeTooLarge || from == &r.site): // Package logins reports the others.
+	case code >= mqttpacket.FirstFailure && (code == codeTooLarge || from == &r.site):
+		// Package logins reports the others.
 		r.report(from, q, code, true)
 	}
 	if from == &r.centre {
@@ -291,9 +295,9 @@ func (r *relay) readAnswer(from *receiver, h mqttpacket.Header) ([]byte, error) 
 	return appendAnswer(nil, h.Type, q, code), nil
 }
 
-// appendAnswer appends the answer to a message, in the simplest form that says whether the message has failed. mosquitto
-// sends codes that are invalid in an answer, such as codeTooLarge, and some of its releases close the connection when
-// they receive one (section 3.4.2.1).
+// appendAnswer appends the answer to a message, in the simplest form that says whether the message has failed.
+// mosquitto sends codes that are invalid in an answer, such as codeTooLarge, and some of its releases close the
+// connection when they receive one (section 3.4.2.1).
 //
 // The message with the bridge's connection state gets no answer, because mosquitto does not count it as in flight. On
 // such an answer, mosquitto 2.1 would delete any queued message with the same identifier, and 2.0.12 and earlier would

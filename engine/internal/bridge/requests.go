@@ -15,8 +15,8 @@ import (
 const (
 	// maxTopic limits the topics in reports.
 	maxTopic = 80
-	// Once the flight has had room for catchUpTime, the relay assumes that mosquitto's queue holds no more repeated retained
-	// messages.
+	// Once the flight has had room for catchUpTime, the relay assumes that mosquitto's queue holds no
+	// more repeated retained messages.
 	catchUpTime = time.Minute
 )
 
@@ -56,8 +56,8 @@ func (r *relay) forwardMessage(h mqttpacket.Header, arrival time.Time) error {
 	if !r.terms.lacksQoS1 || h.QoS() == 0 {
 		return r.centre.take(r.queue, p, q)
 	}
-	// The message crosses at QoS 0, so nothing confirms its delivery. mosquitto therefore gets a failure code, which also
-	// makes it delete the message.
+	// The message crosses at QoS 0, so nothing confirms its delivery. mosquitto therefore gets a failure code,
+	// which also makes it delete the message.
 	r.report(&r.centre, q, codeNoQoS, false)
 	p.Flags &^= mqttpacket.FlagsQoS | mqttpacket.FlagDup
 	if err := r.centre.take(r.queue, p, q); err != nil {
@@ -70,9 +70,9 @@ func (r *relay) forwardMessage(h mqttpacket.Header, arrival time.Time) error {
 	return nil
 }
 
-// passCommand handles a message from the central broker. It never waits for the site's answers, which may be stuck behind
-// a full backlog. A suspect need not be sent alone in this direction, because mosquitto answers each packet before it
-// reads the next.
+// passCommand handles a message from the central broker. It never waits for the site's answers,
+// which may be stuck behind a full backlog. A suspect need not be sent alone in this direction,
+// because mosquitto answers each packet before it reads the next.
 func (r *relay) passCommand(h mqttpacket.Header) error {
 	p, err := mqttpacket.ReadPublish(r.centre.r, h, r.level)
 	if err != nil {
@@ -86,8 +86,8 @@ func (r *relay) passCommand(h mqttpacket.Header) error {
 		answer(r.centre.side, h, q, code)
 		return nil
 	}
-	// The bridge's subscription brings a device's own retained message back to the site, where it must not replace a newer
-	// one.
+	// The bridge's subscription brings a device's own retained message back to the site,
+	// where it must not replace a newer one.
 	switch topic := topicOf(p); {
 	case r.isReturning(p, q, fromSite) && !r.returned[topic]:
 		r.returned[topic] = true
@@ -114,8 +114,8 @@ func (r *relay) object(to *receiver, p mqttpacket.Publish, q *request) uint8 {
 	case to.maxPacket > 0 && h.Size() > to.maxPacket:
 		code = codeTooLarge
 	case h.QoS() == 0 && to.hasRejectedPacket && (now.Sub(r.connectedAt) < replayTime || to.flight.hasSuspect()):
-		// A message at QoS 0 gets no answer, so if it ended the connection, the relay would blame another message. If it is
-		// retained, each new connection repeats it.
+		// A message at QoS 0 gets no answer, so if it ended the connection, the relay would blame another message.
+		// If it is retained, each new connection repeats it.
 		return codeImplementation
 	}
 	if code != 0 {
@@ -136,14 +136,15 @@ func (to *receiver) take(from *side, p mqttpacket.Publish, q request) error {
 	return from.pass(mqttpacket.AppendPublish(nil, p), p.Unread)
 }
 
-// age subtracts the time that a message has waited from its expiry interval, and reports whether the message has expired
-// (section 3.3.2.3.3).
+// age subtracts the time that a message has waited from its expiry interval, and reports whether the message
+// has expired (section 3.3.2.3.3).
 func age(p mqttpacket.Publish, waited time.Duration) bool {
 	seconds := uint32(waited / time.Second)
 	if seconds == 0 {
 		return false
 	}
-	properties, _, _ := mqttpacket.ParseProperties(p.Properties) // A malformed list is left for the central broker to reject.
+	// A malformed list is left for the central broker to reject.
+	properties, _, _ := mqttpacket.ParseProperties(p.Properties)
 	interval := properties.Number(mqttpacket.MessageExpiry)
 	if interval > seconds {
 		binary.BigEndian.PutUint32(properties.Value(mqttpacket.MessageExpiry), interval-seconds)
@@ -188,7 +189,8 @@ func answer(sender *side, h mqttpacket.Header, q request, code uint8) {
 	case 1:
 		sender.send(appendAnswer(nil, mqttpacket.PUBACK, q, code))
 	default:
-		sender.send(appendAnswer(nil, mqttpacket.PUBREC, q, codeImplementation)) // Only a failure ends the exchange here.
+		// Only a failure ends the exchange here.
+		sender.send(appendAnswer(nil, mqttpacket.PUBREC, q, codeImplementation))
 	}
 }
 
@@ -203,7 +205,12 @@ func (r *relay) forwardSubscription(h mqttpacket.Header) error {
 	if err != nil { // mosquitto does not send such a packet, so it is left for the central broker to judge.
 		return r.queue.pass(mqttpacket.Append(nil, h.Type, h.Flags, body...), 0)
 	}
-	q := request{id: s.ID, isSubscription: true, key: sum([]byte(s.Filter)) + fingerprint(h.Type), topic: cutTopic(s.Filter)}
+	q := request{
+		id:             s.ID,
+		isSubscription: true,
+		key:            sum([]byte(s.Filter)) + fingerprint(h.Type),
+		topic:          cutTopic(s.Filter),
+	}
 	code, isSuspect := r.centre.blame.judge(time.Now(), q.key)
 	isShared := strings.HasPrefix(s.Filter, "$share/")
 	switch {
@@ -213,7 +220,8 @@ func (r *relay) forwardSubscription(h mqttpacket.Header) error {
 		code = codeNoWildcards
 	case r.centre.maxPacket > 0 && h.Size() > r.centre.maxPacket:
 		code = codeTooLarge
-	case isShared && s.Options != nil: // mosquitto sets this option on every filter, but it is a protocol error here (section 3.8.3.1).
+	case isShared && s.Options != nil:
+		// mosquitto sets this option on every filter, but it is a protocol error here (section 3.8.3.1).
 		*s.Options &^= mqttpacket.NoLocal
 	}
 	if code != 0 {
@@ -235,7 +243,12 @@ func (r *relay) forwardSubscription(h mqttpacket.Header) error {
 }
 
 func (r *relay) report(by *receiver, q request, code uint8, isDropped bool) {
-	r.observer.refused(status.BridgeRefusal{Code: code, Topic: q.topic, IsCommand: by == &r.site, IsSubscription: q.isSubscription}, isDropped)
+	r.observer.refused(status.BridgeRefusal{
+		Code:           code,
+		Topic:          q.topic,
+		IsCommand:      by == &r.site,
+		IsSubscription: q.isSubscription,
+	}, isDropped)
 }
 
 // evidence returns the state of the connection. It must be called every few seconds.

@@ -82,7 +82,8 @@ type retainedLog struct {
 // openRetainedLog loads the valid part of a log's file. The first call of save writes the file again.
 func openRetainedLog(path string) *retainedLog {
 	l := &retainedLog{path: path}
-	text, _ := boundedfile.Read(path, int64(len(retainedHeader)+2*maxCrossings*crossingSize)) // After an error, the log is empty until new commands fill it.
+	// After an error, the log is empty until new commands fill it.
+	text, _ := boundedfile.Read(path, int64(len(retainedHeader)+2*maxCrossings*crossingSize))
 	l.rebuild(parseCrossings(text))
 	return l
 }
@@ -91,14 +92,19 @@ func parseCrossings(text []byte) (all []crossing) {
 	b, isKnown := bytes.CutPrefix(text, []byte(retainedHeader))
 	for ; isKnown && len(b) >= crossingSize; b = b[crossingSize:] {
 		if o := origin(b[0]); o >= fromCentre && o <= deletion {
-			all = append(all, crossing{origin: o, topic: fingerprint(binary.BigEndian.Uint64(b[1:])), message: fingerprint(binary.BigEndian.Uint64(b[9:]))})
+			all = append(all, crossing{
+				origin:  o,
+				topic:   fingerprint(binary.BigEndian.Uint64(b[1:])),
+				message: fingerprint(binary.BigEndian.Uint64(b[9:])),
+			})
 		}
 	}
 	return all
 }
 
 func appendCrossing(dst []byte, c crossing) []byte {
-	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(append(dst, byte(c.origin)), uint64(c.topic)), uint64(c.message))
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(append(dst, byte(c.origin)), uint64(c.topic)),
+		uint64(c.message))
 }
 
 func (l *retainedLog) rebuild(crossings []crossing) {

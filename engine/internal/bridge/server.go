@@ -44,8 +44,8 @@ type Server struct {
 	record   *bridgerecord.Record // record is nil unless the server listens.
 	fault    error
 	stop     context.CancelFunc // stop ends the listener and its connections.
-	// A new connection replaces the previous one of the same kind, which mosquitto has abandoned. These functions close the
-	// current ones.
+	// A new connection replaces the previous one of the same kind, which mosquitto has abandoned.
+	// These functions close the current ones.
 	stopRelay, stopWatch context.CancelFunc
 	// upstream is the relay's connection to the central broker. relay is set once that broker has accepted the bridge.
 	upstream net.Conn
@@ -224,7 +224,8 @@ func (s *Server) watch(ctx context.Context, site *side, record *bridgerecord.Rec
 	}
 	setSince(time.Now())
 	defer setSince(time.Time{})
-	_ = watch(site, append([]string{ownTopics, systemTopics}, record.In...), &s.witness, s.noteWatchPacket) // The judge notices a lasting failure.
+	// The judge notices a lasting failure.
+	_ = watch(site, append([]string{ownTopics, systemTopics}, record.In...), &s.witness, s.noteWatchPacket)
 }
 
 func (s *Server) noteWatchPacket(due fingerprint) {
@@ -260,7 +261,9 @@ func (s *Server) mistook(topic string) {
 }
 
 // carry relays a connection of the bridge, until it or ctx ends. The function stop ends ctx.
-func (s *Server) carry(ctx context.Context, stop func(), site *side, connect *mqttpacket.Connect, record *bridgerecord.Record) error {
+func (s *Server) carry(
+	ctx context.Context, stop func(), site *side, connect *mqttpacket.Connect, record *bridgerecord.Record,
+) error {
 	dialling, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	conn, err := s.network.DialTCP(dialling, record.Broker)

@@ -13,8 +13,8 @@ type side struct {
 	r      *bufio.Reader
 	// feeds is the side that gets the packets which are read here. It is flushed before each read that may wait.
 	feeds *side
-	// mu keeps the packets of several goroutines from interleaving. Only the goroutine that reads the feeding side leaves
-	// packets unflushed in w.
+	// mu keeps the packets of several goroutines from interleaving. Only the goroutine that reads the feeding
+	// side leaves packets unflushed in w.
 	mu sync.Mutex
 	w  *bufio.Writer
 }

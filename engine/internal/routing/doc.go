@@ -1,4 +1,5 @@
-// Package routing groups the packages that keep the gateway's peers, and decide which peer gets a packet or a connection.
+// Package routing groups the packages that keep the gateway's peers, and decide which peer
+// gets a packet or a connection.
 //
 //	roster    applies the configured peers to the running gateway
 //	hubs      moves a site between hubs

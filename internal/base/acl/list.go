@@ -115,7 +115,8 @@ func (l list) permissionsOf(u User, owner, group int) (permissions uint16) {
 	isInGroup := false
 	for _, e := range l.effective() {
 		isOwn := (e.tag == tagOwner && u.UID == owner) || (e.tag == tagUser && u.UID == int(e.id))
-		isGroups := (e.tag == tagOwningGroup && slices.Contains(u.Groups, group)) || (e.tag == tagGroup && slices.Contains(u.Groups, int(e.id)))
+		isGroups := (e.tag == tagOwningGroup && slices.Contains(u.Groups, group)) ||
+			(e.tag == tagGroup && slices.Contains(u.Groups, int(e.id)))
 		switch {
 		case isOwn, e.tag == tagOther && !isInGroup:
 			return e.permissions

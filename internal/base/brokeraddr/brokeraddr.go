@@ -26,7 +26,8 @@ func Canonical(text string) (string, error) {
 	}
 	host, service, err := net.SplitHostPort(address)
 	if err != nil || host == "" {
-		return "", errors.New("expected the HOST:PORT that the devices dial, such as mqtt.example.net:8883 or [2001:db8::1]:1883")
+		return "", errors.New(
+			"expected the HOST:PORT that the devices dial, such as mqtt.example.net:8883 or [2001:db8::1]:1883")
 	}
 	port, err := strconv.ParseUint(service, 10, 16)
 	if err != nil || port == 0 {
@@ -39,7 +40,8 @@ func Canonical(text string) (string, error) {
 	return net.JoinHostPort(host, fmt.Sprint(port)), nil
 }
 
-var errNotRemote = errors.New("expected the name or address at which the devices reach the broker, not a loopback, link-local or multicast address")
+var errNotRemote = errors.New(
+	"expected the name or address at which the devices reach the broker, not a loopback, link-local or multicast address")
 
 func canonicalHost(host string) (string, error) {
 	if a, err := netip.ParseAddr(host); err == nil {

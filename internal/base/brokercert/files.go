@@ -61,8 +61,10 @@ func (f Files) ReadOriginal(known *Pair) (*Pair, error) {
 	if known != nil && !known.IsCopy && bytes.Equal(known.text, text) {
 		return known, nil
 	}
-	// A flaw is no reason to refuse the files, because the broker serves with them, and set compares their certificate with the broker's.
-	pair, err := certfile.ParsePair(certfile.File{Path: f.Certificate, Content: certificate}, certfile.File{Path: f.PrivateKey, Content: key})
+	// A flaw is no reason to refuse the files, because the broker serves with them, and set compares
+	// their certificate with the broker's.
+	pair, err := certfile.ParsePair(certfile.File{Path: f.Certificate, Content: certificate},
+		certfile.File{Path: f.PrivateKey, Content: key})
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +80,8 @@ func (f Files) Read(known *Pair) (*Pair, error) {
 		return pair, err
 	}
 	if known != nil && !known.IsCopy && errors.Is(err, fs.ErrNotExist) {
-		return nil, err // A renewal may have removed a file for a moment, and the copy may be older than the known pair.
+		// A renewal may have removed a file for a moment, and the copy may be older than the known pair.
+		return nil, err
 	}
 	text, copyErr := readFile(f.Copy)
 	if copyErr != nil {

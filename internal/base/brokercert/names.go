@@ -35,7 +35,8 @@ func CheckNames(leaf *x509.Certificate, servers []string, soleAddresses []netip.
 // SoleName returns a certificate's host name if it has exactly one besides loopback names, or else "". That must be the
 // name that the devices dial. Of several names with one address, some may be those of a web site on the same host.
 func SoleName(leaf *x509.Certificate) (sole string) {
-	if len(leaf.DNSNames) == 0 && len(leaf.IPAddresses) > 0 { // It was issued for the addresses, whatever its common name is.
+	if len(leaf.DNSNames) == 0 && len(leaf.IPAddresses) > 0 {
+		// It was issued for the addresses, whatever its common name is.
 		return ""
 	}
 	for _, name := range namesOf(leaf) {
@@ -72,7 +73,8 @@ func isLoopback(name string) bool {
 	if a, err := netip.ParseAddr(name); err == nil {
 		return a.Unmap().IsLoopback() || a.Unmap().IsUnspecified()
 	}
-	isBelowLocalhost := strings.HasSuffix(hostName(strings.TrimPrefix(name, "*")), ".localhost") // RFC 6761 section 6.3.
+	// RFC 6761 section 6.3.
+	isBelowLocalhost := strings.HasSuffix(hostName(strings.TrimPrefix(name, "*")), ".localhost")
 	return isBelowLocalhost || slices.Contains(loopbackNames, hostName(name))
 }
 

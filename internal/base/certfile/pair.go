@@ -26,7 +26,8 @@ type File struct {
 // A Pair is a certificate chain with its key. The chain begins with the key's certificate, which is also in Leaf.
 type Pair struct {
 	tls.Certificate
-	// Flaw describes a part of the files that is damaged or ambiguous, although the rest makes a pair. It is usually nil.
+	// Flaw describes a part of the files that is damaged or ambiguous, although the rest
+	// makes a pair. It is usually nil.
 	Flaw error
 }
 
@@ -50,7 +51,8 @@ func ParsePair(certificate, key File) (Pair, error) {
 	// Tools that export a chain do not agree on its order, so the key identifies the leaf.
 	i := slices.IndexFunc(chain, func(c *x509.Certificate) bool { return certifies(c, signer) })
 	if i < 0 {
-		mismatch := fmt.Errorf("the key %s does not match the certificate %s, which is for %q", key.Path, certificate.Path, chain[0].Subject)
+		mismatch := fmt.Errorf("the key %s does not match the certificate %s, which is for %q",
+			key.Path, certificate.Path, chain[0].Subject)
 		return Pair{}, cmp.Or(flaw, mismatch) // The flaw may have hidden the right certificate or key.
 	}
 	leaf := chain[i]

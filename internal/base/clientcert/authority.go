@@ -73,7 +73,13 @@ func NewAuthority(ca *tls.Certificate) (*Authority, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Authority{certificate: ca.Leaf, key: key, ownKey: ownKey, ownInfo: ownInfo, copies: map[[sha256.Size]byte][]byte{}}, nil
+	return &Authority{
+		certificate: ca.Leaf,
+		key:         key,
+		ownKey:      ownKey,
+		ownInfo:     ownInfo,
+		copies:      map[[sha256.Size]byte][]byte{},
+	}, nil
 }
 
 // Certificate returns the CA's own certificate.

@@ -48,7 +48,11 @@ func reissue(original *x509.Certificate, keyInfo []byte, issuer crypto.Signer) (
 	if err != nil {
 		return nil, err
 	}
-	return asn1.Marshal(certificate{asn1.RawValue{FullBytes: toSign}, fields[algorithm], asn1.BitString{Bytes: signature, BitLength: 8 * len(signature)}})
+	return asn1.Marshal(certificate{
+		asn1.RawValue{FullBytes: toSign},
+		fields[algorithm],
+		asn1.BitString{Bytes: signature, BitLength: 8 * len(signature)},
+	})
 }
 
 // A certificate is the outer structure of RFC 5280 section 4.1.

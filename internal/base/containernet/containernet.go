@@ -11,9 +11,11 @@ import (
 	"strings"
 )
 
-// prefixes has the beginnings of the default names of Docker, Podman, CNI and containerd, LXC, LXD, Incus, libvirt, balena
-// and Home Assistant.
-var prefixes = []string{"docker", "podman", "cni", "nerdctl", "lxcbr", "lxdbr", "incusbr", "virbr", "balena", "supervisor", "hassio"}
+// prefixes has the beginnings of the default names of Docker, Podman, CNI and containerd, LXC, LXD, Incus,
+// libvirt, balena and Home Assistant.
+var prefixes = []string{
+	"docker", "podman", "cni", "nerdctl", "lxcbr", "lxdbr", "incusbr", "virbr", "balena", "supervisor", "hassio",
+}
 
 // networkIDLength is how many hexadecimal digits of a network's ID Docker puts after "br-".
 const networkIDLength = 12

@@ -42,10 +42,15 @@ type Gateway struct {
 	Fingerprint func() (string, error)
 }
 
-// Path returns the socket at which the gateway listens, or else the one at which it would listen if this user started it.
+// Path returns the socket at which the gateway listens, or else the one at which it would
+// listen if this user started it.
 func (g Gateway) Path() string {
 	user := g.user()
-	own := []string{BesideShared(g.Shared, g.File), g.File + ".sock", filepath.Join(privateDir(user), Name(g.File)+".sock")}
+	own := []string{
+		BesideShared(g.Shared, g.File),
+		g.File + ".sock",
+		filepath.Join(privateDir(user), Name(g.File)+".sock"),
+	}
 	for i, path := range own {
 		// The service's user does not own its key, but only trusted users can write to the shared directory.
 		if isTrusted := i == 0 || ownerOf(path) == user; isTrusted && IsListening(path) {

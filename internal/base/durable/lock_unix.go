@@ -27,7 +27,8 @@ func LockDir(ctx context.Context, path string) (done func()) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxLockWait)
 	defer cancel()
-	for ctx.Err() == nil && errors.Is(syscall.Flock(int(dir.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
+	for ctx.Err() == nil &&
+		errors.Is(syscall.Flock(int(dir.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
 		time.Sleep(lockPoll)
 	}
 	return func() { dir.Close() }

@@ -17,7 +17,8 @@ type Publish struct {
 	Flags uint8
 	Topic string
 	ID    uint16 // ID is 0 at QoS 0.
-	// Properties holds the list with its length. It is nil before MQTT 5, and so is a list above MaxControl, which stays unread.
+	// Properties holds the list with its length. It is nil before MQTT 5, and so is a list above
+	// MaxControl, which stays unread.
 	Properties []byte
 	// Payload holds the start of the payload, and Unread counts the bytes of the packet that follow.
 	Payload []byte
@@ -52,7 +53,8 @@ func ReadPublish(r *bufio.Reader, h Header, level uint8) (p Publish, err error) 
 		p.ID = binary.BigEndian.Uint16(read(2))
 	}
 	if level == Level5 && err == nil {
-		start, _ := r.Peek(min(p.Unread, mqttvarint.MaxSize)) // After an error, the length is incomplete, or the next read fails.
+		// After an error, the length is incomplete, or the next read fails.
+		start, _ := r.Peek(min(p.Unread, mqttvarint.MaxSize))
 		switch length, n, lengthErr := mqttvarint.Parse(start); {
 		case lengthErr != nil:
 			return p, ErrMalformed

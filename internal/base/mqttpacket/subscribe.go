@@ -5,7 +5,8 @@ import "encoding/binary"
 // NoLocal is the subscription option with which a client does not get its own messages back (section 3.8.3.1).
 const NoLocal = 0x04
 
-// A Subscribe is a SUBSCRIBE or an UNSUBSCRIBE of MQTT 5 with one filter, as a bridge of mosquitto sends it (sections 3.8 and 3.10).
+// A Subscribe is a SUBSCRIBE or an UNSUBSCRIBE of MQTT 5 with one filter, as a bridge of mosquitto
+// sends it (sections 3.8 and 3.10).
 type Subscribe struct {
 	ID     uint16
 	Filter string

@@ -41,5 +41,6 @@ func ambiguityOf(number, mark string) error {
 	if ambiguous().MatchString(decimal) {
 		decimal += "0"
 	}
-	return fmt.Errorf("%s is ambiguous, because a %s can mark thousands or decimals: write %s or %s", number, mark, digits(number), decimal)
+	return fmt.Errorf("%s is ambiguous, because a %s can mark thousands or decimals: write %s or %s",
+		number, mark, digits(number), decimal)
 }

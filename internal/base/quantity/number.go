@@ -67,7 +67,9 @@ func digits(s string) string {
 // CutNumber splits s after its leading number, which it does not validate. The number is empty if
 // s starts with something else. Neither result has surrounding space.
 func CutNumber(s string) (number, rest string) {
-	return cutWhile(s, func(r rune) bool { return isDigit(r) || unicode.IsSpace(r) || strings.ContainsRune(".,_'’", r) })
+	return cutWhile(s, func(r rune) bool {
+		return isDigit(r) || unicode.IsSpace(r) || strings.ContainsRune(".,_'’", r)
+	})
 }
 
 func cutWhile(s string, match func(rune) bool) (prefix, rest string) {

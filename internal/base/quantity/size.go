@@ -29,7 +29,8 @@ func ParseSize(s string) (int64, error) {
 	case bitUnit().MatchString(name):
 		return 0, fmt.Errorf(unknown+": it could mean bits or bytes; write %sB for bytes", name, name[:len(name)-1])
 	case len(name) == 1 && strings.Contains("KMGT", strings.ToUpper(name)):
-		return 0, fmt.Errorf("%q is ambiguous: write %[2]sB for a power of 1000, or %[2]siB for a power of 1024", name, strings.ToUpper(name))
+		return 0, fmt.Errorf("%q is ambiguous: write %[2]sB for a power of 1000, or %[2]siB for a power of 1024",
+			name, strings.ToUpper(name))
 	case !known:
 		return 0, fmt.Errorf(unknown, name)
 	}

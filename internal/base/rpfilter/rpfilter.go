@@ -17,7 +17,8 @@ func Drops(path string) (n uint64, ok bool) {
 	lines := strings.Split(string(b), "\n") // Each line of names is followed by one of values.
 	for i := 0; i+1 < len(lines); i += 2 {
 		values := strings.Fields(lines[i+1])
-		if column := slices.Index(strings.Fields(lines[i]), "IPReversePathFilter"); column >= 0 && column < len(values) {
+		if column := slices.Index(strings.Fields(lines[i]), "IPReversePathFilter"); column >= 0 &&
+			column < len(values) {
 			n, err := strconv.ParseUint(values[column], 10, 64)
 			return n, err == nil
 		}

@@ -66,7 +66,8 @@ func (r reader) checkOwner(path string, info fs.FileInfo) error {
 	if !hasOwner || uid == r.uid || uid == 0 || ranSudo || r.trustsUser(uid) {
 		return nil
 	}
-	return fmt.Errorf("%s belongs to user %d; run as that user, or: chown %d %s", path, uid, r.uid, usertext.ShellQuote(path))
+	return fmt.Errorf("%s belongs to user %d; run as that user, or: chown %d %s",
+		path, uid, r.uid, usertext.ShellQuote(path))
 }
 
 // trustsUser reports whether the reader is not root, and a user owns the directory. A volume such as EFS gives all

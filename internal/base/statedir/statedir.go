@@ -40,7 +40,10 @@ func Ensure(path string, mode fs.FileMode) (*os.Root, error) {
 	defer parent.Close()
 	name := filepath.Base(path)
 	if err = parent.Mkdir(name, mode); err == nil {
-		err = errors.Join(parent.Chmod(name, mode), InheritOwner(parent, func(uid, gid int) error { return parent.Lchown(name, uid, gid) }))
+		err = errors.Join(
+			parent.Chmod(name, mode),
+			InheritOwner(parent, func(uid, gid int) error { return parent.Lchown(name, uid, gid) }),
+		)
 	}
 	if err == nil || errors.Is(err, fs.ErrExist) {
 		err = durable.SyncDir(parent)

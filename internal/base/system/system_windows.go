@@ -34,7 +34,8 @@ func Access(path string, _ uint32) error {
 func CPUTime() time.Duration {
 	const tick = 100 * time.Nanosecond
 	var creation, exit, kernel, user windows.Filetime
-	_ = windows.GetProcessTimes(windows.CurrentProcess(), &creation, &exit, &kernel, &user) // A process may always query itself.
+	// A process may always query itself.
+	_ = windows.GetProcessTimes(windows.CurrentProcess(), &creation, &exit, &kernel, &user)
 	ticks := func(t windows.Filetime) time.Duration {
 		return time.Duration(t.HighDateTime)<<32 | time.Duration(t.LowDateTime)
 	}

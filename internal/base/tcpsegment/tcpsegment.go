@@ -24,7 +24,13 @@ const probeAcknowledgement = probeSequence - 1
 // A host that already has the connection answers either with the sequence number that a reset needs
 // (RFC 5961 section 4.2).
 func AppendSYN(dst []byte, from, to netip.AddrPort, ack bool) []byte {
-	fields := header.TCPFields{SrcPort: from.Port(), DstPort: to.Port(), SeqNum: probeSequence, DataOffset: header.TCPMinimumSize, Flags: header.TCPFlagSyn}
+	fields := header.TCPFields{
+		SrcPort:    from.Port(),
+		DstPort:    to.Port(),
+		SeqNum:     probeSequence,
+		DataOffset: header.TCPMinimumSize,
+		Flags:      header.TCPFlagSyn,
+	}
 	if ack {
 		fields.Flags |= header.TCPFlagAck
 		fields.AckNum = probeAcknowledgement
@@ -35,15 +41,23 @@ func AppendSYN(dst []byte, from, to netip.AddrPort, ack bool) []byte {
 // AppendKeepalive appends a TCP keepalive (RFC 9293 section 3.8.4). The receiver expects the sequence number
 // unacked, and has sent everything before next.
 func AppendKeepalive(dst []byte, from, to netip.AddrPort, unacked, next uint32) []byte {
-	return Append(dst, tcpip.AddrFromSlice(from.Addr().AsSlice()), tcpip.AddrFromSlice(to.Addr().AsSlice()), &header.TCPFields{
-		SrcPort: from.Port(), DstPort: to.Port(), SeqNum: unacked - 1, AckNum: next, DataOffset: header.TCPMinimumSize, Flags: header.TCPFlagAck,
-	})
+	return Append(dst, tcpip.AddrFromSlice(from.Addr().AsSlice()),
+		tcpip.AddrFromSlice(to.Addr().AsSlice()), &header.TCPFields{
+			SrcPort:    from.Port(),
+			DstPort:    to.Port(),
+			SeqNum:     unacked - 1,
+			AckNum:     next,
+			DataOffset: header.TCPMinimumSize,
+			Flags:      header.TCPFlagAck,
+		})
 }
 
 // IsBareSYN reports whether a SYN is one of AppendSYN. It tests for an old connection, and no host would open one
 // with that sequence number, no window and no options. The segment must have a whole header.
 func IsBareSYN(segment header.TCP) bool {
-	return segment.SequenceNumber() == probeSequence && segment.WindowSize() == 0 && segment.DataOffset() == header.TCPMinimumSize
+	return segment.SequenceNumber() == probeSequence &&
+		segment.WindowSize() == 0 &&
+		segment.DataOffset() == header.TCPMinimumSize
 }
 
 // Append appends a TCP segment without options or payload.
@@ -56,10 +70,23 @@ func Append(dst []byte, from, to tcpip.Address, fields *header.TCPFields) []byte
 	dst = append(dst, make([]byte, at+header.TCPMinimumSize)...)
 	packet := dst[n:]
 	if at == header.IPv6MinimumSize {
-		header.IPv6(packet).Encode(&header.IPv6Fields{PayloadLength: header.TCPMinimumSize, TransportProtocol: header.TCPProtocolNumber, HopLimit: hopLimit, SrcAddr: from, DstAddr: to})
+		header.IPv6(packet).Encode(&header.IPv6Fields{
+			PayloadLength:     header.TCPMinimumSize,
+			TransportProtocol: header.TCPProtocolNumber,
+			HopLimit:          hopLimit,
+			SrcAddr:           from,
+			DstAddr:           to,
+		})
 	} else {
 		v4 := header.IPv4(packet)
-		v4.Encode(&header.IPv4Fields{TotalLength: uint16(len(packet)), Flags: header.IPv4FlagDontFragment, TTL: hopLimit, Protocol: uint8(header.TCPProtocolNumber), SrcAddr: from, DstAddr: to})
+		v4.Encode(&header.IPv4Fields{
+			TotalLength: uint16(len(packet)),
+			Flags:       header.IPv4FlagDontFragment,
+			TTL:         hopLimit,
+			Protocol:    uint8(header.TCPProtocolNumber),
+			SrcAddr:     from,
+			DstAddr:     to,
+		})
 		v4.SetChecksum(^v4.CalculateChecksum())
 	}
 	answer := header.TCP(packet[at:])

@@ -19,7 +19,8 @@ func CanAnswer(hello tls.ClientHelloInfo, certificate *tls.Certificate) bool {
 	if hello.SupportsCertificate(certificate) != nil {
 		return false
 	}
-	return !slices.Contains(hello.SupportedVersions, tls.VersionTLS13) || (intersect(hello.CipherSuites, suites13) && intersect(hello.SupportedCurves, curves))
+	return !slices.Contains(hello.SupportedVersions, tls.VersionTLS13) ||
+		(intersect(hello.CipherSuites, suites13) && intersect(hello.SupportedCurves, curves))
 }
 
 // curvesByCost groups the curves of TLS 1.2. On a 32-bit router, P-521 costs over ten times as much as P-256.

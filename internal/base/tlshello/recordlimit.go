@@ -53,5 +53,7 @@ func helloExtensions(stream cryptobyte.String) cryptobyte.String {
 // skipToExtensions skips the session ID, the cipher suites and the compression methods of a ClientHello.
 func skipToExtensions(hello *cryptobyte.String) bool {
 	var field cryptobyte.String
-	return hello.ReadUint8LengthPrefixed(&field) && hello.ReadUint16LengthPrefixed(&field) && hello.ReadUint8LengthPrefixed(&field)
+	return hello.ReadUint8LengthPrefixed(&field) &&
+		hello.ReadUint16LengthPrefixed(&field) &&
+		hello.ReadUint8LengthPrefixed(&field)
 }

@@ -131,7 +131,9 @@ func contradicts(b, earlier parsers.Binding) bool {
 func overlap(a, b parsers.Binding) bool {
 	idA, _ := standard.Lookup(a.Name)
 	idB, _ := standard.Lookup(b.Name)
-	sameTransport := idA == parsers.Opaque || idB == parsers.Opaque || standard.Protocol(idA).UDP == standard.Protocol(idB).UDP
+	sameTransport := idA == parsers.Opaque ||
+		idB == parsers.Opaque ||
+		standard.Protocol(idA).UDP == standard.Protocol(idB).UDP
 	return a.Port == b.Port && sameTransport
 }
 
@@ -177,7 +179,8 @@ func UDPPorts(list []string) (ports []uint16) {
 	}
 	for _, text := range list {
 		b := parse(text)
-		if id, isProtocol := standard.Lookup(b.Name); b.Name == parsers.Auto || (isProtocol && standard.Protocol(id).UDP) {
+		if id, isProtocol := standard.Lookup(b.Name); b.Name == parsers.Auto ||
+			(isProtocol && standard.Protocol(id).UDP) {
 			ports = append(ports, b.Port)
 		}
 	}

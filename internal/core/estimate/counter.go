@@ -122,7 +122,9 @@ func connectionKey(d tunnel.Direction, h *ip.Header, remote netip.Addr) uint64 {
 }
 
 // follow records a segment, and reports which of its parts the hosts would have needed without sheaf.
-func (c *connection) follow(now time.Duration, d tunnel.Direction, tcp header.TCP, payload int) (needsHeaders, needsPayload bool) {
+func (c *connection) follow(
+	now time.Duration, d tunnel.Direction, tcp header.TCP, payload int,
+) (needsHeaders, needsPayload bool) {
 	f := &c[d]
 	other := &c[1-d]
 	seq := seqnum.Value(tcp.SequenceNumber())

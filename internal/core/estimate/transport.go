@@ -44,9 +44,19 @@ type Transport struct {
 // TransportOf describes a transport over IPv4.
 func TransportOf(c tunnel.Carrier) Transport {
 	if c == tunnel.QUIC {
-		return Transport{Overhead: c.Overhead(), Payload: udpHeaders + linksize.UDPPayload - c.Overhead(), Ack: quicAck, AckDelay: quicAckDelay}
+		return Transport{
+			Overhead: c.Overhead(),
+			Payload:  udpHeaders + linksize.UDPPayload - c.Overhead(),
+			Ack:      quicAck,
+			AckDelay: quicAckDelay,
+		}
 	}
-	return Transport{Overhead: c.Overhead(), Payload: linksize.TCPSegment - tcpTimestamps, Ack: TCPHeaders, AckDelay: tcpAckDelay}
+	return Transport{
+		Overhead: c.Overhead(),
+		Payload:  linksize.TCPSegment - tcpTimestamps,
+		Ack:      TCPHeaders,
+		AckDelay: tcpAckDelay,
+	}
 }
 
 // Datagram returns the size of a thin datagram with so much payload.

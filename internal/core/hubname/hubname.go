@@ -46,7 +46,9 @@ func (t Tunnel) Problem(name string, answers []netip.Addr) string {
 	}
 	for _, a := range answers {
 		if a := a.Unmap(); t.leadsInto(a) {
-			return fmt.Sprintf("its name %s resolves to %v, which leads into the tunnel, so this gateway cannot connect to it once the state file is lost, as it can be at a reboot", name, a)
+			return fmt.Sprintf("its name %s resolves to %v, which leads into the tunnel, "+
+				"so this gateway cannot connect to it once the state file is lost, as it can be at a reboot",
+				name, a)
 		}
 	}
 	return ""
@@ -57,7 +59,8 @@ func (t Tunnel) leadsInto(a netip.Addr) bool {
 		return !slices.ContainsFunc(t.Remotes, netip.Addr.IsLoopback)
 	}
 	route := t.Route(a)
-	if i := slices.IndexFunc(t.Own, func(p netip.Prefix) bool { return p.Contains(a) }); i >= 0 && t.Own[i].Bits() > route.Bits() {
+	if i := slices.IndexFunc(t.Own, func(p netip.Prefix) bool { return p.Contains(a) }); i >= 0 &&
+		t.Own[i].Bits() > route.Bits() {
 		route = t.Own[i]
 	} else if addrscope.IsPublic(a) && !route.IsSingleIP() {
 		return false // The gateway dials it outside the tunnel, where it is just as reachable.

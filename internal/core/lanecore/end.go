@@ -34,10 +34,11 @@ type Config struct {
 	// for it (SPEC.md 19).
 	Reliable bool
 
-	// MaxAge is the age at which the Queue drops packets on a fast path. If it is set, both ends stamp their streams, and
-	// [End.Expire] drops what an outage has delayed (SPEC.md 21). Began is then the start of the epoch.
+	// MaxAge is the age at which the Queue drops packets on a fast path. If it is set, both ends stamp their streams,
+	// and [End.Expire] drops what an outage has delayed (SPEC.md 21). Began is then the start of the epoch.
 	MaxAge, Began time.Duration
-	// Suspended, if set, returns the total time for which the driver's clock has stood still while its host was suspended.
+	// Suspended, if set, returns the total time for which the driver's clock has stood
+	// still while its host was suspended.
 	Suspended func() time.Duration
 
 	// OnFrame, if set, is called for each frame that this end sends. The arrivals say when its packets

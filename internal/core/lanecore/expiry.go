@@ -15,7 +15,8 @@ const (
 	steadyTime      = 5 * time.Second
 	// outageAges is the shortest outage, in maximum ages. A shorter silence may be the repair of two losses.
 	outageAges = 2
-	// minOutage is the shortest outage on any link. A modem holds its packets for seconds during a handover, and loses none.
+	// minOutage is the shortest outage on any link. A modem holds its packets for seconds
+	// during a handover, and loses none.
 	minOutage = 3 * time.Second
 )
 
@@ -72,8 +73,8 @@ type expiry struct {
 	recoveredAt time.Duration
 }
 
-// maxAgeOr returns the peer's maximum age, or this end's until that is known. The peer's is from before an outage, which
-// can inflate the round trip that this end measures.
+// maxAgeOr returns the peer's maximum age, or this end's until that is known. The peer's is from before an outage,
+// which can inflate the round trip that this end measures.
 func (x *expiry) maxAgeOr(own time.Duration) time.Duration {
 	if x.isStamped {
 		return x.maxAge

@@ -54,8 +54,9 @@ func (r *roundTripCap) acknowledged(now time.Duration, frames uint64) {
 	}
 }
 
-// apply returns the path with its estimates capped. The longer of the two measurements limits them to what a first
-// sample would give (RFC 9002 section 5.3). That one may be left over from a stall, so twice the shortest is a limit too.
+// apply returns the path with its estimates capped. The longer of the two measurements limits them
+// to what a first sample would give (RFC 9002 section 5.3). That one may be left over from a stall,
+// so twice the shortest is a limit too.
 func (r *roundTripCap) apply(p tunnel.Path) tunnel.Path {
 	if r.sample == 0 {
 		return p

@@ -34,8 +34,8 @@ type storedJoinFacts struct {
 	Written Written `json:"written,omitzero"`
 }
 
-// JoinFactsPath returns the file with the facts for a configuration file. A hub's file has the same name as a site's, so
-// that sheaf 0.10.0 can purge it.
+// JoinFactsPath returns the file with the facts for a configuration file. A hub's file has the same name as a site's,
+// so that sheaf 0.10.0 can purge it.
 func JoinFactsPath(configFile string) string {
 	return strings.TrimSuffix(configFile, filepath.Ext(configFile)) + ".join"
 }
@@ -59,7 +59,8 @@ func readStored(configFile string) (stored storedJoinFacts, _ error) {
 	}
 	// A join that has not finished leaves a record of its key, but no facts.
 	if stored.JoinFacts == (JoinFacts{}) {
-		text, _ := usertext.ReadFile(configFile, config.MaxFileSize) // Whoever loads the configuration reports that error.
+		// Whoever loads the configuration reports that error.
+		text, _ := usertext.ReadFile(configFile, config.MaxFileSize)
 		stored.JoinFacts = parseComments(string(text))
 	}
 	return stored, err
@@ -67,7 +68,8 @@ func readStored(configFile string) (stored storedJoinFacts, _ error) {
 
 func parseJoinFacts(b []byte) (stored storedJoinFacts, _ error) {
 	if err := json.Unmarshal(b, &stored); err != nil {
-		return storedJoinFacts{}, fmt.Errorf(`the file is damaged (%w); delete it, and at a site run "sheaf join" again`, err)
+		return storedJoinFacts{},
+			fmt.Errorf(`the file is damaged (%w); delete it, and at a site run "sheaf join" again`, err)
 	}
 	if stored.Version != joinFactsVersion {
 		return storedJoinFacts{}, fmt.Errorf("this release of sheaf cannot read format %d", stored.Version)

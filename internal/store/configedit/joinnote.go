@@ -60,9 +60,11 @@ func (f JoinFacts) nameComment() string { return "# The hub calls this site " + 
 
 // String returns the comment, without a line ending.
 func (n JoinNote) String() string {
-	text := fmt.Sprintf(`# For "sheaf doctor" (version 1): it was invited with the LANs %v and the brokers %v.`, n.LANs, n.Brokers)
+	text := fmt.Sprintf(`# For "sheaf doctor" (version 1): it was invited with the LANs %v and the brokers %v.`,
+		n.LANs, n.Brokers)
 	if len(n.Managed) > 0 {
-		text += "\n" + fmt.Sprintf(`# For "sheaf bridge" (version 1): the hub makes the TLS connections for %v.`, n.Managed)
+		text += "\n" + fmt.Sprintf(`# For "sheaf bridge" (version 1): the hub makes the TLS connections for %v.`,
+			n.Managed)
 	}
 	return text
 }

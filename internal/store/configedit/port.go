@@ -100,7 +100,8 @@ func SetPortUser(path, name, user string) error {
 	case err != nil, old == user:
 		return err
 	case text == "":
-		return fmt.Errorf("%w: %s: could not give port %q the key user = %q; do it by hand", config.ErrConfig, path, name, user)
+		return fmt.Errorf("%w: %s: could not give port %q the key user = %q; do it by hand",
+			config.ErrConfig, path, name, user)
 	}
 	return Replace(path, []byte(text))
 }
@@ -299,5 +300,6 @@ func withoutPort(text string, i int) (string, bool) {
 // isPortKey reports whether the key of a table is vm.port.
 func isPortKey(n *unstable.Node) bool {
 	key := n.Key()
-	return key.Next() && strings.EqualFold(string(key.Node().Data), "vm") && key.Next() && strings.EqualFold(string(key.Node().Data), "port") && key.IsLast()
+	return key.Next() && strings.EqualFold(string(key.Node().Data), "vm") &&
+		key.Next() && strings.EqualFold(string(key.Node().Data), "port") && key.IsLast()
 }

@@ -49,7 +49,12 @@ func editRoute(path string, r status.Route, want bool) error {
 	if b, err = usertext.ReadFile(path, config.MaxPeerFileSize); err != nil {
 		return fmt.Errorf("%w: %w", config.ErrConfig, err)
 	}
-	return peerText{path, string(b), Table{}, func(text []byte) (*config.Peer, error) { return config.ParsePeer(r.Peer, text) }}.edit(r, want)
+	return peerText{
+		path,
+		string(b),
+		Table{},
+		func(text []byte) (*config.Peer, error) { return config.ParsePeer(r.Peer, text) },
+	}.edit(r, want)
 }
 
 // A peerText locates a peer in the text of a file.
@@ -71,7 +76,8 @@ func (t peerText) edit(r status.Route, want bool) error {
 		return nil
 	}
 	if !want && len(had) == 1 {
-		return fmt.Errorf("%w: %s: this is the last subnet of [[peer]] %q: remove the peer by hand", config.ErrConfig, path, r.Peer)
+		return fmt.Errorf("%w: %s: this is the last subnet of [[peer]] %q: remove the peer by hand",
+			config.ErrConfig, path, r.Peer)
 	}
 	do := "add %q to"
 	more := 1
@@ -83,10 +89,12 @@ func (t peerText) edit(r status.Route, want bool) error {
 	if ok {
 		// Parsing the result guards against layouts that the edit does not handle.
 		again, err := t.parse([]byte(text))
-		ok = err == nil && slices.Contains(again.Allowed, config.Prefix{Prefix: r.Prefix}) == want && len(again.Allowed) == len(had)+more
+		ok = err == nil && slices.Contains(again.Allowed, config.Prefix{Prefix: r.Prefix}) == want &&
+			len(again.Allowed) == len(had)+more
 	}
 	if !ok {
-		return fmt.Errorf("%w: %s: could not "+do+" the allowed list of [[peer]] %q; do it by hand", config.ErrConfig, path, r.Prefix, r.Peer)
+		return fmt.Errorf("%w: %s: could not "+do+" the allowed list of [[peer]] %q; do it by hand",
+			config.ErrConfig, path, r.Prefix, r.Peer)
 	}
 	return Replace(path, []byte(text))
 }

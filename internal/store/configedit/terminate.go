@@ -16,7 +16,8 @@ type Terminated struct {
 	Map      map[string]string
 }
 
-// AddPrefix adds a prefix in place of those inside it, because they may not overlap. It reports whether the prefix was missing.
+// AddPrefix adds a prefix in place of those inside it, because they may not overlap.
+// It reports whether the prefix was missing.
 func (t *Terminated) AddPrefix(p netip.Prefix) bool {
 	if cidr.AnyCovers(t.Prefixes, p) {
 		return false

@@ -183,7 +183,8 @@ func (l *layout) remove(e *entry) string {
 	}
 	blank := l.newline() + l.newline()
 	after := l.text[line.to:]
-	if e.isHeader() && strings.HasSuffix(l.text[:line.from], blank) && (after == "" || strings.HasPrefix(after, l.newline())) {
+	if e.isHeader() && strings.HasSuffix(l.text[:line.from], blank) &&
+		(after == "" || strings.HasPrefix(after, l.newline())) {
 		line.from -= len(l.newline())
 	}
 	return l.replace(e, line, "")

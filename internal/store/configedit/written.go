@@ -16,7 +16,8 @@ const maxDigests = 256
 type Written struct {
 	// Config is false if the user or a release up to 0.10.0 has written the configuration.
 	Config bool `json:"config"`
-	// Digests identifies the keys and certificates by their content, so that a file that the user has replaced is not among them.
+	// Digests identifies the keys and certificates by their content, so that a file that the user
+	// has replaced is not among them.
 	Digests []string `json:"sha256"`
 }
 
@@ -48,7 +49,8 @@ func RecordWritten(configFile string, paths ...string) error {
 	return stored.store(configFile)
 }
 
-// digestOf returns the digest of a file's first PEM block, or "". During a rotation, the previous key follows that block.
+// digestOf returns the digest of a file's first PEM block, or "". During a rotation,
+// the previous key follows that block.
 func digestOf(path string) string {
 	block, _ := pem.Decode([]byte(siblings.Text(path)))
 	if block == nil {

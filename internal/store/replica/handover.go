@@ -22,8 +22,9 @@ const (
 	maxArrivals = 1024
 )
 
-// A Handover makes a site's previous replica end that site's connections. That replica cannot tell a move from an
-// outage. It would keep the connections open at the broker, which would publish their wills after the devices' new logins.
+// A Handover makes a site's previous replica end that site's connections.
+// That replica cannot tell a move from an outage. It would keep the connections open at the broker,
+// which would publish their wills after the devices' new logins.
 //
 // The new replica writes a note for each of the others, and each deletes its note when it has acted on it.
 type Handover struct {
@@ -48,7 +49,13 @@ type arrival struct {
 // NewHandover returns a handover that calls release for each site that has connected to another replica. The function
 // hubKey returns this gateway's fingerprint, because a site may use hubs with different keys at the same time.
 func NewHandover(m *Member, hubKey func() string, release func(siteKey string)) *Handover {
-	return &Handover{member: m, hubKey: hubKey, release: release, queue: make(chan arrival, maxArrivals), recent: map[string]bool{}}
+	return &Handover{
+		member:  m,
+		hubKey:  hubKey,
+		release: release,
+		queue:   make(chan arrival, maxArrivals),
+		recent:  map[string]bool{},
+	}
 }
 
 // Claim returns when the other replicas have released the site with this fingerprint, or after a second.

@@ -14,7 +14,8 @@ import (
 
 const reloadFile = "reload"
 
-var errEdited = errors.New(`the configuration differs from the one that another replica has applied: run "sheaf reload" once it is complete`)
+var errEdited = errors.New(
+	`the configuration differs from the one that another replica has applied: run "sheaf reload" once it is complete`)
 
 // RequestReload asks all replicas to apply the present text of the configuration's file. A single hub leaves
 // the request too, for a replica that has read the file but has no heartbeat yet. It then ignores any error.

@@ -36,7 +36,9 @@ func (a Access) At(peer *config.Peer) Access {
 
 // OmitsRoutes reports whether an added destination is one of the site's own LANs.
 func (a Access) OmitsRoutes() bool {
-	return slices.ContainsFunc(a.added(), func(destination string) bool { return slices.Contains(a.ownLANs, RouteTo(destination)) })
+	return slices.ContainsFunc(a.added(), func(destination string) bool {
+		return slices.Contains(a.ownLANs, RouteTo(destination))
+	})
 }
 
 func (a Access) added() []string { return slices.Concat(a.fleet.Reach, a.site.Reach) }
@@ -84,9 +86,13 @@ func (a Access) extendRoutes(routes []netip.Prefix) (_ []netip.Prefix, err error
 		switch route := RouteTo(destination); {
 		case cidr.AnyCovers(routes, route), slices.Contains(a.ownLANs, route):
 		case a.containsEndpoint(route):
-			err = fmt.Errorf("reach: a route to %s would include the address at which sites dial a hub: use the hub's tunnel address or a narrower prefix", destination)
+			err = fmt.Errorf("reach: a route to %s would include the address at which sites dial a hub: "+
+				"use the hub's tunnel address or a narrower prefix",
+				destination)
 		case len(routes) >= config.MaxEnrolPrefixes:
-			err = fmt.Errorf("reach: %s needs a route, but a site can have at most %d: use a shorter prefix that covers several", destination, config.MaxEnrolPrefixes)
+			err = fmt.Errorf(
+				"reach: %s needs a route, but a site can have at most %d: use a shorter prefix that covers several",
+				destination, config.MaxEnrolPrefixes)
 		default:
 			routes = append(routes, route)
 		}

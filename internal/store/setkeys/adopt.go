@@ -147,7 +147,8 @@ func (f *File) changeSite(name string, edit func(*editor)) error {
 }
 
 // errOnlyHubAdopts answers an attempt to set adopt in a gateway's own file.
-var errOnlyHubAdopts = errors.New("only a hub sets adopt, for its sites; a site declines it with the line adopt = false in its own file")
+var errOnlyHubAdopts = errors.New(
+	"only a hub sets adopt, for its sites; a site declines it with the line adopt = false in its own file")
 
 func without(list, items []string) []string {
 	return slices.DeleteFunc(slices.Clone(list), func(item string) bool { return slices.Contains(items, item) })

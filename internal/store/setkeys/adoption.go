@@ -97,8 +97,8 @@ func HasTLSTable(hub *config.Config, server string) bool {
 	})
 }
 
-// UpdateAdoptions follows [File.Change]. It writes the given [[adoption]] tables into the configuration at path. If
-// the peers are complete, it also removes the tables that no site needs any more. The peers are those before the change.
+// UpdateAdoptions follows [File.Change]. It writes the given [[adoption]] tables into the configuration at path. If the
+// peers are complete, it also removes the tables that no site needs any more. The peers are those before the change.
 func (f *File) UpdateAdoptions(path string, tables []config.Adoption, peers []config.Peer, complete bool) (err error) {
 	hub := f
 	if f.IsPeerFile {

@@ -40,7 +40,8 @@ func SplitMode(fleet, site *config.Sites) (on, off bool) {
 
 // IsPending reports whether a site has yet to decide on its settings, which may be nil.
 func IsPending(s *status.Settings) bool {
-	return s != nil && (s.State == status.SettingsBehind || s.State == status.SettingsUnknown || s.State == status.SettingsTrying)
+	return s != nil &&
+		(s.State == status.SettingsBehind || s.State == status.SettingsUnknown || s.State == status.SettingsTrying)
 }
 
 // A layer holds the values that one source sets.
@@ -73,7 +74,9 @@ func Describe(hub *config.Config, peer *config.Peer) []status.Setting {
 	}
 	all := resolve(site, fleet)
 	completeAccess(all, AccessOf(hub, peer.Site).At(peer), peer.Reach)
-	all = slices.DeleteFunc(all, func(s status.Setting) bool { return s.Key == KeyPage || (s.Key == keyStrict && isFleet) })
+	all = slices.DeleteFunc(all, func(s status.Setting) bool {
+		return s.Key == KeyPage || (s.Key == keyStrict && isFleet)
+	})
 	for _, key := range slices.Sorted(maps.Keys(hubs.values)) {
 		if Table(key) == sitekeys.Hubs {
 			all = append(all, status.Setting{Key: key, Value: hubs.values[key], Source: hubs.source})
@@ -120,13 +123,18 @@ func DescribeLocal(own, inEffect *config.Config) []status.Setting {
 		merged.values = map[string]string{sitekeys.Protocols: sitekeys.ListText(inEffect.Protocols)}
 	}
 	if on, _ := SplitMode(own.Sites, nil); on && own.Split == nil {
-		return resolveLocal(merged, local, received, layer{SourceFleet, map[string]string{sitekeys.SplitEnabled: "true"}})
+		return resolveLocal(merged, local, received, layer{
+			SourceFleet,
+			map[string]string{sitekeys.SplitEnabled: "true"},
+		})
 	}
 	return resolveLocal(merged, local, received)
 }
 
 func resolveLocal(layers ...layer) []status.Setting {
-	return slices.DeleteFunc(resolve(layers...), func(s status.Setting) bool { return find(s.Key).Rule == sitekeys.HubOnly || s.Key == keyStrict })
+	return slices.DeleteFunc(resolve(layers...), func(s status.Setting) bool {
+		return find(s.Key).Rule == sitekeys.HubOnly || s.Key == keyStrict
+	})
 }
 
 // resolve takes each key's value from the first layer that has one, or else gives it its default.

@@ -117,7 +117,8 @@ func (e *editor) isFleet() bool { return e.file.scope == Scope{} }
 func (e *editor) put(key, value string) {
 	// The first key of a split table turns split mode on. Saying so keeps it on when that key is removed.
 	inherited := e.file.peer != nil && e.file.cfg.Sites != nil && e.file.cfg.Sites.Split != nil
-	if Table(key) == sitekeys.Split && !e.file.scope.Local && !inherited && !configedit.Has(e.text, e.path(sitekeys.Split)) {
+	if Table(key) == sitekeys.Split && !e.file.scope.Local &&
+		!inherited && !configedit.Has(e.text, e.path(sitekeys.Split)) {
 		e.set(sitekeys.SplitEnabled, "true")
 	}
 	e.set(key, value)
@@ -128,10 +129,12 @@ func (e *editor) put(key, value string) {
 
 func (e *editor) remove(key string) {
 	e.unset(e.path(key))
-	if fleet := e.sites().Profile; key == sitekeys.Profile && e.isFleet() && fleet != "" && fleet == e.file.cfg.Profile {
+	if fleet := e.sites().Profile; key == sitekeys.Profile &&
+		e.isFleet() && fleet != "" && fleet == e.file.cfg.Profile {
 		e.unset(sitekeys.Profile)
 	}
-	if table := e.path(sitekeys.Split); key == sitekeys.SplitEnabled && configedit.IsEmpty(e.text, table) { // An empty table would mean on.
+	if table := e.path(sitekeys.Split); key == sitekeys.SplitEnabled && configedit.IsEmpty(e.text, table) {
+		// An empty table would mean on.
 		e.unset(table)
 	}
 }

@@ -46,7 +46,8 @@ func (e *editor) applyHub(c Change) {
 		c.value = e.withPort(c.value, e.hubs[i].Endpoint)
 	}
 	e.setIn(e.hubPath(i), c.field, c.value)
-	if c.field == "endpoint" && c.hub == own && e.isFleet() && e.file.cfg.Enrol != nil { // New tokens must lead there too.
+	if c.field == "endpoint" && c.hub == own && e.isFleet() && e.file.cfg.Enrol != nil {
+		// New tokens must lead there too.
 		e.setIn("enrol", c.field, c.value)
 	}
 }
@@ -85,7 +86,11 @@ func (e *editor) knownHubs() []config.EnrolHub {
 	case cfg.Enrol == nil:
 		return nil
 	}
-	own := config.EnrolHub{Name: cfg.Enrol.HubName(), Endpoint: cfg.Enrol.Endpoint, Fingerprint: config.Fingerprints{e.ownKey().String()}}
+	own := config.EnrolHub{
+		Name:        cfg.Enrol.HubName(),
+		Endpoint:    cfg.Enrol.Endpoint,
+		Fingerprint: config.Fingerprints{e.ownKey().String()},
+	}
 	return append([]config.EnrolHub{own}, cfg.Enrol.Hubs...)
 }
 

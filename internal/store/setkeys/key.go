@@ -140,7 +140,8 @@ func ParseSet(argument string) (Change, error) {
 		c.Key = sitekeys.SplitEnabled
 		kind = sitekeys.Switch
 	case c.Key == KeyClientCA:
-		return c, errors.New("name the devices' CA with --client-ca FILE --client-ca-key FILE, or remove it with --unset client_ca")
+		return c, errors.New(
+			"name the devices' CA with --client-ca FILE --client-ca-key FILE, or remove it with --unset client_ca")
 	case c.Key == sitekeys.Hubs && c.field == "":
 		return c, fmt.Errorf("%q: expected hub.endpoint, hub.NAME.endpoint or hub.NAME.fingerprint", name)
 	}
@@ -157,7 +158,8 @@ func ParseSet(argument string) (Change, error) {
 		}
 		c.value = quoteList(servers)
 	}
-	if kind == sitekeys.Text && c.Key != sitekeys.Hubs && c.Key != KeyPage { // A file only warns of this, but here the user can correct it.
+	if kind == sitekeys.Text && c.Key != sitekeys.Hubs && c.Key != KeyPage {
+		// A file only warns of this, but here the user can correct it.
 		if err := quantity.CheckPoints(unquote(value)); err != nil {
 			return c, fmt.Errorf("%s=%q: %w", strings.TrimSpace(name), value, err)
 		}
@@ -169,7 +171,8 @@ func ParseSet(argument string) (Change, error) {
 func ParseUnset(name string) (Change, error) {
 	c, _, err := parseKey(name)
 	if err == nil && c.field != "" {
-		err = fmt.Errorf("a hub needs its %s: unset hub.NAME to remove one hub, or hub to send no list of hubs", c.field)
+		err = fmt.Errorf("a hub needs its %s: unset hub.NAME to remove one hub, or hub to send no list of hubs",
+			c.field)
 	}
 	return c, err
 }
@@ -275,7 +278,9 @@ func listLiteral(value, separators string) (string, error) {
 		value = value[1 : len(value)-1]
 	}
 	var items []string
-	for item := range strings.FieldsFuncSeq(unquote(value), func(r rune) bool { return strings.ContainsRune(separators, r) }) {
+	for item := range strings.FieldsFuncSeq(unquote(value), func(r rune) bool {
+		return strings.ContainsRune(separators, r)
+	}) {
 		if item := unquote(strings.TrimSpace(item)); item != "" {
 			items = append(items, item)
 		}

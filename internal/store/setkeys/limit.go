@@ -22,7 +22,8 @@ func Limits(hub *config.Config, peer *config.Peer, keys []string, shell advice.S
 	all := Describe(hub, peer)
 	isNamed := func(key string) bool { return slices.Contains(keys, key) || slices.Contains(keys, Table(key)) }
 	setsSplitKey := slices.ContainsFunc(all, func(s status.Setting) bool {
-		return Table(s.Key) == sitekeys.Split && s.Key != sitekeys.SplitEnabled && s.Source != SourceDefault && isNamed(s.Key)
+		return Table(s.Key) == sitekeys.Split && s.Key != sitekeys.SplitEnabled &&
+			s.Source != SourceDefault && isNamed(s.Key)
 	})
 	switch on, off := SplitMode(hub.Sites, peer.Site); {
 	case off && setsSplitKey:
@@ -34,7 +35,8 @@ func Limits(hub *config.Config, peer *config.Peer, keys []string, shell advice.S
 		if own := cmp.Or(hub.Split, new(config.Split)).Heartbeat; own.Set && own.Duration < heartbeat {
 			heartbeat = own.Duration
 			if isNamed(sitekeys.Heartbeat) {
-				reasons = append(reasons, fmt.Sprintf("the hub's own split.heartbeat of %v is shorter, and applies", heartbeat))
+				reasons = append(reasons, fmt.Sprintf("the hub's own split.heartbeat of %v is shorter, and applies",
+					heartbeat))
 			}
 		}
 		reasons = append(reasons, windowLimits(all, heartbeat, keys)...)
@@ -43,16 +45,20 @@ func Limits(hub *config.Config, peer *config.Peer, keys []string, shell advice.S
 		reasons = append(reasons, "an empty list leaves the site the routes of its own file")
 	}
 	if unrouted := unroutedDestinations(AccessOf(hub, peer.Site)); len(unrouted) > 0 && isNamed(KeyReach) {
-		reasons = append(reasons, "the hub sends no route to "+strings.Join(unrouted, " and ")+", so the site's own file needs one")
+		reasons = append(reasons,
+			"the hub sends no route to "+strings.Join(unrouted, " and ")+", so the site's own file needs one")
 	}
 	if atSites := siteGateways(hub, peer); len(atSites) > 0 && isNamed(KeyReach) {
-		reasons = append(reasons, "only reach in a site's own file opens that site's gateway at "+strings.Join(atSites, " and "))
+		reasons = append(reasons,
+			"only reach in a site's own file opens that site's gateway at "+strings.Join(atSites, " and "))
 	}
 	if refused := unreachableRoutes(hub, peer); len(refused) > 0 && isNamed(KeyRoutes) {
-		reasons = append(reasons, "the site's reach at the hub excludes "+strings.Join(refused, " and ")+` (see "`+shell.Here("sheaf set reach+=PREFIX")+`")`)
+		reasons = append(reasons, "the site's reach at the hub excludes "+
+			strings.Join(refused, " and ")+` (see "`+shell.Here("sheaf set reach+=PREFIX")+`")`)
 	}
 	if refused := unreachablePorts(hub, peer); len(refused) > 0 && isNamed(sitekeys.Protocols) {
-		reasons = append(reasons, "the site's reach at the hub excludes "+strings.Join(refused, " and ")+` (see "`+shell.Here("sheaf set reach+=ADDR:PORT")+`")`)
+		reasons = append(reasons, "the site's reach at the hub excludes "+
+			strings.Join(refused, " and ")+` (see "`+shell.Here("sheaf set reach+=ADDR:PORT")+`")`)
 	}
 	return reasons
 }
@@ -74,7 +80,8 @@ func LocalLimits(inEffect []status.Setting, keys []string) (reasons []string) {
 // windowLimits reports the windows that exceed the heartbeat, whose frame takes the waiting messages along.
 func windowLimits(all []status.Setting, heartbeat time.Duration, keys []string) (reasons []string) {
 	for _, key := range []string{"split.window", "split.confirm_window"} {
-		if durationOf(all, key) > heartbeat && (slices.Contains(keys, key) || slices.Contains(keys, sitekeys.Heartbeat)) {
+		if durationOf(all, key) > heartbeat &&
+			(slices.Contains(keys, key) || slices.Contains(keys, sitekeys.Heartbeat)) {
 			reasons = append(reasons, fmt.Sprintf("the split.heartbeat of %v can end %s early", heartbeat, key))
 		}
 	}
@@ -84,12 +91,16 @@ func windowLimits(all []status.Setting, heartbeat time.Duration, keys []string) 
 // unroutedDestinations returns the added destinations for which the hub cannot give a site a route.
 func unroutedDestinations(a Access) []string {
 	routes := a.Routes()
-	return slices.DeleteFunc(a.added(), func(destination string) bool { return cidr.AnyCovers(routes, RouteTo(destination)) })
+	return slices.DeleteFunc(a.added(), func(destination string) bool {
+		return cidr.AnyCovers(routes, RouteTo(destination))
+	})
 }
 
 // siteGateways returns the added destinations that are on a site's gateway.
 func siteGateways(hub *config.Config, peer *config.Peer) []string {
-	return slices.DeleteFunc(AccessOf(hub, peer.Site).added(), func(destination string) bool { return !IsSiteGateway(hub, destination) })
+	return slices.DeleteFunc(AccessOf(hub, peer.Site).added(), func(destination string) bool {
+		return !IsSiteGateway(hub, destination)
+	})
 }
 
 // IsSiteGateway reports whether a valid destination is a tunnel address other than the hub's.
@@ -102,7 +113,8 @@ func IsSiteGateway(hub *config.Config, destination string) bool {
 	isRelayed := slices.ContainsFunc(hub.Upstreams, func(u config.Upstream) bool {
 		return slices.ContainsFunc(u.Addresses(), func(a netip.AddrPort) bool { return a.Addr() == route.Addr() })
 	})
-	return !isOwn && !isRelayed && slices.ContainsFunc(hub.TUN.Address, func(p config.Prefix) bool { return p.Contains(route.Addr()) })
+	return !isOwn && !isRelayed &&
+		slices.ContainsFunc(hub.TUN.Address, func(p config.Prefix) bool { return p.Contains(route.Addr()) })
 }
 
 // unreachableRoutes returns the routes of a site for which the hub is certain to refuse its connections.
@@ -121,9 +133,12 @@ func unreachableRoutes(hub *config.Config, peer *config.Peer) (refused []string)
 	}
 	for _, route := range routes {
 		// Every site gets a route to the hub's tunnel address, so that it can ping the hub and answer it.
-		leadsToHub := hub.TUN != nil && slices.ContainsFunc(hub.TUN.Address, func(p config.Prefix) bool { return route.Contains(p.Addr()) })
+		leadsToHub := hub.TUN != nil &&
+			slices.ContainsFunc(hub.TUN.Address, func(p config.Prefix) bool { return route.Contains(p.Addr()) })
 		if hub.TUN == nil && hub.Enrol != nil {
-			leadsToHub = slices.ContainsFunc(hub.Enrol.Pool, func(p config.Prefix) bool { return route.Contains(p.Addr().Next()) })
+			leadsToHub = slices.ContainsFunc(hub.Enrol.Pool, func(p config.Prefix) bool {
+				return route.Contains(p.Addr().Next())
+			})
 		}
 		if !leadsToHub && !slices.ContainsFunc(permitted, route.Overlaps) {
 			refused = append(refused, route.String())

@@ -47,7 +47,8 @@ func cutOperator(text string) (name string, op operator) {
 func (c Change) checkOperator() error {
 	switch {
 	case c.op == opAssign && c.Key == KeyReach: // The user could take it for a restriction.
-		return errors.New("each site keeps its own reach, so write reach+= to add a destination, or reach-= to take that back")
+		return errors.New(
+			"each site keeps its own reach, so write reach+= to add a destination, or reach-= to take that back")
 	case c.op == opAssign:
 		return nil
 	case find(c.Key).Kind != sitekeys.Set:
@@ -115,9 +116,12 @@ func (c Change) subtractFrom(current []string) ([]string, error) {
 		case slices.ContainsFunc(current, sameAs(item)):
 			rest = slices.DeleteFunc(rest, sameAs(item))
 		case c.Key == KeyReach:
-			return nil, advice.Errorf(`%q was not added by init, by invite, or with reach+= and the same --site, if any; "%s" lists the destinations`, item, advice.Here("sheaf set"))
+			return nil, advice.Errorf(
+				`%q was not added by init, by invite, or with reach+= and the same --site, if any; "%s" lists the destinations`,
+				item, advice.Here("sheaf set"))
 		default:
-			return nil, fmt.Errorf("%q is not in the list of %s, which is %s", item, c.Key, cmp.Or(sitekeys.ListText(current), "empty"))
+			return nil, fmt.Errorf("%q is not in the list of %s, which is %s",
+				item, c.Key, cmp.Or(sitekeys.ListText(current), "empty"))
 		}
 	}
 	return rest, nil

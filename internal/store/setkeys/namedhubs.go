@@ -27,7 +27,8 @@ func HasSeveralHubs(cfg *config.Config, site *config.Peer) bool {
 	return cfg.Enrol != nil && len(cfg.Enrol.Hubs) > 0
 }
 
-// EnrollingHub returns the name of the hub to which tokens lead. It returns "" if none of the fleet's hubs has that endpoint.
+// EnrollingHub returns the name of the hub to which tokens lead. It returns "" if none of the
+// fleet's hubs has that endpoint.
 func EnrollingHub(cfg *config.Config) string {
 	if cfg.Enrol == nil {
 		return ""
@@ -64,9 +65,9 @@ func indexOfHub(hubs []config.EnrolHub, name string) int {
 	return slices.IndexFunc(hubs, func(h config.EnrolHub) bool { return h.Name == name })
 }
 
-// followEnrollingHub corrects the endpoint of new tokens if a change has moved or removed the named hub, to which they led.
-// The first remaining hub succeeds a removed one. Every hub that makes the change thus chooses the same successor, and
-// no two hubs assign addresses from one pool.
+// followEnrollingHub corrects the endpoint of new tokens if a change has moved or removed the named hub,
+// to which they led. The first remaining hub succeeds a removed one. Every hub that makes the change thus chooses
+// the same successor, and no two hubs assign addresses from one pool.
 func (f *File) followEnrollingHub(e *editor, name string) error {
 	if name == "" || EnrollingHub(f.cfg) != "" {
 		return nil

@@ -42,7 +42,8 @@ func (f *File) mappings() (all []Subnet) {
 // AddSubnet gives the site a LAN. After an error, the File must not be saved.
 func (f *File) AddSubnet(s Subnet) error {
 	if len(f.Subnets()) >= config.MaxEnrolPrefixes {
-		return fmt.Errorf("a site can have at most %d subnets: use a shorter prefix that covers several", config.MaxEnrolPrefixes)
+		return fmt.Errorf("a site can have at most %d subnets: use a shorter prefix that covers several",
+			config.MaxEnrolPrefixes)
 	}
 	e := newEditor(f)
 	e.editAllowed(s.AtHub, true)

@@ -19,7 +19,8 @@ func (e *editor) withdraw(c Change) Change {
 		isAdded := slices.ContainsFunc(e.currentList(KeyReach), sameAs(item))
 		isInPeer := func(p config.Peer) bool { return slices.ContainsFunc(p.Reach, sameAs(item)) }
 		// Taking back the fleet's reach+= leaves a destination to the sites that were invited with it.
-		isInitial := slices.ContainsFunc(e.file.initialReach(), sameAs(item)) || (!isAdded && slices.ContainsFunc(e.file.included, isInPeer))
+		isInitial := slices.ContainsFunc(e.file.initialReach(), sameAs(item)) ||
+			(!isAdded && slices.ContainsFunc(e.file.included, isInPeer))
 		if isInitial {
 			e.withdrawn = append(e.withdrawn, item)
 		}
@@ -46,7 +47,9 @@ func (f *File) initialReach() []string {
 func (f *File) Withdraws(reach []string) bool { return len(f.remaining(reach)) < len(reach) }
 
 func (f *File) remaining(reach []string) []string {
-	return slices.DeleteFunc(slices.Clone(reach), func(item string) bool { return slices.ContainsFunc(f.withdrawn, sameAs(item)) })
+	return slices.DeleteFunc(slices.Clone(reach), func(item string) bool {
+		return slices.ContainsFunc(f.withdrawn, sameAs(item))
+	})
 }
 
 // changeInitialReach writes the lists without the withdrawn destinations. An empty list stays in its file, because a
@@ -103,14 +106,17 @@ func (f *File) narrowRoutes(routes []netip.Prefix) (narrowed []netip.Prefix, isC
 	permitted = f.remaining(union(nil, permitted))
 	for _, route := range routes {
 		isWithdrawn := slices.ContainsFunc(f.withdrawn, func(item string) bool { return RouteTo(item) == route })
-		isNeeded := slices.ContainsFunc(permitted, func(item string) bool { return item == "local" || cidr.Covers(RouteTo(item), route) })
+		isNeeded := slices.ContainsFunc(permitted, func(item string) bool {
+			return item == "local" || cidr.Covers(RouteTo(item), route)
+		})
 		if !isWithdrawn || isNeeded || cidr.AnyCovers(config.List(f.cfg.Enrol.Pool), route) {
 			narrowed = append(narrowed, route)
 			continue
 		}
 		isChanged = true
 		for _, item := range permitted {
-			if inner := RouteTo(item); route.Overlaps(inner) && !slices.Contains(routes, inner) && !cidr.AnyCovers(narrowed, inner) {
+			if inner := RouteTo(item); route.Overlaps(inner) &&
+				!slices.Contains(routes, inner) && !cidr.AnyCovers(narrowed, inner) {
 				narrowed = append(narrowed, inner)
 			}
 		}

@@ -26,12 +26,14 @@ func Read(certificatePath, keyPath string, now time.Time) (Identity, error) {
 			return Identity{}, fmt.Errorf("key: %w", err)
 		}
 	}
-	pair, err := certfile.ParsePair(certfile.File{Path: certificatePath, Content: certificate}, certfile.File{Path: keyPath, Content: key})
+	pair, err := certfile.ParsePair(certfile.File{Path: certificatePath, Content: certificate},
+		certfile.File{Path: keyPath, Content: key})
 	if err := cmp.Or(err, pair.Flaw); err != nil {
 		return Identity{}, err
 	}
 	if until := pair.Leaf.NotAfter; now.After(until) {
-		return Identity{}, fmt.Errorf("certificate %s expired on %s UTC", certificatePath, until.UTC().Format(time.DateTime))
+		return Identity{}, fmt.Errorf("certificate %s expired on %s UTC",
+			certificatePath, until.UTC().Format(time.DateTime))
 	}
 	id := Identity{Chain: pair.Certificate.Certificate}
 	id.Key, err = x509.MarshalPKCS8PrivateKey(pair.PrivateKey)

@@ -46,7 +46,8 @@ func parseRecord(b []byte) (r record, err error) {
 	incomplete := func(id Identity) bool { return len(id.Chain) == 0 || len(id.Key) == 0 }
 	switch {
 	case r.Version > recordVersion:
-		return record{}, fmt.Errorf("the file has version %d, and this release reads version %d; upgrade sheaf", r.Version, recordVersion)
+		return record{}, fmt.Errorf("the file has version %d, and this release reads version %d; upgrade sheaf",
+			r.Version, recordVersion)
 	case err != nil, r.Version < 1, len(r.Identities) == 0, slices.ContainsFunc(r.Identities, incomplete):
 		return record{}, errDamaged
 	}

@@ -14,7 +14,8 @@ type Choice struct {
 	Certificate *tls.Certificate
 	// Reason says why there is no certificate, in case the broker turns the device away.
 	Reason string
-	// IsExpected is set if neither the site nor the device has a certificate, as with a broker that wants only passwords.
+	// IsExpected is set if neither the site nor the device has a certificate, as with a
+	// broker that wants only passwords.
 	IsExpected bool
 }
 
@@ -35,14 +36,16 @@ func (s Store) Select(site *config.Peer, device Fingerprint) (c Choice, err erro
 	}
 	switch {
 	case !isAnonymous:
-		c.Reason = fmt.Sprintf(`the device's certificate %s is not an identity of %s; see "sheaf identity list %[2]s"`, device.Short(), site.Name)
+		c.Reason = fmt.Sprintf(`the device's certificate %s is not an identity of %s; see "sheaf identity list %[2]s"`,
+			device.Short(), site.Name)
 	case len(all) == 0:
 		c.Reason = site.Name + " has no identity"
 		c.IsExpected = true
 	case site.StrictIdentities:
 		c.Reason = fmt.Sprintf("the device presented no certificate, and %s has strict_identities", site.Name)
 	default:
-		c.Reason = fmt.Sprintf(`%s has %d identities, and the device presented no certificate to select one; use TLS with its certificate (see "sheaf join --tls"), or keep one identity`, site.Name, len(all))
+		c.Reason = fmt.Sprintf(`%s has %d identities, and the device presented no certificate to select one; use TLS with its certificate (see "sheaf join --tls"), or keep one identity`,
+			site.Name, len(all))
 	}
 	if len(all) > 0 && !site.StrictIdentities {
 		return Choice{}, errors.New(c.Reason)

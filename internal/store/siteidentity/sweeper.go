@@ -153,7 +153,10 @@ func summarise(path string, previous *summary) (*summary, error) {
 }
 
 func (f *summary) describes(info fs.FileInfo) bool {
-	return os.SameFile(f.info, info) && f.info.ModTime().Equal(info.ModTime()) && f.info.Size() == info.Size() && f.info.Mode() == info.Mode()
+	return os.SameFile(f.info, info) &&
+		f.info.ModTime().Equal(info.ModTime()) &&
+		f.info.Size() == info.Size() &&
+		f.info.Mode() == info.Mode()
 }
 
 // follow writes a peer's files again if the peer has a new name or a further key.

@@ -1,4 +1,5 @@
-// Package bubble runs tests that use gVisor's TCP/IP stack in virtual time. Other tests use [testing/synctest] directly.
+// Package bubble runs tests that use gVisor's TCP/IP stack in virtual time.
+// Other tests use [testing/synctest] directly.
 //
 // gVisor parks its idle workers in a way that synctest does not count as blocked, so virtual time would never advance.
 // With these flags, which the Makefile passes, this package changes that entry in the runtime's table:

@@ -32,7 +32,12 @@ func markWorkersIdle(names *[numReasons]string, isIdle *[numReasons]bool) error 
 	if names[gvisorsync.WaitReasonSelect] != "select" {
 		return changedError("waitReasonStrings", "select")
 	}
-	for name, want := range map[string]bool{"sleep": true, "sync.Cond.Wait": true, "IO wait": false, "chan receive": false} {
+	for name, want := range map[string]bool{
+		"sleep":          true,
+		"sync.Cond.Wait": true,
+		"IO wait":        false,
+		"chan receive":   false,
+	} {
 		if i := slices.Index(names[:], name); i < 0 || isIdle[i] != want {
 			return changedError("isIdleInSynctest", name)
 		}

@@ -36,7 +36,8 @@ func (s *Site) StartMosquittoWith(env []string, lines ...string) *Process {
 	if err := os.WriteFile(config, []byte(strings.Join(lines, "\n")+"\n"), 0o600); err != nil {
 		l.T.Fatal(err)
 	}
-	broker := Launch(l.T, "mosquitto", s.LAN.Command("sh", "-c", "ulimit -n $(ulimit -Hn); exec env "+strings.Join(env, " ")+" mosquitto -c "+config))
+	broker := Launch(l.T, "mosquitto",
+		s.LAN.Command("sh", "-c", "ulimit -n $(ulimit -Hn); exec env "+strings.Join(env, " ")+" mosquitto -c "+config))
 	Eventually(l.T, HangGuard, func() string {
 		if out, err := s.LAN.Try("mosquitto_pub", "-h", s.Host4.String(), "-t", "hello", "-m", "hello"); err != nil {
 			return out
@@ -93,7 +94,8 @@ func (s *Site) StartRabbitMQ(lines ...string) *Process {
 		"RABBITMQ_MNESIA_BASE="+dir+"/mnesia",
 		"RABBITMQ_LOG_BASE="+dir,
 		"RABBITMQ_PID_FILE="+dir+"/pid",
-		"RABBITMQ_ALLOW_INPUT=1", "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-noinput", // This makes the script exec the server.
+		// This makes the script exec the server.
+		"RABBITMQ_ALLOW_INPUT=1", "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-noinput",
 	)
 	start := func(program string, ports ...int) *Process {
 		cmd := s.LAN.Command(program)

@@ -48,7 +48,8 @@ func (s *Site) CaptureOn(device string, size int) *Capture {
 }
 
 // tcpdumpCounts matches the statistics that tcpdump prints on SIGUSR1.
-var tcpdumpCounts = regexp.MustCompile(`(\d+) packets? captured, (\d+) packets? received by filter, (\d+) packets? dropped by kernel`)
+var tcpdumpCounts = regexp.MustCompile(
+	`(\d+) packets? captured, (\d+) packets? received by filter, (\d+) packets? dropped by kernel`)
 
 // counts returns how many packets tcpdump has saved, and how many the kernel has queued for it.
 // A dropped packet fails the test, because the buffer has room for all that a test sends.
@@ -112,7 +113,8 @@ type Flow struct {
 }
 
 func (f Flow) String() string {
-	return fmt.Sprintf("protocol %d %v to %v", f.Protocol, netip.AddrPortFrom(f.Src, f.SrcPort), netip.AddrPortFrom(f.Dst, f.DstPort))
+	return fmt.Sprintf("protocol %d %v to %v",
+		f.Protocol, netip.AddrPortFrom(f.Src, f.SrcPort), netip.AddrPortFrom(f.Dst, f.DstPort))
 }
 
 // FlowOf returns a packet's flow, and where its transport header begins.

@@ -29,7 +29,9 @@ type MQTTClient struct {
 }
 
 // ConnectMQTT connects a client from an address of the node. The function adjust may be nil.
-func (n *Node) ConnectMQTT(id string, from netip.Addr, broker netip.AddrPort, adjust func(*mqtt.ClientOptions)) *MQTTClient {
+func (n *Node) ConnectMQTT(
+	id string, from netip.Addr, broker netip.AddrPort, adjust func(*mqtt.ClientOptions),
+) *MQTTClient {
 	n.Lab.T.Helper()
 	c := &MQTTClient{T: n.Lab.T}
 	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -101,7 +103,8 @@ func (c *MQTTClient) TakeAtLeast(n int, limit time.Duration) (payloads []string)
 	Eventually(c.T, limit, func() string {
 		payloads = append(payloads, c.Take()...)
 		latest := payloads[max(0, len(payloads)-10):]
-		return MissingUnless(len(payloads) >= n, fmt.Sprintf("%d of %d messages have arrived, ending with %q", len(payloads), n, latest))
+		return MissingUnless(len(payloads) >= n, fmt.Sprintf("%d of %d messages have arrived, ending with %q",
+			len(payloads), n, latest))
 	})
 	return payloads
 }
@@ -117,7 +120,9 @@ func (c *MQTTClient) Want(payloads ...string) {
 // WantClosed waits until the client has lost its connection.
 func (c *MQTTClient) WantClosed() {
 	c.T.Helper()
-	Eventually(c.T, HangGuard, func() string { return MissingUnless(!c.IsConnectionOpen(), "the client is still connected") })
+	Eventually(c.T, HangGuard, func() string {
+		return MissingUnless(!c.IsConnectionOpen(), "the client is still connected")
+	})
 }
 
 // Numbered returns n distinct payloads.
@@ -131,7 +136,8 @@ func Numbered(name string, n int) (payloads []string) {
 // MosquittoSub starts mosquitto_sub on the node, and waits for its SUBACK.
 func (n *Node) MosquittoSub(args ...string) *Process {
 	n.Lab.T.Helper()
-	p := Launch(n.Lab.T, "mosquitto_sub", n.Command("stdbuf", append([]string{"-oL", "mosquitto_sub", "-d"}, args...)...))
+	p := Launch(n.Lab.T, "mosquitto_sub",
+		n.Command("stdbuf", append([]string{"-oL", "mosquitto_sub", "-d"}, args...)...))
 	p.AwaitOutput("SUBACK")
 	return p
 }
@@ -150,7 +156,9 @@ func (n *Node) MosquittoRoundTrip(args ...string) {
 		t.Fatalf("mosquitto_pub %q: %v\n%s", args, err, out)
 	}
 	<-sub.Done
-	got := slices.DeleteFunc(strings.Split(sub.Log.String(), "\n"), func(line string) bool { return !strings.HasPrefix(line, "{") })
+	got := slices.DeleteFunc(strings.Split(sub.Log.String(), "\n"), func(line string) bool {
+		return !strings.HasPrefix(line, "{")
+	})
 	if sub.Err != nil || !slices.Equal(got, want) {
 		t.Errorf("mosquitto_sub %q: %v, got %q", args, sub.Err, got)
 	}

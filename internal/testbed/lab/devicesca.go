@@ -44,8 +44,11 @@ func (ca *DevicesCA) Issue(name string, until time.Time) tls.Certificate {
 	ca.lastSerial++
 	key := certtest.NewKey(ca.lab.T)
 	template := &x509.Certificate{
-		SerialNumber: big.NewInt(ca.lastSerial), Subject: pkix.Name{CommonName: name}, NotBefore: time.Now().Add(-time.Hour), NotAfter: until,
-		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+		SerialNumber: big.NewInt(ca.lastSerial),
+		Subject:      pkix.Name{CommonName: name},
+		NotBefore:    time.Now().Add(-time.Hour),
+		NotAfter:     until,
+		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, ca.pair.Leaf, key.Public(), ca.pair.PrivateKey)
 	ca.lab.OrFatal(err)
@@ -56,12 +59,20 @@ func (ca *DevicesCA) Issue(name string, until time.Time) tls.Certificate {
 
 // RevocationList returns a list in PEM form.
 func (ca *DevicesCA) RevocationList(revoked ...tls.Certificate) []byte {
-	list := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: time.Now().Add(-time.Hour), NextUpdate: time.Now().Add(time.Hour)}
+	list := &x509.RevocationList{
+		Number:     big.NewInt(1),
+		ThisUpdate: time.Now().Add(-time.Hour),
+		NextUpdate: time.Now().Add(time.Hour),
+	}
 	for _, c := range revoked {
-		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, x509.RevocationListEntry{SerialNumber: c.Leaf.SerialNumber, RevocationTime: list.ThisUpdate})
+		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, x509.RevocationListEntry{
+			SerialNumber:   c.Leaf.SerialNumber,
+			RevocationTime: list.ThisUpdate,
+		})
 	}
 	issuer := *ca.pair.Leaf
-	issuer.KeyUsage = x509.KeyUsageCRLSign // A certificate without that extension permits every use, but crypto/x509 asks for it.
+	// A certificate without that extension permits every use, but crypto/x509 asks for it.
+	issuer.KeyUsage = x509.KeyUsageCRLSign
 	der, err := x509.CreateRevocationList(rand.Reader, list, &issuer, ca.pair.PrivateKey.(crypto.Signer))
 	ca.lab.OrFatal(err)
 	return certtest.PEM("X509 CRL", der)

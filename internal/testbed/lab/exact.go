@@ -38,7 +38,8 @@ func (s *Site) tunDrops() string {
 func (l *Lab) FinishCaptures(gateways []*Gateway, captures [2]TUNCapture) (up, down [2]map[Flow][][]byte) {
 	l.T.Helper()
 	for _, s := range l.Sites {
-		s.Router.Run("nft", "table inet stop { chain out { type filter hook postrouting priority 0; oifname sheaf0 drop; }; }")
+		s.Router.Run("nft",
+			"table inet stop { chain out { type filter hook postrouting priority 0; oifname sheaf0 drop; }; }")
 	}
 	var last [2]uint64
 	Eventually(l.T, HangGuard, func() string {
@@ -52,14 +53,16 @@ func (l *Lab) FinishCaptures(gateways []*Gateway, captures [2]TUNCapture) (up, d
 	})
 	for i, s := range l.Sites {
 		if before, after := captures[i].drops, s.tunDrops(); after != before {
-			l.T.Fatalf("the TUN interface on %s dropped packets: its counter went from %s to %s", s.Router.Name, before, after)
+			l.T.Fatalf("the TUN interface on %s dropped packets: its counter went from %s to %s",
+				s.Router.Name, before, after)
 		}
 	}
 	a := l.Clients()
 	b := l.Broker()
 	atA := captures[0].Packets()
 	atB := captures[1].Packets()
-	return [2]map[Flow][][]byte{flowsFrom(atA, a), flowsFrom(atB, a)}, [2]map[Flow][][]byte{flowsFrom(atB, b), flowsFrom(atA, b)}
+	return [2]map[Flow][][]byte{flowsFrom(atA, a), flowsFrom(atB, a)},
+		[2]map[Flow][][]byte{flowsFrom(atB, b), flowsFrom(atA, b)}
 }
 
 // WantExact fails the test unless what came out is what went in.

@@ -58,7 +58,13 @@ func (l *Lab) FanOutWith(f FanOut, meanwhile func()) *Measurement {
 		publishTLS = nil
 	}
 	subs := l.Clients().LAN.StartRole("subscribe", Subscribers{
-		Protocol: f.Protocol, Broker: broker, First: l.Clients().Host4, Count: f.Subscribers, Topic: topic, QoS: f.QoS, TLS: f.TLS,
+		Protocol: f.Protocol,
+		Broker:   broker,
+		First:    l.Clients().Host4,
+		Count:    f.Subscribers,
+		Topic:    topic,
+		QoS:      f.QoS,
+		TLS:      f.TLS,
 	})
 	time.Sleep(500 * time.Millisecond) // Wait for the last ACKs of the subscriptions.
 	sent0, got0 := l.Clients().WANCounters()
@@ -69,7 +75,15 @@ func (l *Lab) FanOutWith(f FanOut, meanwhile func()) *Measurement {
 		from = l.Clients().Host(f.Subscribers)
 	}
 	pub := beside.LAN.StartRole("publish", Publisher{
-		Protocol: f.Protocol, Broker: publishAt, From: from, Topic: topic, QoS: f.QoS, Rate: f.Rate, For: f.Length, Extend: true, TLS: publishTLS,
+		Protocol: f.Protocol,
+		Broker:   publishAt,
+		From:     from,
+		Topic:    topic,
+		QoS:      f.QoS,
+		Rate:     f.Rate,
+		For:      f.Length,
+		Extend:   true,
+		TLS:      publishTLS,
 	})
 	time.Sleep(f.Length / 3)
 	meanwhile()
@@ -122,8 +136,10 @@ func (m *Measurement) CompareWith(t *testing.T, what string, baseline *Measureme
 // Log logs the figures.
 func (m *Measurement) Log(t *testing.T, what string) {
 	t.Helper()
-	t.Logf("%s: %d messages, %d deliveries; WAN up %d packets %d bytes, down %d packets %d bytes: %.2f bytes per delivery; %v; to the last: %v",
-		what, m.Sent, m.Received, m.up.Packets, m.up.Bytes, m.down.Packets, m.down.Bytes, m.PerMessage(), m.Latency, m.Last)
+	t.Logf("%s: %d messages, %d deliveries; "+
+		"WAN up %d packets %d bytes, down %d packets %d bytes: %.2f bytes per delivery; %v; to the last: %v",
+		what, m.Sent, m.Received, m.up.Packets, m.up.Bytes,
+		m.down.Packets, m.down.Bytes, m.PerMessage(), m.Latency, m.Last)
 }
 
 // Telemetry has devices report, and returns the WAN's IP bytes for each of their

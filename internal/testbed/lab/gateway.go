@@ -80,7 +80,12 @@ func (l *Lab) Configure(o TunnelOptions) []*Gateway {
 	l.T.Helper()
 	var all []*Gateway
 	for _, s := range l.Sites {
-		g := &Gateway{Site: s, Program: o.Program, Config: filepath.Join(l.Dir, s.Router.Name+".toml"), Control: filepath.Join(l.Dir, s.Router.Name+".sock")}
+		g := &Gateway{
+			Site:    s,
+			Program: o.Program,
+			Config:  filepath.Join(l.Dir, s.Router.Name+".toml"),
+			Control: filepath.Join(l.Dir, s.Router.Name+".sock"),
+		}
 		out, err := exec.Command(Sheaf(l.T), "keygen", filepath.Join(l.Dir, s.Router.Name+".key")).Output()
 		if err != nil {
 			l.T.Fatalf("keygen: %v", err)
@@ -109,7 +114,8 @@ func (l *Lab) Configure(o TunnelOptions) []*Gateway {
 			if o.Subnets {
 				fmt.Fprintf(b, "allowed = [%q, %q]\n", p.Site.Net4, p.Site.Net6)
 			} else {
-				fmt.Fprintf(b, "allowed = [%q, %q, \"%s/32\", \"%s/128\"]\n", p.Site.Net4, p.Site.Net6, p.Site.Tunnel4, p.Site.Tunnel6)
+				fmt.Fprintf(b, "allowed = [%q, %q, \"%s/32\", \"%s/128\"]\n",
+					p.Site.Net4, p.Site.Net6, p.Site.Tunnel4, p.Site.Tunnel6)
 			}
 			if p == broker {
 				outside := p.Site.WAN4.String()
@@ -129,7 +135,8 @@ func (l *Lab) Configure(o TunnelOptions) []*Gateway {
 
 // writeTUN writes the [tun] table of a site's gateway.
 func (o *TunnelOptions) writeTUN(b *strings.Builder, s *Site) {
-	fmt.Fprintf(b, "[tun]\nname = \"sheaf0\"\naddress = [\"%s/24\", \"%s/64\"]\noffload = %v\n", s.Tunnel4, s.Tunnel6, o.Offload)
+	fmt.Fprintf(b, "[tun]\nname = \"sheaf0\"\naddress = [\"%s/24\", \"%s/64\"]\noffload = %v\n",
+		s.Tunnel4, s.Tunnel6, o.Offload)
 	if o.Fallback != "" {
 		fmt.Fprintf(b, "fallback = %q\n", o.Fallback)
 	}
@@ -159,7 +166,10 @@ const Nobody = 65534
 
 // asNobody is a command prefix that drops all privileges. It sets the parent-death signal again, because a
 // change of user clears it (prctl(2)).
-var asNobody = []string{"setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "--bounding-set=-all", "--inh-caps=-all", "--no-new-privs", "--pdeathsig=KILL"}
+var asNobody = []string{
+	"setpriv", "--reuid=65534", "--regid=65534", "--clear-groups",
+	"--bounding-set=-all", "--inh-caps=-all", "--no-new-privs", "--pdeathsig=KILL",
+}
 
 // Kill ends the program without giving it a chance to tidy up.
 func (g *Gateway) Kill() { g.Stop(syscall.SIGKILL) }
@@ -225,7 +235,8 @@ func WantNothingLost(t *testing.T, gateways ...*Gateway) {
 			}
 			for _, lane := range p.Lanes {
 				if lane.Dropped > 0 || lane.Epochs != 1 {
-					t.Errorf("%s: lane %s to %s: %d dropped, %d epochs (%s)", g.Name, lane.Class, p.Name, lane.Dropped, lane.Epochs, lane.Ended)
+					t.Errorf("%s: lane %s to %s: %d dropped, %d epochs (%s)",
+						g.Name, lane.Class, p.Name, lane.Dropped, lane.Epochs, lane.Ended)
 				}
 			}
 		}
@@ -245,7 +256,8 @@ func LogGateways(t *testing.T, gateways ...*Gateway) {
 						flushes[why] = n
 					}
 				}
-				t.Logf("%s to %s: %s flushes %v, verbatim %d", g.Site.Router.Name, p.Name, lane.Class, flushes, lane.Verbatim)
+				t.Logf("%s to %s: %s flushes %v, verbatim %d",
+					g.Site.Router.Name, p.Name, lane.Class, flushes, lane.Verbatim)
 				if lane.TLS.Connections > 0 {
 					t.Logf("%s to %s: %s TLS %+v", g.Site.Router.Name, p.Name, lane.Class, lane.TLS)
 				}

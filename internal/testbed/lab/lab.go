@@ -36,7 +36,10 @@ const NamePrefix = "sheaf-e2e-"
 var labs atomic.Int64
 
 // requirements are the programs that the tests run.
-var requirements = []string{"ip", "tc", "ethtool", "mosquitto", "mosquitto_pub", "mosquitto_sub", "tcpdump", "ping", "traceroute", "iperf3", "nft"}
+var requirements = []string{
+	"ip", "tc", "ethtool", "mosquitto", "mosquitto_pub",
+	"mosquitto_sub", "tcpdump", "ping", "traceroute", "iperf3", "nft",
+}
 
 // Require skips the test unless E2E is set. If it is set, a missing prerequisite fails the test.
 func Require(t *testing.T) {
@@ -52,7 +55,9 @@ func Require(t *testing.T) {
 	}
 	for _, name := range requirements {
 		if _, err := exec.LookPath(name); err != nil {
-			t.Fatalf("end to end: %s is not installed; the Debian packages are mosquitto mosquitto-clients iproute2 ethtool tcpdump iputils-ping traceroute iperf3 nftables", name)
+			t.Fatalf("end to end: %s is not installed; "+
+				"the Debian packages are mosquitto mosquitto-clients iproute2 ethtool tcpdump iputils-ping traceroute iperf3 nftables",
+				name)
 		}
 	}
 	if _, err := os.Stat("/dev/net/tun"); err != nil {

@@ -53,7 +53,8 @@ func idleShare(t *testing.T, d time.Duration) float64 {
 	read := func() (idle, busy float64) {
 		var user, nice, system, iowait, irq, softirq, steal float64
 		b, _ := os.ReadFile("/proc/stat") // A read error makes Sscan fail.
-		if _, err := fmt.Sscan(string(b), new(string), &user, &nice, &system, &idle, &iowait, &irq, &softirq, &steal); err != nil {
+		if _, err := fmt.Sscan(string(b), new(string), &user, &nice,
+			&system, &idle, &iowait, &irq, &softirq, &steal); err != nil {
 			t.Fatalf("/proc/stat: %v", err)
 		}
 		return idle + iowait + nice, user + system + irq + softirq + steal

@@ -68,7 +68,11 @@ func (p *PKI) Sign(name string, hosts ...string) {
 	t := p.lab.T
 	t.Helper()
 	p.LastSerial++
-	certificate, _ := certtest.Write(t, p.Dir, name, p.ca.Issue(t, certtest.Leaf{Name: name, Hosts: hosts, Serial: p.LastSerial}))
+	certificate, _ := certtest.Write(t, p.Dir, name, p.ca.Issue(t, certtest.Leaf{
+		Name:   name,
+		Hosts:  hosts,
+		Serial: p.LastSerial,
+	}))
 	if err := os.Rename(certificate, p.Path(name+".pem")); err != nil {
 		t.Fatal(err)
 	}

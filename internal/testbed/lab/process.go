@@ -94,7 +94,8 @@ func (p *Process) Memory() int { return p.statusBytes("VmRSS") }
 // AnonymousMemory returns the resident bytes that no file backs, and that the kernel therefore cannot simply drop.
 func (p *Process) AnonymousMemory() int { return p.statusBytes("RssAnon") }
 
-// FileBackedMemory returns the resident bytes of mapped files, such as the program itself. It includes files on a tmpfs.
+// FileBackedMemory returns the resident bytes of mapped files, such as the program itself.
+// It includes files on a tmpfs.
 func (p *Process) FileBackedMemory() int { return p.statusBytes("RssFile") + p.statusBytes("RssShmem") }
 
 // statusBytes returns a size from the process's status file (proc_pid_status(5)).

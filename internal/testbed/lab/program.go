@@ -56,7 +56,8 @@ func (b *programBuild) build() (err error) {
 	}
 	b.path = filepath.Join(b.dir, b.name)
 	// Unlike "go build", "go run" keeps the program in the build cache, so the test packages share one link.
-	_, err = Download(exec.Command("go", "run", "-tags="+b.tags, "-exec", "install -m 755 -t '"+b.dir+"'", "sheaf/tools/"+b.name))
+	_, err = Download(exec.Command("go", "run", "-tags="+b.tags, "-exec",
+		"install -m 755 -t '"+b.dir+"'", "sheaf/tools/"+b.name))
 	return err
 }
 

@@ -122,7 +122,8 @@ func reportTelemetry(a Reporters) (*published, error) {
 		c, err := mqttclient.Connect(caller.MQTTOptions())
 		s := &sensor{device: fmt.Sprintf("meter-%05d", 10000+i), value: 20, random: RandomFor(name)}
 		devices[i] = device{func() error {
-			return mqttclient.Wait(c.Publish(fmt.Sprintf("meters/%05d/reading", 10000+i), 1, false, s.next()), 10*time.Second)
+			return mqttclient.Wait(c.Publish(fmt.Sprintf("meters/%05d/reading", 10000+i), 1, false, s.next()),
+				10*time.Second)
 		}, RandomBelow(s.random, a.Every)}
 		return err
 	})

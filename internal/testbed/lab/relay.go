@@ -115,7 +115,9 @@ func (w *Link) deliver(random *rand.Rand, to int, frame []byte, c *LinkCounts) {
 }
 
 func (w *Link) isDown(at time.Duration) bool {
-	return slices.ContainsFunc(w.Outages, func(start time.Duration) bool { return start <= at && at < start+w.OutageLength })
+	return slices.ContainsFunc(w.Outages, func(start time.Duration) bool {
+		return start <= at && at < start+w.OutageLength
+	})
 }
 
 func isUDP(b []byte) bool {

@@ -38,7 +38,8 @@ func (n *Node) StartRole(role string, args any) *RoleProcess {
 		t.Fatal(err)
 	}
 	cmd := n.Command(self)
-	cmd.Env = append(os.Environ(), roleEnv+"="+role, argsEnv+"="+string(b), fmt.Sprint(seedEnv, "=", n.Lab.rolesStarted.Add(1)))
+	cmd.Env = append(os.Environ(), roleEnv+"="+role, argsEnv+"="+string(b),
+		fmt.Sprint(seedEnv, "=", n.Lab.rolesStarted.Add(1)))
 	h := &RoleProcess{lines: make(chan string, 16)}
 	out, w := io.Pipe()
 	cmd.Stdout = w

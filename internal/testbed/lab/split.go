@@ -71,13 +71,17 @@ func (l *SplitLab) AwaitActive() {
 // WantOpened checks that both gateways have split exactly n connections since they started.
 func (l *SplitLab) WantOpened(n int) {
 	l.T.Helper()
-	l.AwaitBoth(fmt.Sprint(n, " connections opened"), func(s status.Split) bool { return s.Opened == uint64(n) && s.Overflowed == 0 })
+	l.AwaitBoth(fmt.Sprint(n, " connections opened"), func(s status.Split) bool {
+		return s.Opened == uint64(n) && s.Overflowed == 0
+	})
 }
 
 // WantReleased checks that both gateways have let go of all connections and their memory.
 func (l *SplitLab) WantReleased() {
 	l.T.Helper()
-	l.AwaitBoth("no connections", func(s status.Split) bool { return s.Connections == 0 && s.LocalKeepalives == 0 && s.Reserved == 0 })
+	l.AwaitBoth("no connections", func(s status.Split) bool {
+		return s.Connections == 0 && s.LocalKeepalives == 0 && s.Reserved == 0
+	})
 }
 
 // Device connects a client at the site, whose connection crosses the link.

@@ -69,11 +69,18 @@ func subscribe(a Subscribers) ([]check.Log, error) {
 		if err != nil {
 			return err
 		}
-		c := pubsub.Caller{Broker: a.Broker, Dial: DialerFrom(from).DialContext, TLS: config, Name: log.Name, QoS: a.QoS, Lost: func(err error) {
-			mu.Lock()
-			defer mu.Unlock()
-			log.Breaks = append(log.Breaks, fmt.Sprint(err))
-		}}
+		c := pubsub.Caller{
+			Broker: a.Broker,
+			Dial:   DialerFrom(from).DialContext,
+			TLS:    config,
+			Name:   log.Name,
+			QoS:    a.QoS,
+			Lost: func(err error) {
+				mu.Lock()
+				defer mu.Unlock()
+				log.Breaks = append(log.Breaks, fmt.Sprint(err))
+			},
+		}
 		return ProtocolOf(a.Protocol).Subscribe(c, a.Topic, func(body []byte) {
 			mu.Lock()
 			defer mu.Unlock()

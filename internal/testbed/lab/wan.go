@@ -50,7 +50,8 @@ const ethernetHeader = 14
 func (s *Site) WANCounters() (sent, got Counters) {
 	s.Router.Lab.T.Helper()
 	c := s.WANInterface().Statistics
-	return Counters{c.TxPackets, c.TxBytes - ethernetHeader*c.TxPackets}, Counters{c.RxPackets, c.RxBytes - ethernetHeader*c.RxPackets}
+	return Counters{c.TxPackets, c.TxBytes - ethernetHeader*c.TxPackets},
+		Counters{c.RxPackets, c.RxBytes - ethernetHeader*c.RxPackets}
 }
 
 // WANInterface returns the current attributes of the gateway's WAN interface.
@@ -77,7 +78,8 @@ type BrokerRoute struct {
 // direct path to the broker.
 func (l *Lab) AddBypass() []BrokerRoute {
 	l.bypass.Do(func() {
-		l.Clients().Router.IP(fmt.Sprintf("route add default via %s table 100", l.Broker().WAN4), fmt.Sprintf("rule add from %s table 100", BypassHost))
+		l.Clients().Router.IP(fmt.Sprintf("route add default via %s table 100", l.Broker().WAN4),
+			fmt.Sprintf("rule add from %s table 100", BypassHost))
 		l.Broker().Router.IP(fmt.Sprintf("route add %s via %s", BypassHost, l.Clients().WAN4))
 	})
 	return []BrokerRoute{{l.BrokerAddress(), l.Clients().Host4}, {l.BrokerAddress(), BypassHost}}
@@ -140,7 +142,8 @@ func (l *Lab) Iperf(from, to *Site, args ...string) []byte {
 	l.T.Helper()
 	server := Launch(l.T, "iperf3 server", to.LAN.Command("iperf3", "-s", "-1", "-B", to.Host4.String()))
 	to.LAN.AwaitListening(":5201")
-	cmd := from.LAN.Command("iperf3", append([]string{"-J", "-c", to.Host4.String(), "-B", from.Host4.String()}, args...)...)
+	cmd := from.LAN.Command("iperf3",
+		append([]string{"-J", "-c", to.Host4.String(), "-B", from.Host4.String()}, args...)...)
 	out, err := RunFor(cmd, HangGuard)
 	if err != nil {
 		l.T.Fatalf("iperf3 %v: %v\n%s", args, err, out)
@@ -168,7 +171,8 @@ func (l *Lab) SilenceWAN() {
 	for i, s := range l.Sites {
 		o := l.Sites[1-i]
 		s.Router.Run("nft", "table ip6 hush { chain out { type filter hook output priority 0; oifname wan0 drop; }; }")
-		s.Router.IP(fmt.Sprintf("neigh replace %s dev wan0 nud permanent lladdr %s", o.WAN4, o.WANInterface().HardwareAddr))
+		s.Router.IP(fmt.Sprintf("neigh replace %s dev wan0 nud permanent lladdr %s",
+			o.WAN4, o.WANInterface().HardwareAddr))
 	}
 }
 

@@ -57,11 +57,14 @@ func (l *Lab) StartWireGuard() []*Process {
 			return ""
 		})
 		o := sites[1-i]
-		wireguardSet(t, control, fmt.Sprintf("private_key=%x\nlisten_port=51820\npublic_key=%x\nendpoint=%s:51820\nallowed_ip=%s\nallowed_ip=%s\n",
+		wireguardSet(t, control, fmt.Sprintf(
+			"private_key=%x\nlisten_port=51820\npublic_key=%x\nendpoint=%s:51820\nallowed_ip=%s\nallowed_ip=%s\n",
 			keys[i].Bytes(), keys[1-i].PublicKey().Bytes(), o.WAN4, o.Net4, o.Net6))
-		s.Router.IP("link set "+device+" up", fmt.Sprintf("route add %s dev %s", o.Net4, device), fmt.Sprintf("route add %s dev %s", o.Net6, device))
+		s.Router.IP("link set "+device+" up", fmt.Sprintf("route add %s dev %s", o.Net4, device),
+			fmt.Sprintf("route add %s dev %s", o.Net6, device))
 	}
-	wireguardSet(t, controls[0], fmt.Sprintf("public_key=%x\npersistent_keepalive_interval=25\n", keys[1].PublicKey().Bytes()))
+	wireguardSet(t, controls[0], fmt.Sprintf("public_key=%x\npersistent_keepalive_interval=25\n",
+		keys[1].PublicKey().Bytes()))
 	return processes
 }
 

@@ -18,7 +18,10 @@ type amqpDriver struct{}
 const Exchange = "amq.topic"
 
 func (amqpDriver) connect(c Caller) (*amqp.Connection, *amqp.Channel, error) {
-	config := amqp.Config{Dial: func(_, _ string) (net.Conn, error) { return c.Connect() }, Properties: amqp.NewConnectionProperties()}
+	config := amqp.Config{
+		Dial:       func(_, _ string) (net.Conn, error) { return c.Connect() },
+		Properties: amqp.NewConnectionProperties(),
+	}
 	config.Properties.SetClientConnectionName(c.Name)
 	conn, err := amqp.DialConfig("amqp://guest:guest@"+c.Broker.String()+"/", config)
 	if err != nil {
@@ -70,7 +73,10 @@ func (d amqpDriver) Publish(c Caller, topic string, bodies iter.Seq[[]byte]) err
 		}
 	}
 	for body := range bodies {
-		confirm, err := ch.PublishWithDeferredConfirm(Exchange, topic, false, false, amqp.Publishing{ContentType: "application/json", Body: body})
+		confirm, err := ch.PublishWithDeferredConfirm(Exchange, topic, false, false, amqp.Publishing{
+			ContentType: "application/json",
+			Body:        body,
+		})
 		if err != nil {
 			return err
 		}

@@ -24,7 +24,9 @@ func (d mqttDriver) options(c Caller) *mqtt.ClientOptions {
 }
 
 func (d mqttDriver) Subscribe(c Caller, topic string, got func(body []byte)) error {
-	client, err := mqttclient.Connect(d.options(c).SetConnectionLostHandler(func(_ mqtt.Client, err error) { c.Lost(err) }))
+	client, err := mqttclient.Connect(d.options(c).SetConnectionLostHandler(func(_ mqtt.Client, err error) {
+		c.Lost(err)
+	}))
 	if err != nil {
 		return err
 	}

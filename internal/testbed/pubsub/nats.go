@@ -38,7 +38,12 @@ func (d natsDialer) Dial(_, _ string) (net.Conn, error) {
 
 // ConnectNATS connects a client that does not reconnect.
 func ConnectNATS(c Caller, more ...nats.Option) (*nats.Conn, error) {
-	options := append([]nats.Option{nats.Name(c.Name), nats.SetCustomDialer(natsDialer{c}), nats.Timeout(20 * time.Second), nats.NoReconnect()}, more...)
+	options := append([]nats.Option{
+		nats.Name(c.Name),
+		nats.SetCustomDialer(natsDialer{c}),
+		nats.Timeout(20 * time.Second),
+		nats.NoReconnect(),
+	}, more...)
 	if c.TLS != nil {
 		options = append(options, nats.Secure(c.TLS))
 	}
@@ -63,7 +68,11 @@ func (d natsDriver) Subscribe(c Caller, topic string, got func(body []byte)) err
 		return err
 	}
 	made.Do(func() {
-		_, made.err = js.CreateOrUpdateStream(ctx, jetstream.StreamConfig{Name: Stream, Subjects: []string{topic}, Storage: jetstream.MemoryStorage})
+		_, made.err = js.CreateOrUpdateStream(ctx, jetstream.StreamConfig{
+			Name:     Stream,
+			Subjects: []string{topic},
+			Storage:  jetstream.MemoryStorage,
+		})
 	})
 	if made.err != nil {
 		return made.err

@@ -14,7 +14,9 @@ import (
 // redisDriver drives go-redis. Redis knows no acknowledgement of a delivery.
 type redisDriver struct{}
 
-func (redisDriver) client(c Caller, dial func(ctx context.Context, network, address string) (net.Conn, error)) *redis.Client {
+func (redisDriver) client(
+	c Caller, dial func(ctx context.Context, network, address string) (net.Conn, error),
+) *redis.Client {
 	return redis.NewClient(&redis.Options{Addr: c.Broker.String(), ClientName: c.Name, Dialer: dial, MaxRetries: -1})
 }
 

@@ -12,7 +12,8 @@ import (
 
 // Machine describes the hardware, the kernel and the compiler.
 func Machine() string {
-	return fmt.Sprintf("%d cores of %s, Linux %s, %s", runtime.NumCPU(), cmp.Or(find("/proc/cpuinfo", `model name\s*: (.*)`), runtime.GOARCH),
+	return fmt.Sprintf("%d cores of %s, Linux %s, %s",
+		runtime.NumCPU(), cmp.Or(find("/proc/cpuinfo", `model name\s*: (.*)`), runtime.GOARCH),
 		find("/proc/sys/kernel/osrelease", `^(\d+\.\d+)`), runtime.Version())
 }
 

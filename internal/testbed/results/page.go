@@ -67,7 +67,8 @@ func (t *Table) fill(lines []string) error {
 	for i := 2; i < len(lines); i++ {
 		cells := splitCells(lines[i])
 		if len(cells) != len(columns) || len(alignments) != len(columns) {
-			return fmt.Errorf("the heading has %d cells, unlike %q or the line below the heading", len(columns), lines[i])
+			return fmt.Errorf("the heading has %d cells, unlike %q or the line below the heading",
+				len(columns), lines[i])
 		}
 		if !slices.Contains(t.rows, cells[0]) {
 			return fmt.Errorf("there is no row %q", cells[0])

@@ -44,10 +44,17 @@ func cellular(name, title string, loss float64, natTimeout time.Duration) Condit
 
 // CellularNAT returns the link Cellular with another NAT timeout.
 func CellularNAT(seconds int) Condition {
-	return cellular(fmt.Sprint("nat", seconds), fmt.Sprint(seconds, " s NAT"), Cellular.Loss, time.Duration(seconds)*time.Second)
+	return cellular(fmt.Sprint("nat", seconds), fmt.Sprint(seconds, " s NAT"),
+		Cellular.Loss, time.Duration(seconds)*time.Second)
 }
 
-var slowSensor = Load{Name: "1x5m", Title: "One sensor, every 5 min, keepalive 60 s", Devices: 1, Interval: 5 * time.Minute, QoS: 1}
+var slowSensor = Load{
+	Name:     "1x5m",
+	Title:    "One sensor, every 5 min, keepalive 60 s",
+	Devices:  1,
+	Interval: 5 * time.Minute,
+	QoS:      1,
+}
 
 // unchanged returns the bill of a load with the settings of "sheaf init --metered".
 func unchanged(l Load, links []Condition) Bill {

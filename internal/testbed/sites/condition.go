@@ -46,12 +46,23 @@ func (c Case) Title() string { return c.Condition.Title + ": " + c.Load.Title }
 
 var (
 	udpBlocked = Condition{Name: "udp-blocked", Title: "UDP blocked", BlocksUDP: true}
-	vehicle    = Condition{Name: "vehicle", Title: "Vehicle", NATTimeout: 30 * time.Second, Loss: 0.02, Outages: 20, PowerCuts: 1}
+	vehicle    = Condition{
+		Name:       "vehicle",
+		Title:      "Vehicle",
+		NATTimeout: 30 * time.Second,
+		Loss:       0.02,
+		Outages:    20,
+		PowerCuts:  1,
+	}
 	carrierNAT = Condition{Name: "nat", Title: "60 s NAT", NATTimeout: time.Minute}
 
 	// rareSensor has a keepalive that was chosen for a metered link.
 	rareSensor = Load{
-		Name: "1x5m-ka", Title: "One sensor, every 5 min, keepalive 20 min", Devices: 1, Interval: 5 * time.Minute, QoS: 1,
+		Name:       "1x5m-ka",
+		Title:      "One sensor, every 5 min, keepalive 20 min",
+		Devices:    1,
+		Interval:   5 * time.Minute,
+		QoS:        1,
 		Keepalives: []time.Duration{20 * time.Minute},
 	}
 )

@@ -45,16 +45,67 @@ type Load struct {
 
 // Loads lists the sites of the live benchmark.
 var Loads = []Load{
-	{Name: "plc", Title: "One PLC, Sparkplug B every second, QoS 0", Devices: 1, Interval: time.Second, Sparkplug: true, Targets: [2]float64{210, 85}},
-	{Name: "1x30s", Title: "One sensor, every 30 s, QoS 1", Devices: 1, Interval: 30 * time.Second, QoS: 1, Targets: [2]float64{14, 14}},
-	{Name: "5x10s", Title: "5 sensors, every 10 s, QoS 1", Devices: 5, Interval: 10 * time.Second, QoS: 1, Targets: [2]float64{160, 45}},
-	{Name: "20x60s", Title: "20 sensors, every 60 s, QoS 0", Devices: 20, Interval: time.Minute, Targets: [2]float64{70, 35}},
 	{
-		Name: "idle30", Title: "30 idle devices, one command a minute", Devices: 30, Interval: time.Minute, QoS: 1, Idle: true, Targets: [2]float64{12, 12},
-		Keepalives: []time.Duration{15 * time.Second, 30 * time.Second, time.Minute}, // These are the defaults of common libraries.
+		Name:      "plc",
+		Title:     "One PLC, Sparkplug B every second, QoS 0",
+		Devices:   1,
+		Interval:  time.Second,
+		Sparkplug: true,
+		Targets:   [2]float64{210, 85},
 	},
-	{Name: "wake10", Title: "10 devices that connect once a minute, QoS 1", Devices: 10, Interval: time.Minute, QoS: 1, Wakes: true, Targets: [2]float64{165, 125}},
-	{Name: "wake10-tls", Title: "The same over TLS", Devices: 10, Interval: time.Minute, QoS: 1, Wakes: true, TLS: true, Targets: [2]float64{170, 130}},
+	{
+		Name:     "1x30s",
+		Title:    "One sensor, every 30 s, QoS 1",
+		Devices:  1,
+		Interval: 30 * time.Second,
+		QoS:      1,
+		Targets:  [2]float64{14, 14},
+	},
+	{
+		Name:     "5x10s",
+		Title:    "5 sensors, every 10 s, QoS 1",
+		Devices:  5,
+		Interval: 10 * time.Second,
+		QoS:      1,
+		Targets:  [2]float64{160, 45},
+	},
+	{
+		Name:     "20x60s",
+		Title:    "20 sensors, every 60 s, QoS 0",
+		Devices:  20,
+		Interval: time.Minute,
+		Targets:  [2]float64{70, 35},
+	},
+	{
+		Name:     "idle30",
+		Title:    "30 idle devices, one command a minute",
+		Devices:  30,
+		Interval: time.Minute,
+		QoS:      1,
+		Idle:     true,
+		Targets:  [2]float64{12, 12},
+		// These are the defaults of common libraries.
+		Keepalives: []time.Duration{15 * time.Second, 30 * time.Second, time.Minute},
+	},
+	{
+		Name:     "wake10",
+		Title:    "10 devices that connect once a minute, QoS 1",
+		Devices:  10,
+		Interval: time.Minute,
+		QoS:      1,
+		Wakes:    true,
+		Targets:  [2]float64{165, 125},
+	},
+	{
+		Name:     "wake10-tls",
+		Title:    "The same over TLS",
+		Devices:  10,
+		Interval: time.Minute,
+		QoS:      1,
+		Wakes:    true,
+		TLS:      true,
+		Targets:  [2]float64{170, 130},
+	},
 }
 
 // LoadNamed returns one of [Loads]. It panics if there is none of that name.
@@ -106,10 +157,12 @@ func (l Load) Readings(device int) Source {
 		voltage := 230 + 10*random.NormFloat64()
 		if l.Sparkplug {
 			return "spBv1.0/works/DDATA/plc/pump", sparkplugData(clock, n, current, pressure, temperature, voltage,
-				0.2+0.003*random.NormFloat64(), 0.27+0.003*random.NormFloat64(), temperature/3, 122+random.NormFloat64())
+				0.2+0.003*random.NormFloat64(), 0.27+0.003*random.NormFloat64(),
+				temperature/3, 122+random.NormFloat64())
 		}
 		return fmt.Sprintf("site/works-2/sensor-%02d/telemetry", device),
-			fmt.Appendf(nil, `{"ts":%d,"current":%.6g,"pressure":%.6g,"temperature":%.6g,"voltage":%.6g}`, clock.Unix(), current, pressure, temperature, voltage)
+			fmt.Appendf(nil, `{"ts":%d,"current":%.6g,"pressure":%.6g,"temperature":%.6g,"voltage":%.6g}`,
+				clock.Unix(), current, pressure, temperature, voltage)
 	}
 }
 
@@ -130,7 +183,8 @@ func (l Load) Commands() Source {
 	n := 0
 	return func() (string, []byte) {
 		n++
-		return CommandTopic(n * 11 % l.Devices), fmt.Appendf(nil, `{"id":%d,"valve":%q}`, 4000+n, []string{"open", "shut"}[n%2])
+		return CommandTopic(n * 11 % l.Devices), fmt.Appendf(nil, `{"id":%d,"valve":%q}`,
+			4000+n, []string{"open", "shut"}[n%2])
 	}
 }
 

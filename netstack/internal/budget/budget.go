@@ -45,7 +45,8 @@ var ErrFull = errors.New("stack: no memory for another connection")
 
 // A Budget counts the memory of a set of connections. It is safe for concurrent use.
 type Budget struct {
-	// Pool, if set, is charged as well, and limits the budget to what other connections leave. It must be set before use.
+	// Pool, if set, is charged as well, and limits the budget to what other connections leave.
+	// It must be set before use.
 	Pool *connmem.Pool
 
 	maxShare int64

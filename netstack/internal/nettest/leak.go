@@ -32,7 +32,8 @@ func Goroutines() []string {
 	buf = buf[:runtime.Stack(buf, true)]
 	var own []string
 	for _, g := range strings.Split(string(buf), "\n\n") {
-		if (strings.Contains(g, "sheaf/netstack") || strings.Contains(g, "gvisor.dev")) && !strings.Contains(g, "testing.tRunner") {
+		if (strings.Contains(g, "sheaf/netstack") || strings.Contains(g, "gvisor.dev")) &&
+			!strings.Contains(g, "testing.tRunner") {
 			own = append(own, g)
 		}
 	}

@@ -55,7 +55,15 @@ func (s Segment) Bytes() []byte {
 	p := make([]byte, ipLength+tcpLength+len(s.Payload))
 	src, dst := tcpip.AddrFromSlice(s.Src.AsSlice()), tcpip.AddrFromSlice(s.Dst.AsSlice())
 	if s.Src.Is6() {
-		header.IPv6(p).Encode(&header.IPv6Fields{TrafficClass: s.TOS, FlowLabel: s.Flow, PayloadLength: uint16(len(p) - ipLength), TransportProtocol: header.TCPProtocolNumber, HopLimit: s.TTL, SrcAddr: src, DstAddr: dst})
+		header.IPv6(p).Encode(&header.IPv6Fields{
+			TrafficClass:      s.TOS,
+			FlowLabel:         s.Flow,
+			PayloadLength:     uint16(len(p) - ipLength),
+			TransportProtocol: header.TCPProtocolNumber,
+			HopLimit:          s.TTL,
+			SrcAddr:           src,
+			DstAddr:           dst,
+		})
 	} else {
 		flags := uint8(header.IPv4FlagDontFragment)
 		if s.NoDF {
@@ -64,11 +72,29 @@ func (s Segment) Bytes() []byte {
 		if s.More {
 			flags |= header.IPv4FlagMoreFragments
 		}
-		header.IPv4(p).Encode(&header.IPv4Fields{TOS: s.TOS, TotalLength: uint16(len(p)), ID: s.ID, Flags: flags, FragmentOffset: s.Offset, TTL: s.TTL, Protocol: uint8(header.TCPProtocolNumber), SrcAddr: src, DstAddr: dst})
+		header.IPv4(p).Encode(&header.IPv4Fields{
+			TOS:            s.TOS,
+			TotalLength:    uint16(len(p)),
+			ID:             s.ID,
+			Flags:          flags,
+			FragmentOffset: s.Offset,
+			TTL:            s.TTL,
+			Protocol:       uint8(header.TCPProtocolNumber),
+			SrcAddr:        src,
+			DstAddr:        dst,
+		})
 		header.IPv4(p).SetChecksum(^header.IPv4(p).CalculateChecksum())
 	}
 	t := header.TCP(p[ipLength:])
-	t.Encode(&header.TCPFields{SrcPort: 40000, DstPort: 1883, SeqNum: s.Seq, AckNum: s.Ack, DataOffset: uint8(tcpLength), Flags: s.Flags, WindowSize: s.Window})
+	t.Encode(&header.TCPFields{
+		SrcPort:    40000,
+		DstPort:    1883,
+		SeqNum:     s.Seq,
+		AckNum:     s.Ack,
+		DataOffset: uint8(tcpLength),
+		Flags:      s.Flags,
+		WindowSize: s.Window,
+	})
 	copy(t[header.TCPMinimumSize:], s.Options)
 	copy(t[tcpLength:], s.Payload)
 	SetTCPChecksum(p, ipLength)
@@ -81,9 +107,11 @@ func SetTCPChecksum(p []byte, ipLength int) {
 	t.SetChecksum(0)
 	var sum uint16
 	if ipLength == header.IPv6MinimumSize {
-		sum = header.PseudoHeaderChecksum(header.TCPProtocolNumber, header.IPv6(p).SourceAddress(), header.IPv6(p).DestinationAddress(), uint16(len(t)))
+		sum = header.PseudoHeaderChecksum(header.TCPProtocolNumber,
+			header.IPv6(p).SourceAddress(), header.IPv6(p).DestinationAddress(), uint16(len(t)))
 	} else {
-		sum = header.PseudoHeaderChecksum(header.TCPProtocolNumber, header.IPv4(p).SourceAddress(), header.IPv4(p).DestinationAddress(), uint16(len(t)))
+		sum = header.PseudoHeaderChecksum(header.TCPProtocolNumber,
+			header.IPv4(p).SourceAddress(), header.IPv4(p).DestinationAddress(), uint16(len(t)))
 	}
 	t.SetChecksum(^checksum.Checksum(t, sum))
 }
@@ -93,16 +121,32 @@ func ICMP(src, dst netip.Addr, kind byte, body []byte) []byte {
 	message := append([]byte{kind, 0, 0, 0}, body...)
 	if src.Is4() {
 		p := append(make([]byte, header.IPv4MinimumSize), message...)
-		header.IPv4(p).Encode(&header.IPv4Fields{TotalLength: uint16(len(p)), TTL: 64, Protocol: ip.ICMP, SrcAddr: tcpip.AddrFromSlice(src.AsSlice()), DstAddr: tcpip.AddrFromSlice(dst.AsSlice())})
+		header.IPv4(p).Encode(&header.IPv4Fields{
+			TotalLength: uint16(len(p)),
+			TTL:         64,
+			Protocol:    ip.ICMP,
+			SrcAddr:     tcpip.AddrFromSlice(src.AsSlice()),
+			DstAddr:     tcpip.AddrFromSlice(dst.AsSlice()),
+		})
 		header.IPv4(p).SetChecksum(^header.IPv4(p).CalculateChecksum())
 		i := header.ICMPv4(p[header.IPv4MinimumSize:])
 		i.SetChecksum(^checksum.Checksum(i, 0))
 		return p
 	}
 	p := append(make([]byte, header.IPv6MinimumSize), message...)
-	header.IPv6(p).Encode(&header.IPv6Fields{PayloadLength: uint16(len(message)), TransportProtocol: header.ICMPv6ProtocolNumber, HopLimit: 64, SrcAddr: tcpip.AddrFromSlice(src.AsSlice()), DstAddr: tcpip.AddrFromSlice(dst.AsSlice())})
+	header.IPv6(p).Encode(&header.IPv6Fields{
+		PayloadLength:     uint16(len(message)),
+		TransportProtocol: header.ICMPv6ProtocolNumber,
+		HopLimit:          64,
+		SrcAddr:           tcpip.AddrFromSlice(src.AsSlice()),
+		DstAddr:           tcpip.AddrFromSlice(dst.AsSlice()),
+	})
 	i := header.ICMPv6(p[header.IPv6MinimumSize:])
-	i.SetChecksum(header.ICMPv6Checksum(header.ICMPv6ChecksumParams{Header: i, Src: header.IPv6(p).SourceAddress(), Dst: header.IPv6(p).DestinationAddress()}))
+	i.SetChecksum(header.ICMPv6Checksum(header.ICMPv6ChecksumParams{
+		Header: i,
+		Src:    header.IPv6(p).SourceAddress(),
+		Dst:    header.IPv6(p).DestinationAddress(),
+	}))
 	return p
 }
 
@@ -120,7 +164,8 @@ func ReadICMP(t *testing.T, p []byte, from netip.Addr) (kind, code byte, quote [
 	t.Helper()
 	if from.Is4() {
 		h := header.IPv4(p)
-		if !h.IsValid(len(p)) || !h.IsChecksumValid() || h.SourceAddress().String() != from.String() || h.DestinationAddress().String() != Client4.String() {
+		if !h.IsValid(len(p)) || !h.IsChecksumValid() || h.SourceAddress().String() != from.String() ||
+			h.DestinationAddress().String() != Client4.String() {
 			t.Fatalf("bad IPv4 header % x", p[:20])
 		}
 		if len(p) > 576 {
@@ -133,7 +178,8 @@ func ReadICMP(t *testing.T, p []byte, from netip.Addr) (kind, code byte, quote [
 		return byte(i.Type()), byte(i.Code()), i.Payload()
 	}
 	h := header.IPv6(p)
-	if !h.IsValid(len(p)) || h.SourceAddress().String() != from.String() || h.DestinationAddress().String() != Client6.String() {
+	if !h.IsValid(len(p)) || h.SourceAddress().String() != from.String() ||
+		h.DestinationAddress().String() != Client6.String() {
 		t.Fatalf("bad IPv6 header % x", p[:40])
 	}
 	if len(p) > 1280 {
@@ -142,7 +188,11 @@ func ReadICMP(t *testing.T, p []byte, from netip.Addr) (kind, code byte, quote [
 	i := header.ICMPv6(h.Payload())
 	got := i.Checksum()
 	i.SetChecksum(0)
-	if want := header.ICMPv6Checksum(header.ICMPv6ChecksumParams{Header: i, Src: h.SourceAddress(), Dst: h.DestinationAddress()}); got != want {
+	if want := header.ICMPv6Checksum(header.ICMPv6ChecksumParams{
+		Header: i,
+		Src:    h.SourceAddress(),
+		Dst:    h.DestinationAddress(),
+	}); got != want {
 		t.Errorf("ICMPv6 checksum %#x, want %#x", got, want)
 	}
 	return byte(i.Type()), byte(i.Code()), i.Payload()

@@ -63,7 +63,8 @@ func AppendTooBig(dst, packet []byte, mtu int, from netip.Addr) []byte {
 		return nil
 	}
 	if from.Is4() {
-		return appendICMPv4(dst, packet, icmpHead{kind: typeUnreachable, code: codeTooBig, rest: uint32(uint16(mtu))}, from)
+		return appendICMPv4(dst, packet,
+			icmpHead{kind: typeUnreachable, code: codeTooBig, rest: uint32(uint16(mtu))}, from)
 	}
 	return appendICMPv6(dst, packet, icmpHead{kind: byte(header.ICMPv6PacketTooBig), rest: uint32(mtu)}, from)
 }
@@ -72,7 +73,8 @@ func AppendTooBig(dst, packet []byte, mtu int, from netip.Addr) []byte {
 // 3.2.2, RFC 1812 section 4.3.2.7, RFC 4443 section 2.4 (e)).
 func answerable(packet []byte, from netip.Addr) bool {
 	var h ip.Header
-	if h.Parse(packet) != nil || !from.IsValid() || from.Is4In6() || from.Is4() != (h.Version == 4) || h.Fragment == ip.Later {
+	if h.Parse(packet) != nil || !from.IsValid() || from.Is4In6() ||
+		from.Is4() != (h.Version == 4) || h.Fragment == ip.Later {
 		return false
 	}
 	if src := h.Src(); !isUnicast(src) || src.IsLoopback() || IsError(&h) {
@@ -98,7 +100,8 @@ func IsError(h *ip.Header) bool {
 			return true
 		}
 		switch header.ICMPv4Type(message[0]) {
-		case header.ICMPv4Echo, header.ICMPv4EchoReply, header.ICMPv4Timestamp, header.ICMPv4TimestampReply, header.ICMPv4InfoRequest, header.ICMPv4InfoReply:
+		case header.ICMPv4Echo, header.ICMPv4EchoReply, header.ICMPv4Timestamp,
+			header.ICMPv4TimestampReply, header.ICMPv4InfoRequest, header.ICMPv4InfoReply:
 			return false
 		}
 		return true // RFC 1812 treats every type that is not a query as an error.
@@ -132,7 +135,8 @@ func GeneraliseUnreachable(packet []byte) {
 // 1122 section 3.2.2, RFC 4443 section 2.4 (e)).
 func Quoted(packet []byte) (src, dst netip.Addr, ok bool) {
 	var h, q ip.Header
-	if h.Parse(packet) != nil || h.Fragment == ip.Later || !quotesPacket(&h) || !isUnicast(h.Src()) || h.Src().IsLoopback() {
+	if h.Parse(packet) != nil || h.Fragment == ip.Later ||
+		!quotesPacket(&h) || !isUnicast(h.Src()) || h.Src().IsLoopback() {
 		return src, dst, false
 	}
 	if q.Parse(h.Payload()[lenICMP:]) != nil {
@@ -157,7 +161,9 @@ func quotesPacket(h *ip.Header) bool {
 	}
 	switch kind := message[0]; {
 	case h.Version == 4 && h.Proto == ip.ICMP:
-		return kind == typeUnreachable || header.ICMPv4Type(kind) == header.ICMPv4TimeExceeded || header.ICMPv4Type(kind) == header.ICMPv4ParamProblem
+		return kind == typeUnreachable ||
+			header.ICMPv4Type(kind) == header.ICMPv4TimeExceeded ||
+			header.ICMPv4Type(kind) == header.ICMPv4ParamProblem
 	case h.Version == 6 && h.Proto == ip.ICMPv6:
 		return kind >= byte(header.ICMPv6DstUnreachable) && kind <= byte(header.ICMPv6ParamProblem)
 	}

@@ -34,13 +34,15 @@ func AppendRejection(dst, packet []byte) (report, reset []byte) {
 		v4.SetChecksum(^v4.CalculateChecksum())
 	}
 	syn := header.TCP(h.Payload())
-	if h.Proto != ip.TCP || len(syn) < header.TCPMinimumSize || syn.Flags()&(header.TCPFlagSyn|header.TCPFlagAck|header.TCPFlagRst) != header.TCPFlagSyn {
+	if h.Proto != ip.TCP || len(syn) < header.TCPMinimumSize ||
+		syn.Flags()&(header.TCPFlagSyn|header.TCPFlagAck|header.TCPFlagRst) != header.TCPFlagSyn {
 		return report, nil
 	}
-	both := tcpsegment.Append(report, tcpip.AddrFromSlice(h.Dst().AsSlice()), tcpip.AddrFromSlice(h.Src().AsSlice()), &header.TCPFields{
-		SrcPort: syn.DestinationPort(), DstPort: syn.SourcePort(), AckNum: syn.SequenceNumber() + 1,
-		DataOffset: header.TCPMinimumSize, Flags: header.TCPFlagRst | header.TCPFlagAck,
-	})
+	both := tcpsegment.Append(report, tcpip.AddrFromSlice(h.Dst().AsSlice()),
+		tcpip.AddrFromSlice(h.Src().AsSlice()), &header.TCPFields{
+			SrcPort: syn.DestinationPort(), DstPort: syn.SourcePort(), AckNum: syn.SequenceNumber() + 1,
+			DataOffset: header.TCPMinimumSize, Flags: header.TCPFlagRst | header.TCPFlagAck,
+		})
 	return both[:len(report)], both[len(report):]
 }
 
@@ -52,7 +54,9 @@ func Rejected(h *ip.Header) (to netip.AddrPort, ok bool) {
 	case h.Version == 4 && h.Proto == ip.ICMP:
 		ok = m[0] == typeUnreachable && m[1] == codes4[Prohibited] && header.IPv4(h.Packet).TTL() == rejectionTTL
 	case h.Version == 6 && h.Proto == ip.ICMPv6:
-		ok = m[0] == byte(header.ICMPv6DstUnreachable) && m[1] == codes6[Prohibited] && header.IPv6(h.Packet).HopLimit() == rejectionTTL
+		ok = m[0] == byte(header.ICMPv6DstUnreachable) &&
+			m[1] == codes6[Prohibited] &&
+			header.IPv6(h.Packet).HopLimit() == rejectionTTL
 	}
 	var quote ip.Header
 	if !ok || quote.Parse(h.Payload()[lenICMP:]) != nil || quote.Dst() != h.Src() {

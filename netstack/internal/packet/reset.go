@@ -12,7 +12,12 @@ import (
 // AppendReset appends a TCP reset between two addresses of the same family. next must be the
 // sequence number that the receiver expects, or it ignores the reset (RFC 5961 section 3.2).
 func AppendReset(dst []byte, from, to netip.AddrPort, next uint32) []byte {
-	return tcpsegment.Append(dst, tcpip.AddrFromSlice(from.Addr().AsSlice()), tcpip.AddrFromSlice(to.Addr().AsSlice()), &header.TCPFields{
-		SrcPort: from.Port(), DstPort: to.Port(), SeqNum: next, DataOffset: header.TCPMinimumSize, Flags: header.TCPFlagRst,
-	})
+	return tcpsegment.Append(dst, tcpip.AddrFromSlice(from.Addr().AsSlice()),
+		tcpip.AddrFromSlice(to.Addr().AsSlice()), &header.TCPFields{
+			SrcPort:    from.Port(),
+			DstPort:    to.Port(),
+			SeqNum:     next,
+			DataOffset: header.TCPMinimumSize,
+			Flags:      header.TCPFlagRst,
+		})
 }

@@ -128,5 +128,11 @@ func (d Datagram) yieldIPv6(mtu int, nextID func() uint32, yield func([]byte) bo
 
 func (d Datagram) putIPv6(p header.IPv6, next tcpip.TransportProtocolNumber) {
 	src, dst := d.addresses()
-	p.Encode(&header.IPv6Fields{PayloadLength: uint16(len(p) - ip.MinIPv6), TransportProtocol: next, HopLimit: udpTTL, SrcAddr: src, DstAddr: dst})
+	p.Encode(&header.IPv6Fields{
+		PayloadLength:     uint16(len(p) - ip.MinIPv6),
+		TransportProtocol: next,
+		HopLimit:          udpTTL,
+		SrcAddr:           src,
+		DstAddr:           dst,
+	})
 }

@@ -13,10 +13,12 @@ const proxyVersion = 2
 
 // TCPProxyHeader returns the PROXY header for a TCP client.
 func TCPProxyHeader(client, server netip.AddrPort) *proxyproto.Header {
-	return proxyproto.HeaderProxyFromAddrs(proxyVersion, net.TCPAddrFromAddrPort(client), net.TCPAddrFromAddrPort(server))
+	return proxyproto.HeaderProxyFromAddrs(proxyVersion,
+		net.TCPAddrFromAddrPort(client), net.TCPAddrFromAddrPort(server))
 }
 
 // UDPProxyHeader returns the PROXY header for a UDP client.
 func UDPProxyHeader(client, server netip.AddrPort) *proxyproto.Header {
-	return proxyproto.HeaderProxyFromAddrs(proxyVersion, net.UDPAddrFromAddrPort(client), net.UDPAddrFromAddrPort(server))
+	return proxyproto.HeaderProxyFromAddrs(proxyVersion,
+		net.UDPAddrFromAddrPort(client), net.UDPAddrFromAddrPort(server))
 }

@@ -11,7 +11,9 @@ func NewSocket(c net.Conn) *Socket {
 	if s, ok := c.(syscall.Conn); ok {
 		if raw, err := s.SyscallConn(); err == nil {
 			const oobInline = 0x100 // This is SO_OOBINLINE in winsock2.h.
-			_ = raw.Control(func(fd uintptr) { _ = syscall.SetsockoptInt(syscall.Handle(fd), syscall.SOL_SOCKET, oobInline, 1) })
+			_ = raw.Control(func(fd uintptr) {
+				_ = syscall.SetsockoptInt(syscall.Handle(fd), syscall.SOL_SOCKET, oobInline, 1)
+			})
 		}
 	}
 	e := &Socket{Conn: c, closed: make(chan struct{})}

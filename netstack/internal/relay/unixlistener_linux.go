@@ -39,7 +39,12 @@ func ListenUnix(path string) (net.Listener, error) {
 	socket := os.NewFile(uintptr(fd), path)
 	defer socket.Close()
 	if err := unix.Bind(fd, &unix.SockaddrUnix{Name: path}); err != nil {
-		return nil, &net.OpError{Op: "listen", Net: "unix", Addr: &net.UnixAddr{Name: path, Net: "unix"}, Err: os.NewSyscallError("bind", err)}
+		return nil, &net.OpError{
+			Op:   "listen",
+			Net:  "unix",
+			Addr: &net.UnixAddr{Name: path, Net: "unix"},
+			Err:  os.NewSyscallError("bind", err),
+		}
 	}
 	l := &unixListener{arrivals: make(chan net.Conn), paused: make(chan struct{})}
 	if !strings.HasPrefix(path, "@") {

@@ -198,7 +198,8 @@ func (a *account) writable() bool {
 	defer a.mu.Unlock()
 	unacked := a.settle()
 	held := a.written.cost
-	ok := held < budget.MinShare || (held < a.budget.Share() && (unacked < int64(*a.queues.window) || (unacked < firstBuffer && !a.budget.Tight())))
+	ok := held < budget.MinShare ||
+		(held < a.budget.Share() && (unacked < int64(*a.queues.window) || (unacked < firstBuffer && !a.budget.Tight())))
 	size := int64(math.MaxInt32)
 	if !ok {
 		size = 2 * unacked // gVisor wakes writers once less than half of the buffer is used.

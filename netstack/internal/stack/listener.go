@@ -130,7 +130,8 @@ func (l *Listener) addPending(f flow, isn uint32, quote []byte) *nic {
 	owner := l.cfg.Owner(client)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if _, repeated := l.pending[f]; repeated || l.perClient[client] >= limit-limit/4 || !l.shares.Take(owner, int64(limit-len(l.pending))) {
+	if _, repeated := l.pending[f]; repeated || l.perClient[client] >= limit-limit/4 ||
+		!l.shares.Take(owner, int64(limit-len(l.pending))) {
 		return nil
 	}
 	n, err := l.stack.nics.acquire()
@@ -173,7 +174,9 @@ func (s *Stack) supersede(h *ip.Header) bool {
 // and must not make a listener dial its server.
 func isSYN(segment header.TCP) bool {
 	const flags = header.TCPFlagSyn | header.TCPFlagAck
-	return len(segment) >= header.TCPMinimumSize && segment.Flags()&flags == header.TCPFlagSyn && !tcpsegment.IsBareSYN(segment)
+	return len(segment) >= header.TCPMinimumSize &&
+		segment.Flags()&flags == header.TCPFlagSyn &&
+		!tcpsegment.IsBareSYN(segment)
 }
 
 // inTimeWait returns the closed connection whose ports a client's SYN reuses, or nil. gVisor would ignore that SYN,

@@ -38,7 +38,13 @@ type netConn struct {
 func (s *Stack) DialConn(ctx context.Context, source, to netip.AddrPort) (net.Conn, error) {
 	c, err := s.dial(ctx, source, to, budget.EndpointCost)
 	if err != nil {
-		return nil, &net.OpError{Op: "dial", Net: "tcp", Source: net.TCPAddrFromAddrPort(source), Addr: net.TCPAddrFromAddrPort(to), Err: err}
+		return nil, &net.OpError{
+			Op:     "dial",
+			Net:    "tcp",
+			Source: net.TCPAddrFromAddrPort(source),
+			Addr:   net.TCPAddrFromAddrPort(to),
+			Err:    err,
+		}
 	}
 	return &netConn{conn: c}, nil
 }

@@ -35,7 +35,8 @@ var endpointQueues, errEndpointQueues = resolveQueueFields()
 
 func resolveQueueFields() (f queueFields, err error) {
 	err = errors.Join(
-		f.received.resolve("rcvMemUsed"), f.unacked.resolve("sndQueueInfo", "SndBufUsed"), f.window.resolve("snd", "SndWnd"),
+		f.received.resolve("rcvMemUsed"), f.unacked.resolve("sndQueueInfo", "SndBufUsed"),
+		f.window.resolve("snd", "SndWnd"),
 		f.sendUnacked.resolve("snd", "SndUna"), f.receiveNext.resolve("rcv", "RcvNxt"),
 	)
 	return f, err

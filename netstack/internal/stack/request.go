@@ -114,7 +114,8 @@ func (r *Request) Refuse(reason error) {
 	}
 	refused := errors.Is(reason, system.ECONNREFUSED)
 	if l := r.listener; !refused && !errors.Is(reason, relay.ErrNoAnswer) {
-		if p := packet.AppendUnreachable(nil, r.client.quote, packet.NoHost, l.cfg.ErrorSource(r.flow.local.Addr())); p != nil {
+		if p := packet.AppendUnreachable(nil, r.client.quote, packet.NoHost,
+			l.cfg.ErrorSource(r.flow.local.Addr())); p != nil {
 			l.stack.emit(p)
 		}
 	}

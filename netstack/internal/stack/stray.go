@@ -29,11 +29,18 @@ func appendReset(dst []byte, id stack.TransportEndpointID, p *stack.PacketBuffer
 	segment := header.TCP(p.TransportHeader().Slice())
 	payload := p.Data()
 	// The data offset is checked first, because IsChecksumValid reads up to it.
-	if len(segment) < header.TCPMinimumSize || int(segment.DataOffset()) > len(segment) || segment.Flags()&header.TCPFlagRst != 0 ||
+	if len(segment) < header.TCPMinimumSize ||
+		int(segment.DataOffset()) > len(segment) ||
+		segment.Flags()&header.TCPFlagRst != 0 ||
 		!segment.IsChecksumValid(id.RemoteAddress, id.LocalAddress, payload.Checksum(), uint16(payload.Size())) {
 		return nil
 	}
-	fields := header.TCPFields{SrcPort: id.LocalPort, DstPort: id.RemotePort, DataOffset: header.TCPMinimumSize, Flags: header.TCPFlagRst}
+	fields := header.TCPFields{
+		SrcPort:    id.LocalPort,
+		DstPort:    id.RemotePort,
+		DataOffset: header.TCPMinimumSize,
+		Flags:      header.TCPFlagRst,
+	}
 	if flags := segment.Flags(); flags&header.TCPFlagAck != 0 {
 		fields.SeqNum = segment.AckNumber()
 	} else {

@@ -53,7 +53,9 @@ type Connection struct {
 }
 
 // Connect opens a connection to an upstream. The timeout applies to each dial and to the handshake.
-func Connect(ctx context.Context, u *Upstream, client, server netip.AddrPort, timeout time.Duration) (*Connection, error) {
+func Connect(
+	ctx context.Context, u *Upstream, client, server netip.AddrPort, timeout time.Duration,
+) (*Connection, error) {
 	if u.ForClient != nil {
 		u = u.ForClient(client, server)
 	}
@@ -311,7 +313,8 @@ func (c *Connection) begin(ctx context.Context, session *Session) (relay.End, er
 	return end, nil
 }
 
-// handshake starts TLS on the socket. It returns the server's unencrypted INFO line, if there was one, even after an error.
+// handshake starts TLS on the socket. It returns the server's unencrypted INFO line,
+// if there was one, even after an error.
 func (c *Connection) handshake(ctx context.Context, client UpstreamClient) (natsinfo.Info, error) {
 	cfg, err := c.upstream.TLS(client)
 	if err != nil {

@@ -15,7 +15,8 @@ var errHelloRead = errors.New("the client's first flight has been read")
 
 var (
 	errNoHello      = errors.New("the device does not begin with a ClientHello")
-	errSmallRecords = errors.New("the device asks for a fragment length or record size that is too small for the certificates")
+	errSmallRecords = errors.New(
+		"the device asks for a fragment length or record size that is too small for the certificates")
 )
 
 // A firstFlight is what a client has sent before any answer.
@@ -48,7 +49,8 @@ func (f firstFlight) replay(client relay.Stream) relay.Stream {
 	return &replayedStream{Stream: client, unread: f.bytes}
 }
 
-// checkAnswerable returns an error unless the flight is a ClientHello whose sender has room for the gateway's certificates.
+// checkAnswerable returns an error unless the flight is a ClientHello whose sender has room
+// for the gateway's certificates.
 func (f firstFlight) checkAnswerable(own *tls.Config) error {
 	switch {
 	case f.hello == nil:

@@ -35,7 +35,9 @@ type heldHandshake struct {
 
 // beginHandshake runs a handshake up to the last flight. The caller must call finish or stop, even after an error.
 // If asked is nil, the settings answer a request for a certificate.
-func beginHandshake(ctx context.Context, server *relay.Socket, cfg *tls.Config, asked func(*tls.CertificateRequestInfo)) (*heldHandshake, error) {
+func beginHandshake(
+	ctx context.Context, server *relay.Socket, cfg *tls.Config, asked func(*tls.CertificateRequestInfo),
+) (*heldHandshake, error) {
 	h := &heldHandshake{conn: heldConn{Conn: connOf(server)}}
 	own := cfg.Clone()
 	survey, _ := cfg.ClientSessionCache.(ticketSurvey)
@@ -93,9 +95,9 @@ func (h *heldHandshake) awaitCertificate() (*tls.Certificate, error) {
 // ticketDelay is how long a server may take to make a session ticket.
 const ticketDelay = 100 * time.Millisecond
 
-// A ticketSurvey is a session cache whose owner must know whether the server sends tickets before it answers the client.
-// A ticket follows the last flight, so a handshake is not held back while NeedsAnswer reports true. It then presents no
-// certificate, and fails if the server requires one.
+// A ticketSurvey is a session cache whose owner must know whether the server sends tickets before it answers
+// the client. A ticket follows the last flight, so a handshake is not held back while NeedsAnswer reports true.
+// It then presents no certificate, and fails if the server requires one.
 type ticketSurvey interface {
 	tls.ClientSessionCache
 	NeedsAnswer() bool

@@ -30,11 +30,13 @@ type Interception struct {
 	// else, and is not called for one that sends nothing. No byte passes before that. It may be nil.
 	Admit func(*tls.ClientHelloInfo) error
 
-	// Delegate lets another gateway terminate the client's TLS, and may be nil. It is called before the client is
-	// read, and may call secure once, for the gateway's own handshake with the server. The last flight of that handshake
+	// Delegate lets another gateway terminate the client's TLS, and may be nil. It is called before the client is read,
+	// and may call secure once, for the gateway's own handshake with the server. The last flight of that handshake
 	// waits until Delegate returns. It reports whether the client's stream now carries the decrypted bytes.
 	// An error means that the client has sent nothing.
-	Delegate func(ctx context.Context, secure func(*tls.Config) (tls.ConnectionState, error)) (isDecrypted bool, err error)
+	Delegate func(
+		ctx context.Context, secure func(*tls.Config) (tls.ConnectionState, error),
+	) (isDecrypted bool, err error)
 	// Passed learns why a connection stays encrypted, unless ToServer has decided that. The reason is nil without a
 	// Front. Ended is called last, even if the connection was never set up. Both may be nil.
 	Passed func(reason error)
@@ -54,8 +56,8 @@ type Interception struct {
 	ServerFailed, ClientDone func(error)
 
 	// ServerAsked learns that the server asks the gateway for a certificate. ClientCertificate is then called after the
-	// client's handshake, and returns the one to present, which may be empty. Its error resets the connection before the
-	// server gets any of the client's bytes. If both are nil, the settings for the handshake answer the request.
+	// client's handshake, and returns the one to present, which may be empty. Its error resets the connection before
+	// the server gets any of the client's bytes. If both are nil, the settings for the handshake answer the request.
 	ServerAsked       func(*tls.CertificateRequestInfo)
 	ClientCertificate func() (*tls.Certificate, error)
 }
@@ -72,7 +74,8 @@ type Accepted struct {
 	Client   relay.Stream
 	Server   *relay.Socket
 	From, To netip.AddrPort
-	// Timeout limits the handshakes. It starts again after the ClientHello, or after a client's handshake with another gateway.
+	// Timeout limits the handshakes. It starts again after the ClientHello, or after a client's
+	// handshake with another gateway.
 	Timeout time.Duration
 }
 
@@ -219,7 +222,13 @@ func (p *interceptor) terminate(ctx context.Context, toServer *tls.Config) (Ends
 		own = own.Clone()
 		own.NextProtos = []string{protocol}
 	}
-	session, err := p.Front.accept(ctx, own, &streamConn{stream: p.client, client: p.from, server: p.to, handshaking: true, isHolding: true})
+	session, err := p.Front.accept(ctx, own, &streamConn{
+		stream:      p.client,
+		client:      p.from,
+		server:      p.to,
+		handshaking: true,
+		isHolding:   true,
+	})
 	p.ClientDone(err)
 	if err != nil {
 		return Ends{}, err
@@ -250,7 +259,9 @@ func (i *Interception) pass(reason error) {
 
 // readHello reads a client's first bytes, and returns a stream that yields them again. The settings are nil
 // unless these bytes are a ClientHello that the gateway can answer with its own settings.
-func (i *Interception) readHello(ctx context.Context, own *tls.Config, client relay.Stream, server *relay.Socket) (_ relay.Stream, toServer *tls.Config) {
+func (i *Interception) readHello(
+	ctx context.Context, own *tls.Config, client relay.Stream, server *relay.Socket,
+) (_ relay.Stream, toServer *tls.Config) {
 	stopGreeting := sync.OnceFunc(passGreeting(client, server.Conn))
 	defer stopGreeting()
 	flight := readFirstFlight(ctx, own, watchedStream{client, stopGreeting})

@@ -36,7 +36,9 @@ type handshakeObserver interface {
 }
 
 // Accept is like the function [Accept]. If it succeeds, b is the open end to splice the session to.
-func (b *LateBackend) Accept(ctx context.Context, s *Server, client relay.Stream, from, to netip.AddrPort) (*Session, error) {
+func (b *LateBackend) Accept(
+	ctx context.Context, s *Server, client relay.Stream, from, to netip.AddrPort,
+) (*Session, error) {
 	b.greeted = make(chan struct{})
 	timer := time.AfterFunc(greetingDelay, func() { b.greet(client) })
 	endGreeting := sync.OnceFunc(func() {

@@ -38,7 +38,8 @@ func (e *infoEnd) Receive(memory *budget.Budget) (*budget.Chunk, int, error) {
 // readStart receives the server's first bytes. It waits for the rest of a line only after the whole
 // prefix, so that it cannot hold up another protocol's short reply.
 func (e *infoEnd) readStart(memory *budget.Budget) {
-	for e.err == nil && (len(e.unread) == 0 || (len(e.unread) >= len(natsinfo.Prefix) && natsinfo.IsPartial(e.unread))) {
+	for e.err == nil &&
+		(len(e.unread) == 0 || (len(e.unread) >= len(natsinfo.Prefix) && natsinfo.IsPartial(e.unread))) {
 		c, n, err := e.End.Receive(memory)
 		if err != nil {
 			e.err = err

@@ -26,7 +26,8 @@ import (
 const maxProxyName = 255
 
 // errProxyName refuses a client whose identity the server could misread.
-var errProxyName = errors.New("the common name of the client certificate must be UTF-8 text of at most 255 bytes without NUL")
+var errProxyName = errors.New(
+	"the common name of the client certificate must be UTF-8 text of at most 255 bytes without NUL")
 
 var oidCommonName = asn1.ObjectIdentifier{2, 5, 4, 3}
 

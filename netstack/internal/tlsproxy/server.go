@@ -63,7 +63,12 @@ func NewServer(cfg ServerConfig) *Server { return &Server{cfg: cfg} }
 
 // Stats returns the current counters.
 func (s *Server) Stats() ServerStats {
-	return ServerStats{Active: s.active.Load(), Opened: s.opened.Load(), Resumed: s.resumed.Load(), Failed: s.failed.Load()}
+	return ServerStats{
+		Active:  s.active.Load(),
+		Opened:  s.opened.Load(),
+		Resumed: s.resumed.Load(),
+		Failed:  s.failed.Load(),
+	}
 }
 
 // Backend returns the address of a server's backend. Like [Accept], it is not a method because

@@ -99,8 +99,8 @@ type streamConn struct {
 	read, written  int                 // These count the bytes of the handshake.
 	limit          tlsrecord.ReadLimit // limit applies after the handshake.
 
-	// isHolding keeps what the handshake writes in held, which is owned, until it reads again or has succeeded. The alert
-	// of a failed handshake is therefore never sent.
+	// isHolding keeps what the handshake writes in held, which is owned, until it reads again or has succeeded.
+	// The alert of a failed handshake is therefore never sent.
 	isHolding bool
 	held      []byte
 }

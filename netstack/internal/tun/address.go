@@ -33,7 +33,8 @@ func (t *Interface) checkAddresses() error {
 
 		for i := range have {
 			if ip, ok := netip.AddrFromSlice(have[i].IP); ok && ip.Unmap() == a.Addr() && have[i].LinkIndex != t.index {
-				return fmt.Errorf("TUN interface: address %s: %w by interface %s: choose an unused address", a, ErrInUse, t.deviceName(have[i].LinkIndex))
+				return fmt.Errorf("TUN interface: address %s: %w by interface %s: choose an unused address",
+					a, ErrInUse, t.deviceName(have[i].LinkIndex))
 			}
 		}
 
@@ -42,7 +43,8 @@ func (t *Interface) checkAddresses() error {
 			// addresses of sites from another hub.
 			takesSubnet := r.prefix == a.Masked() && !r.isSpare()
 			if takesSubnet || r.isConnected() {
-				return fmt.Errorf("TUN interface: address %s: %w", a, &OverlapError{Prefix: a.Masked(), Other: r.prefix, Device: t.deviceName(r.link)})
+				return fmt.Errorf("TUN interface: address %s: %w",
+					a, &OverlapError{Prefix: a.Masked(), Other: r.prefix, Device: t.deviceName(r.link)})
 			}
 		}
 	}
@@ -117,7 +119,8 @@ func (t *Interface) putAddress(a netip.Prefix, address *netlink.Addr) error {
 	case errors.Is(err, unix.EEXIST):
 		return fmt.Errorf("TUN interface %s: address %s: %w: choose an unused address", t.name, a, ErrInUse)
 	case a.Addr().Is6() && (errors.Is(err, unix.EACCES) || errors.Is(err, unix.EOPNOTSUPP)):
-		return fmt.Errorf("TUN interface %s: address %s: %w on this host (%w): %s", t.name, a, ErrNoIPv6, err, enableIPv6)
+		return fmt.Errorf("TUN interface %s: address %s: %w on this host (%w): %s",
+			t.name, a, ErrNoIPv6, err, enableIPv6)
 	case errors.Is(err, unix.EPERM):
 		return errNotPermitted(fmt.Sprintf("TUN interface %s: address %s", t.name, a), err)
 	}

@@ -59,7 +59,9 @@ func (b bypass) apply(exemptions []Exemption, isHostRoute func(route) bool) erro
 	}
 
 	// A next hop must be reachable before a route can use it.
-	slices.SortStableFunc(wanted, func(x, y route) int { return cmp.Or(cmp.Compare(y.scope, x.scope), y.prefix.Bits()-x.prefix.Bits()) })
+	slices.SortStableFunc(wanted, func(x, y route) int {
+		return cmp.Or(cmp.Compare(y.scope, x.scope), y.prefix.Bits()-x.prefix.Bits())
+	})
 	return errors.Join(b.setRoutes(listed, wanted), b.setRules(exemptions))
 }
 
@@ -90,7 +92,8 @@ func (b bypass) setRoutes(listed, wanted []route) (first error) {
 	return first
 }
 
-var errNoPortRules = errors.New("this needs Linux 4.17 or later with policy routing; otherwise add a host route for each peer's outer address")
+var errNoPortRules = errors.New(
+	"this needs Linux 4.17 or later with policy routing; otherwise add a host route for each peer's outer address")
 
 // setRules adds the missing rules, and then removes all others that lead to the table. That
 // includes a new rule whose ports an old kernel has ignored.

@@ -46,7 +46,11 @@ func Check(cfg Config, plan Plan) (warnings []error, err error) {
 	unix.Close(fd)
 
 	// The kernel checks the capability before it looks for the route, which cannot exist.
-	if t.kernel.remove(route{prefix: netip.PrefixFrom(netip.IPv4Unspecified(), 32), table: bypassTables, protocol: fallbackProtocol}) == unix.EPERM {
+	if t.kernel.remove(route{
+		prefix:   netip.PrefixFrom(netip.IPv4Unspecified(), 32),
+		table:    bypassTables,
+		protocol: fallbackProtocol,
+	}) == unix.EPERM {
 		return warnings, errNotPermitted("TUN interface", unix.EPERM)
 	}
 	return warnings, nil

@@ -30,5 +30,6 @@ func (d Detour) String() string {
 	if d.Out == "" {
 		return fmt.Sprintf("an ip rule overrides the route for %v: %s are discarded", d.Prefix, packets)
 	}
-	return fmt.Sprintf("an ip rule overrides the route for %v: %s leave by %s (table %d), outside the tunnel", d.Prefix, packets, d.Out, d.Table)
+	return fmt.Sprintf("an ip rule overrides the route for %v: %s leave by %s (table %d), outside the tunnel",
+		d.Prefix, packets, d.Out, d.Table)
 }

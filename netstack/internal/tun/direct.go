@@ -52,7 +52,9 @@ func (t *Interface) DialDirect(ctx context.Context, server netip.AddrPort) (net.
 	return dialFromRange(ctx, source, directPorts, server)
 }
 
-func dialFromRange(ctx context.Context, source netip.Addr, ports portRange, server netip.AddrPort) (c net.Conn, err error) {
+func dialFromRange(
+	ctx context.Context, source netip.Addr, ports portRange, server netip.AddrPort,
+) (c net.Conn, err error) {
 	for range directPortAttempts {
 		port := ports.first + rand.N(ports.size())
 		c, err = dialFrom(ctx, netip.AddrPortFrom(source, port), server)
@@ -132,7 +134,14 @@ func (s steered) with(direct directRules, server netip.AddrPort) steered {
 	}
 	for i, e := range direct.exits {
 		if e != (exit{}) {
-			add(steeringRule{action: actionExit, exitTable: e.table, from: only(e.source), own: true, sourcePorts: exitPorts(i), port: server.Port()})
+			add(steeringRule{
+				action:      actionExit,
+				exitTable:   e.table,
+				from:        only(e.source),
+				own:         true,
+				sourcePorts: exitPorts(i),
+				port:        server.Port(),
+			})
 		}
 	}
 	return s

@@ -36,10 +36,13 @@ func (e *OverlapError) Error() string {
 	}
 
 	if e.Prefix == e.Other && e.Onward {
-		return fmt.Sprintf(`route %s: %s already has this prefix; remove one of the two routes, or use the existing one unencrypted while the peer is down: set fallback = "plain" in [tun], with no metric or one below %d`, e.Prefix, by, e.Metric)
+		return fmt.Sprintf(`route %s: %s already has this prefix; remove one of the two routes, or use the existing one unencrypted while the peer is down: set fallback = "plain" in [tun], with no metric or one below %d`,
+			e.Prefix, by, e.Metric)
 	}
 	if e.Prefix == e.Other {
 		return fmt.Sprintf("route %s: %s already has this prefix; remove one of the two routes", e.Prefix, by)
 	}
-	return fmt.Sprintf("route %s: %s has the more specific route %s, whose packets would bypass the tunnel; remove that route or use smaller prefixes", e.Prefix, by, e.Other)
+	return fmt.Sprintf(
+		"route %s: %s has the more specific route %s, whose packets would bypass the tunnel; remove that route or use smaller prefixes",
+		e.Prefix, by, e.Other)
 }

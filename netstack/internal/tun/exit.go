@@ -14,15 +14,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A host may route a device's packets differently from its own, for example into a VPN. A direct connection for that
-// device must take the device's route. The gateway therefore asks the kernel which table would route the device's packet
-// without steering, and adds a rule that sends a block of source ports to that table. The connection comes from the
-// host's address in the device's LAN, so the NAT rules and the return routes for that LAN apply to it.
+// A host may route a device's packets differently from its own, for example into a VPN. A direct connection for
+// that device must take the device's route. The gateway therefore asks the kernel which table would route the device's
+// packet without steering, and adds a rule that sends a block of source ports to that table. The connection comes
+// from the host's address in the device's LAN, so the NAT rules and the return routes for that LAN apply to it.
 
 const (
 	// lookUpPort is the source port in the question to the kernel. A rule lets it skip the rules that steer.
 	lookUpPort = 1
-	// maxExits bounds the exits to one server, whose ports end at 23999. A device that needs another has no direct path.
+	// maxExits bounds the exits to one server, whose ports end at 23999.
+	// A device that needs another has no direct path.
 	maxExits = 8
 )
 
@@ -112,11 +113,17 @@ func (t *Interface) findExit(client netip.Addr, server netip.AddrPort) (exit, er
 
 // unsteeredRoute returns the route that a packet from an interface would take without steering.
 func (t *Interface) unsteeredRoute(from netip.Addr, in int, server netip.AddrPort) (route, error) {
-	return t.kernel.lookUp(server.Addr(), flow{from: from, in: in, proto: unix.IPPROTO_TCP, sourcePort: lookUpPort, port: server.Port()})
+	return t.kernel.lookUp(server.Addr(), flow{
+		from:       from,
+		in:         in,
+		proto:      unix.IPPROTO_TCP,
+		sourcePort: lookUpPort,
+		port:       server.Port(),
+	})
 }
 
-// isOwnRoute reports whether [Interface.DialDirect] takes a route, or one of another table with the same link and next hop.
-// Within one table, a route with several next hops counts as the same whichever the kernel picks.
+// isOwnRoute reports whether [Interface.DialDirect] takes a route, or one of another table with the same link and
+// next hop. Within one table, a route with several next hops counts as the same whichever the kernel picks.
 func (t *Interface) isOwnRoute(r route, server netip.AddrPort) bool {
 	source, err := uplinkAddress(server)
 	if err != nil {
@@ -151,7 +158,12 @@ func (t *Interface) isLocal(a netip.Addr) bool {
 // checkExit returns an error unless the ports of an exit take its route. Another program may have overridden or
 // deleted the rules.
 func (t *Interface) checkExit(server netip.AddrPort, e exit, ports portRange) error {
-	r, err := t.kernel.lookUp(server.Addr(), flow{from: e.source, proto: unix.IPPROTO_TCP, sourcePort: ports.first, port: server.Port()})
+	r, err := t.kernel.lookUp(server.Addr(), flow{
+		from:       e.source,
+		proto:      unix.IPPROTO_TCP,
+		sourcePort: ports.first,
+		port:       server.Port(),
+	})
 	if err == nil && (r.table != e.table || r.link == t.index) {
 		return unix.ENETUNREACH
 	}

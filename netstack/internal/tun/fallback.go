@@ -19,7 +19,13 @@ const fallbackProtocol = 115
 // fallbackRoute returns an unreachable route for p. Its high metric makes it apply only while
 // the interface's own route is absent.
 func fallbackRoute(p netip.Prefix, metric uint32) route {
-	return route{prefix: p, table: unix.RT_TABLE_MAIN, kind: unix.RTN_UNREACHABLE, protocol: fallbackProtocol, metric: metric}
+	return route{
+		prefix:   p,
+		table:    unix.RT_TABLE_MAIN,
+		kind:     unix.RTN_UNREACHABLE,
+		protocol: fallbackProtocol,
+		metric:   metric,
+	}
 }
 
 // PutFallbacks adds missing fallback routes in the network namespace of the calling thread. It

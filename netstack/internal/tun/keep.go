@@ -110,7 +110,10 @@ func (p *backoff) repaired(now time.Time) {
 }
 
 // netlinkGroups announce changes to links, addresses and routes.
-var netlinkGroups = []uint{unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR, unix.RTNLGRP_IPV4_ROUTE, unix.RTNLGRP_IPV6_ROUTE}
+var netlinkGroups = []uint{
+	unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR,
+	unix.RTNLGRP_IPV4_ROUTE, unix.RTNLGRP_IPV6_ROUTE,
+}
 
 // watchNetlink signals changed for each message that concerns accepts, or for every message if
 // concerns is nil. Lost messages (ENOBUFS) count as a change. It closes changed when the socket
@@ -141,7 +144,8 @@ func signal(c chan<- struct{}) {
 // vanish with an interface or its last address.
 func (t *Interface) concerns(m syscall.NetlinkMessage) bool {
 	switch m.Header.Type {
-	case unix.RTM_NEWLINK, unix.RTM_DELLINK, unix.RTM_DELADDR: // Link and address messages both have the interface index at offset 4.
+	case unix.RTM_NEWLINK, unix.RTM_DELLINK, unix.RTM_DELADDR:
+		// Link and address messages both have the interface index at offset 4.
 		return len(m.Data) >= 8 && int(uint32Of(m.Data[4:])) == t.index
 	case unix.RTM_DELROUTE:
 		r, ok := parseRoute(m.Data)
@@ -167,7 +171,8 @@ func (t *Interface) concernsBypass(m syscall.NetlinkMessage) bool {
 		return m.Header.Pid != t.bypass.kernel.port // The bypass's own changes need no update.
 	case unix.RTM_NEWRULE:
 		return false
-	case unix.RTM_DELRULE: // setRules itself deletes rules that the kernel does not support, and reacting to that would loop.
+	case unix.RTM_DELRULE:
+		// setRules itself deletes rules that the kernel does not support, and reacting to that would loop.
 		t.routing.Lock()
 		defer t.routing.Unlock()
 		return !errors.Is(t.exempt.err, errNoPortRules)
@@ -250,17 +255,24 @@ func (t *Interface) inspect() (faults []Fault, err error) {
 
 	up := link.Attrs().Flags&net.FlagUp != 0
 	if !up {
-		faults = append(faults, Fault{What: "the interface is down", repair: func() error { return t.handle.LinkSetUp(t.link) }})
+		faults = append(faults, Fault{
+			What:   "the interface is down",
+			repair: func() error { return t.handle.LinkSetUp(t.link) },
+		})
 	}
 
 	have, err := t.handle.AddrList(t.link, netlink.FAMILY_ALL)
 	if err != nil {
 		return faults, fmt.Errorf("TUN interface %s: listing its addresses: %w", t.name, err)
 	}
-	var subnets []route // These subnet routes are checked. The kernel recreates the others when the link or address returns.
+	// These subnet routes are checked. The kernel recreates the others when the link or address returns.
+	var subnets []route
 	for _, a := range t.addresses {
 		if !slices.ContainsFunc(have, func(h netlink.Addr) bool { return h.IPNet.String() == a.String() }) {
-			faults = append(faults, Fault{What: fmt.Sprintf("address %s is missing", a), repair: func() error { return t.addAddress(a) }})
+			faults = append(faults, Fault{
+				What:   fmt.Sprintf("address %s is missing", a),
+				repair: func() error { return t.addAddress(a) },
+			})
 		} else if up && !a.IsSingleIP() {
 			subnets = append(subnets, t.subnet(a))
 		}
@@ -268,7 +280,10 @@ func (t *Interface) inspect() (faults []Fault, err error) {
 
 	for _, a := range t.locals {
 		if !slices.ContainsFunc(have, func(h netlink.Addr) bool { return h.IP.Equal(a.AsSlice()) }) {
-			faults = append(faults, Fault{What: fmt.Sprintf("address %s is missing", a), repair: func() error { return t.addLocalAddress(a) }})
+			faults = append(faults, Fault{
+				What:   fmt.Sprintf("address %s is missing", a),
+				repair: func() error { return t.addLocalAddress(a) },
+			})
 		}
 	}
 
@@ -298,7 +313,11 @@ func (t *Interface) inspectRoutes(subnets []route) (faults []Fault, err error) {
 	}
 	require := func(p netip.Prefix, what string, r route) {
 		if position[r.key()] == 0 {
-			faults = append(faults, Fault{Route: p, What: fmt.Sprintf("%s %s is missing", what, r.prefix), repair: func() error { return t.putRoute(r) }})
+			faults = append(faults, Fault{
+				Route:  p,
+				What:   fmt.Sprintf("%s %s is missing", what, r.prefix),
+				repair: func() error { return t.putRoute(r) },
+			})
 		}
 	}
 
@@ -318,7 +337,11 @@ func (t *Interface) inspectRoutes(subnets []route) (faults []Fault, err error) {
 			if state.installed {
 				require(p, "route", own)
 			} else if position[own.key()] != 0 && !t.stateOf(part).installed {
-				faults = append(faults, Fault{Route: p, What: fmt.Sprintf("route %s is not withdrawn", part), repair: func() error { return t.dropRoute(own) }})
+				faults = append(faults, Fault{
+					Route:  p,
+					What:   fmt.Sprintf("route %s is not withdrawn", part),
+					repair: func() error { return t.dropRoute(own) },
+				})
 			}
 			if t.fallback != 0 {
 				require(p, "fallback route", fallbackRoute(part, t.fallback))

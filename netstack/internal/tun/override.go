@@ -86,7 +86,8 @@ func (t *Interface) missesInterface(clients netip.Prefix, server netip.AddrPort)
 	return misses
 }
 
-// sampleFlows returns some flows from the clients to a port. An address of the interface stands for the host's programs.
+// sampleFlows returns some flows from the clients to a port. An address of the interface
+// stands for the host's programs.
 func (t *Interface) sampleFlows(clients netip.Prefix, port uint16) (flows []flow) {
 	isClient := func(own netip.Prefix) bool { return own.Addr() == clients.Addr() }
 	if clients.IsSingleIP() && slices.ContainsFunc(t.addresses, isClient) {

@@ -183,7 +183,10 @@ func (p *policy) flows(af int) (flows []flow) {
 
 // detours implements [FindDetours].
 func (p *policy) detours(prefixes []netip.Prefix) (found []Detour, untested bool) {
-	flows := map[int][]flow{netlink.FAMILY_V4: p.flows(netlink.FAMILY_V4), netlink.FAMILY_V6: p.flows(netlink.FAMILY_V6)}
+	flows := map[int][]flow{
+		netlink.FAMILY_V4: p.flows(netlink.FAMILY_V4),
+		netlink.FAMILY_V6: p.flows(netlink.FAMILY_V6),
+	}
 	for _, prefix := range prefixes {
 		flows := flows[family(prefix.Addr())]
 		if len(flows) == 0 {
@@ -232,7 +235,13 @@ func (p *policy) firstDetour(targets []netip.Addr, flows []flow) (Detour, bool) 
 			case r.link == f.in && slices.ContainsFunc(flows, func(o flow) bool { return o.in != 0 && o.in != f.in }):
 				// A multihomed host ties each uplink's network to that uplink. Its clients are elsewhere.
 			default:
-				return Detour{To: to, From: f.from, In: p.names[f.in], Out: cmp.Or(p.names[r.link], "another interface"), Table: r.table}, true
+				return Detour{
+					To:    to,
+					From:  f.from,
+					In:    p.names[f.in],
+					Out:   cmp.Or(p.names[r.link], "another interface"),
+					Table: r.table,
+				}, true
 			}
 		}
 	}

@@ -105,6 +105,7 @@ func (t *Interface) describeDetours() (string, error) {
 	case 1:
 		return fmt.Sprintf("%v; run: %s", found[0], found[0].Fix), nil
 	default:
-		return fmt.Sprintf(`%v; %d routes are affected, and "sheaf doctor" prints the rules that restore them`, found[0], len(found)), nil
+		return fmt.Sprintf(`%v; %d routes are affected, and "sheaf doctor" prints the rules that restore them`,
+			found[0], len(found)), nil
 	}
 }

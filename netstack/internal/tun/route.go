@@ -33,7 +33,15 @@ func parseRoute(m []byte) (r route, ok bool) {
 	}
 
 	flags := uint32Of(m[8:])
-	r = route{sourceBits: m[2], tos: m[3], table: uint32(m[4]), protocol: m[5], scope: m[6], kind: m[7], onLink: flags&unix.RTNH_F_ONLINK != 0}
+	r = route{
+		sourceBits: m[2],
+		tos:        m[3],
+		table:      uint32(m[4]),
+		protocol:   m[5],
+		scope:      m[6],
+		kind:       m[7],
+		onLink:     flags&unix.RTNH_F_ONLINK != 0,
+	}
 	// A default route has no RTA_DST.
 	dst := netip.IPv4Unspecified()
 	if m[0] == unix.AF_INET6 {
@@ -61,7 +69,8 @@ func parseRoute(m []byte) (r route, ok bool) {
 			if len(value) > 0 && value[0] != 0 {
 				extra = appendAttribute(extra, kind, value)
 			}
-		case unix.RTA_SRC, unix.RTA_GATEWAY, unix.RTA_VIA, unix.RTA_PREFSRC, unix.RTA_METRICS, unix.RTA_ENCAP_TYPE, unix.RTA_ENCAP:
+		case unix.RTA_SRC, unix.RTA_GATEWAY, unix.RTA_VIA, unix.RTA_PREFSRC,
+			unix.RTA_METRICS, unix.RTA_ENCAP_TYPE, unix.RTA_ENCAP:
 			extra = appendAttribute(extra, kind, value)
 		}
 	}
@@ -86,7 +95,10 @@ func (r route) message() []byte {
 		flags = unix.RTNH_F_ONLINK
 	}
 
-	m := []byte{byte(family(r.prefix.Addr())), byte(r.prefix.Bits()), r.sourceBits, r.tos, unix.RT_TABLE_UNSPEC, r.protocol, r.scope, r.kind}
+	m := []byte{
+		byte(family(r.prefix.Addr())), byte(r.prefix.Bits()), r.sourceBits,
+		r.tos, unix.RT_TABLE_UNSPEC, r.protocol, r.scope, r.kind,
+	}
 	m = binary.NativeEndian.AppendUint32(m, flags)
 	m = appendAttribute(m, unix.RTA_DST, r.prefix.Addr().AsSlice())
 	m = appendUint32Attribute(m, unix.RTA_TABLE, r.table)
@@ -134,12 +146,15 @@ func (r route) discards() bool {
 }
 
 func (r route) isSpare() bool { return r.discards() && r.metric > uint32(priority(r.prefix, 0, false)) }
+
 func (r route) isFallback() bool {
 	return r.kind == unix.RTN_UNREACHABLE && r.protocol == fallbackProtocol
 }
+
 func (r route) isConnected() bool {
 	return r.kind == unix.RTN_UNICAST && r.protocol == unix.RTPROT_KERNEL
 }
+
 func (r route) isOnward() bool { return r.kind == unix.RTN_UNICAST && r.protocol != unix.RTPROT_KERNEL }
 
 // IsSpare reports whether r discards packets and yields to a TUN route for the same prefix.
@@ -157,7 +172,12 @@ func classOf(r *netlink.Route) route {
 	if r.Family == netlink.FAMILY_V6 {
 		zero = netip.IPv6Unspecified()
 	}
-	return route{prefix: netip.PrefixFrom(zero, 0), kind: uint8(r.Type), protocol: uint8(r.Protocol), metric: uint32(r.Priority)}
+	return route{
+		prefix:   netip.PrefixFrom(zero, 0),
+		kind:     uint8(r.Type),
+		protocol: uint8(r.Protocol),
+		metric:   uint32(r.Priority),
+	}
 }
 
 func family(a netip.Addr) int {

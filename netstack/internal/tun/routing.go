@@ -117,7 +117,13 @@ func (t *Interface) conflicts(r route) bool {
 }
 
 func (t *Interface) overlapError(p netip.Prefix, other route) *OverlapError {
-	return &OverlapError{Prefix: p, Other: other.prefix, Device: t.deviceName(other.link), Onward: other.isOnward(), Metric: int(other.metric)}
+	return &OverlapError{
+		Prefix: p,
+		Other:  other.prefix,
+		Device: t.deviceName(other.link),
+		Onward: other.isOnward(),
+		Metric: int(other.metric),
+	}
 }
 
 // DelRoute removes a route, and its fallback unless p is refused. The error wraps ErrNoRoute if p was

@@ -71,7 +71,10 @@ func (s *routeSocket) hideFrom(subscriber int) {
 	}
 
 	// Without the filter, the subscriber only does unnecessary work.
-	_ = unix.SetsockoptSockFprog(subscriber, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(program)), Filter: &program[0]})
+	_ = unix.SetsockoptSockFprog(subscriber, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{
+		Len:    uint16(len(program)),
+		Filter: &program[0],
+	})
 }
 
 // add adds a route. With NLM_F_EXCL it fails if the prefix has a route with the same metric.
@@ -182,7 +185,8 @@ func attributes(b []byte) iter.Seq2[uint16, []byte] {
 	return func(yield func(uint16, []byte) bool) {
 		for len(b) >= unix.SizeofRtAttr {
 			n := int(binary.NativeEndian.Uint16(b))
-			if n < unix.SizeofRtAttr || n > len(b) || !yield(binary.NativeEndian.Uint16(b[2:]), b[unix.SizeofRtAttr:n]) {
+			if n < unix.SizeofRtAttr || n > len(b) ||
+				!yield(binary.NativeEndian.Uint16(b[2:]), b[unix.SizeofRtAttr:n]) {
 				return
 			}
 			b = b[min(len(b), n+padding(n)):]

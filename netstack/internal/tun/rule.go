@@ -33,7 +33,8 @@ type steeringRule struct {
 	mark uint32
 	// own limits the rule to the host's own packets.
 	own bool
-	// findsSource makes an IPv6 rule match a socket that has no address yet, if the address that it would get is in from.
+	// findsSource makes an IPv6 rule match a socket that has no address yet, if the address
+	// that it would get is in from.
 	findsSource bool
 }
 
@@ -81,7 +82,10 @@ func (r steeringRule) message() []byte {
 	}
 
 	kernel := kernelActions[r.action]
-	m := []byte{byte(family(r.to)), byte(r.to.BitLen()), byte(max(r.from.Bits(), 0)), 0, unix.RT_TABLE_UNSPEC, 0, 0, kernel.action}
+	m := []byte{
+		byte(family(r.to)), byte(r.to.BitLen()), byte(max(r.from.Bits(), 0)),
+		0, unix.RT_TABLE_UNSPEC, 0, 0, kernel.action,
+	}
 	m = binary.NativeEndian.AppendUint32(m, flags)
 	m = appendUint32Attribute(m, unix.FRA_PRIORITY, kernel.priority)
 	if r.action == actionExit { // No interface is in this group, so the attribute only shows whose rule it is.

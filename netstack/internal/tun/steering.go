@@ -212,7 +212,9 @@ func (t *Interface) inspectSteering() (faults []Fault, err error) {
 	wanted := map[steeringRule]bool{}
 	intact := true
 	for _, s := range t.steered {
-		intact = intact && slices.ContainsFunc(routes, func(r route) bool { return r.table == s.route.table && r.prefix == s.route.prefix })
+		intact = intact && slices.ContainsFunc(routes, func(r route) bool {
+			return r.table == s.route.table && r.prefix == s.route.prefix
+		})
 		for _, r := range s.rules {
 			wanted[r] = true
 			intact = intact && slices.Contains(rules, r)

@@ -120,7 +120,8 @@ func newInterface(cfg *Config) (*Interface, error) {
 
 	var errs [6]error
 	t.handle, errs[0] = netlink.NewHandle(unix.NETLINK_ROUTE)
-	t.events, errs[1] = nl.Subscribe(unix.NETLINK_ROUTE, append(netlinkGroups, unix.RTNLGRP_IPV4_RULE, unix.RTNLGRP_IPV6_RULE)...)
+	t.events, errs[1] = nl.Subscribe(unix.NETLINK_ROUTE,
+		append(netlinkGroups, unix.RTNLGRP_IPV4_RULE, unix.RTNLGRP_IPV6_RULE)...)
 	t.kernel, errs[2] = openRouteSocket()
 	t.host.events, errs[3] = openRouteSocket(netlinkGroups...)
 	t.bypass.kernel, errs[4] = openRouteSocket()
@@ -141,7 +142,8 @@ func newInterface(cfg *Config) (*Interface, error) {
 func (cfg *Config) check() error {
 	if cfg.Name == "" {
 		cfg.Name = tunName
-	} else if len(cfg.Name) > maxNameLength || cfg.Name == "." || cfg.Name == ".." || strings.ContainsAny(cfg.Name, "/%: \t\n\x00") {
+	} else if len(cfg.Name) > maxNameLength || cfg.Name == "." ||
+		cfg.Name == ".." || strings.ContainsAny(cfg.Name, "/%: \t\n\x00") {
 		return fmt.Errorf("TUN interface %q: %w: use at most %d letters and digits", cfg.Name, ErrName, maxNameLength)
 	}
 
@@ -155,7 +157,9 @@ func (cfg *Config) check() error {
 		isUsable := a.IsValid() && !a.Addr().Is4In6() && a.Addr().Zone() == "" &&
 			!a.Addr().IsUnspecified() && !a.Addr().IsMulticast() && !a.Addr().IsLoopback()
 		if !isUsable {
-			return fmt.Errorf("TUN interface: address %s: %w: specify a host address with a prefix length, such as 10.99.0.1/24", a, ErrAddress)
+			return fmt.Errorf(
+				"TUN interface: address %s: %w: specify a host address with a prefix length, such as 10.99.0.1/24",
+				a, ErrAddress)
 		}
 		if slices.Contains(cfg.Addresses[:i], a) {
 			return fmt.Errorf("TUN interface: address %s is listed twice: %w: remove one", a, ErrAddress)
@@ -167,7 +171,8 @@ func (cfg *Config) check() error {
 	}
 
 	if cfg.MTU < least || cfg.MTU > packet.MaxSize {
-		return fmt.Errorf("TUN interface: MTU %d: %w: use %d to %d bytes%s", cfg.MTU, ErrMTU, least, packet.MaxSize, why)
+		return fmt.Errorf("TUN interface: MTU %d: %w: use %d to %d bytes%s",
+			cfg.MTU, ErrMTU, least, packet.MaxSize, why)
 	}
 	return nil
 }
@@ -212,7 +217,8 @@ func (t *Interface) open(cfg *Config) error {
 	// A link-local address would only send router solicitations through the tunnel. The call fails
 	// harmlessly on a host without IPv6.
 	_ = t.handle.LinkSetIP6AddrGenMode(t.link, addrGenNone)
-	// The tunnel carries no multicast. DDS and other protocols would choose it over unicast if the interface had the flag.
+	// The tunnel carries no multicast. DDS and other protocols would choose it over unicast
+	// if the interface had the flag.
 	if err := t.handle.LinkSetMulticastOff(t.link); err != nil {
 		return fmt.Errorf("TUN interface %s: turning multicast off: %w", t.name, err)
 	}
@@ -264,7 +270,8 @@ func openClone() (int, error) {
 	fd, err := unix.Open(tunDriver, unix.O_RDWR|unix.O_CLOEXEC, 0)
 	switch {
 	case err == unix.ENOENT || err == unix.ENODEV || err == unix.ENXIO:
-		return 0, fmt.Errorf("%s: %w (%w): load the module with `modprobe tun`, or pass the device into the container", tunDriver, ErrNoTUN, err)
+		return 0, fmt.Errorf("%s: %w (%w): load the module with `modprobe tun`, or pass the device into the container",
+			tunDriver, ErrNoTUN, err)
 	case err == unix.EACCES || err == unix.EPERM:
 		return 0, errNotPermitted(tunDriver, err)
 	case err != nil:
@@ -274,11 +281,15 @@ func openClone() (int, error) {
 }
 
 func errNotPermitted(what string, err error) error {
-	return fmt.Errorf("%s: %w (%w): run as root or with CAP_NET_ADMIN, or use [[forward]] and [terminate], which need neither", what, ErrPermission, err)
+	return fmt.Errorf(
+		"%s: %w (%w): run as root or with CAP_NET_ADMIN, or use [[forward]] and [terminate], which need neither",
+		what, ErrPermission, err)
 }
 
 func errNameInUse(name string) error {
-	return fmt.Errorf("TUN interface %s: %w: choose another name, stop the program that holds it, or remove it with `ip link del %s`", name, ErrInUse, name)
+	return fmt.Errorf(
+		"TUN interface %s: %w: choose another name, stop the program that holds it, or remove it with `ip link del %s`",
+		name, ErrInUse, name)
 }
 
 // Name returns the name that the kernel assigned.
@@ -344,7 +355,8 @@ func (t *Interface) Write(packets [][]byte) error {
 		default: // The interface still exists, so the rest of the batch is written.
 			t.refused.Add(uint64(n))
 			if first == nil {
-				first = fmt.Errorf("TUN interface %s: packet %d of %d, %d bytes: %w", t.name, at+1, len(packets), len(packets[at]), err)
+				first = fmt.Errorf("TUN interface %s: packet %d of %d, %d bytes: %w",
+					t.name, at+1, len(packets), len(packets[at]), err)
 			}
 		}
 		at += n

@@ -12,7 +12,8 @@ import (
 	"sheaf/parsers/ip"
 )
 
-var errNoDevice = fmt.Errorf("%w for %s: [tun] requires Linux; use [[forward]] and [terminate] instead", ErrNoTUN, runtime.GOOS)
+var errNoDevice = fmt.Errorf("%w for %s: [tun] requires Linux; use [[forward]] and [terminate] instead",
+	ErrNoTUN, runtime.GOOS)
 
 // An Interface is not available on this system.
 type Interface struct{ linuxDevice }

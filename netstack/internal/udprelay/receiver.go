@@ -30,5 +30,7 @@ func newReceiver(c net.Conn) (_ receiver, cost int64) {
 }
 
 func isUnreachable(err error) bool {
-	return errors.Is(err, system.ECONNREFUSED) || errors.Is(err, system.EHOSTUNREACH) || errors.Is(err, system.ENETUNREACH)
+	return errors.Is(err, system.ECONNREFUSED) ||
+		errors.Is(err, system.EHOSTUNREACH) ||
+		errors.Is(err, system.ENETUNREACH)
 }

@@ -75,7 +75,8 @@ func NewTable(cfg Config) *Table {
 	return &Table{cfg: cfg, sessions: make(map[Flow]*session), byOwner: make(map[string]*list.List)}
 }
 
-// Send queues a client's datagram for its server, or drops it if there is no room. It owns the payload, and never waits.
+// Send queues a client's datagram for its server, or drops it if there is no room.
+// It owns the payload, and never waits.
 func (t *Table) Send(f Flow, payload []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -98,7 +99,15 @@ func (t *Table) open(f Flow) *session {
 		return nil
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	s := &session{table: t, flow: f, owner: owner, cancel: cancel, wake: make(chan struct{}, 1), openedAt: time.Now(), reserved: budget.SessionCost}
+	s := &session{
+		table:    t,
+		flow:     f,
+		owner:    owner,
+		cancel:   cancel,
+		wake:     make(chan struct{}, 1),
+		openedAt: time.Now(),
+		reserved: budget.SessionCost,
+	}
 	if t.byOwner[owner] == nil {
 		t.byOwner[owner] = list.New()
 	}

@@ -65,7 +65,8 @@ func testOrder(t *testing.T, k Kind) {
 		}
 	}
 	s := r.link.Status()
-	if s.Received-before.Received != n || s.Sent-before.Sent != n || s.Dropped != before.Dropped || s.Invalid != before.Invalid {
+	if s.Received-before.Received != n || s.Sent-before.Sent != n ||
+		s.Dropped != before.Dropped || s.Invalid != before.Invalid {
 		t.Errorf("status %+v, before %+v", s, before)
 	}
 }
@@ -80,7 +81,9 @@ func testSizesIn(t *testing.T, k Kind) {
 	for i, size := range []int{link.MinFrame - 1, 1, link.MaxFrame + 1} {
 		before := r.link.Status()
 		p.send(numbered(size, size))
-		s := r.status("a frame out of bounds seen", func(s link.Status) bool { return s.Invalid != before.Invalid || s.Fault != "" })
+		s := r.status("a frame out of bounds seen", func(s link.Status) bool {
+			return s.Invalid != before.Invalid || s.Fault != ""
+		})
 		if s.Invalid != before.Invalid+1 && s.Fault == "" {
 			t.Errorf("%d bytes: status %+v, before %+v", size, s, before)
 		}
@@ -296,7 +299,8 @@ func testWriteGuestGoes(t *testing.T, k Kind) {
 		t.Fatal(err)
 	}
 	s := r.link.Status()
-	if sent, dropped := s.Sent-before.Sent, s.Dropped-before.Dropped; dropped == 0 || sent+dropped != uint64(len(frames)) {
+	if sent, dropped := s.Sent-before.Sent, s.Dropped-before.Dropped; dropped == 0 ||
+		sent+dropped != uint64(len(frames)) {
 		t.Errorf("sent %d, dropped %d of %d", sent, dropped, len(frames))
 	}
 	r.status("guest down", func(s link.Status) bool { return !s.Up })

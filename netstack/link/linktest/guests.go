@@ -69,7 +69,9 @@ func testRubbish(t *testing.T, k Kind) {
 		}
 		r.expect(numbered(7, 160)) // The valid frame before it still arrives.
 		// A gateway that dials may reconnect before the test sees the link down.
-		s := r.status(name+": given up", func(s link.Status) bool { return !s.Up || (k.Dials && s.Connects > before.Connects) })
+		s := r.status(name+": given up", func(s link.Status) bool {
+			return !s.Up || (k.Dials && s.Connects > before.Connects)
+		})
 		if (!s.Up && s.Fault == "") || !s.Since.After(before.Since) {
 			t.Errorf("%s: status %+v, before %+v", name, s, before)
 		}

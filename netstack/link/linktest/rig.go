@@ -301,7 +301,8 @@ func noLeaks(t *testing.T) {
 				return
 			}
 			if time.Now().After(deadline) {
-				t.Errorf("%d goroutines before, %d now; %d descriptors before, %d now\n%s", routines, len(now), files, descriptors(t), strings.Join(now, "\n\n"))
+				t.Errorf("%d goroutines before, %d now; %d descriptors before, %d now\n%s",
+					routines, len(now), files, descriptors(t), strings.Join(now, "\n\n"))
 				return
 			}
 		}
@@ -313,7 +314,9 @@ func goroutines() []string {
 	buf = buf[:runtime.Stack(buf, true)]
 	var own []string
 	for _, g := range strings.Split(string(buf), "\n\n") {
-		if strings.Contains(g, "sheaf/netstack") && !strings.Contains(g, "testing.tRunner") && !strings.Contains(g, "linktest.within") {
+		if strings.Contains(g, "sheaf/netstack") &&
+			!strings.Contains(g, "testing.tRunner") &&
+			!strings.Contains(g, "linktest.within") {
 			own = append(own, g)
 		}
 	}

@@ -146,7 +146,8 @@ func (f *FrontEnd) Call(request, flags uint32, payload []byte, fds ...int) ([]by
 	if !ok {
 		return nil, fmt.Errorf("vhosttest: the connection has ended, without a reply to message %d", request)
 	}
-	if r, fl := binary.LittleEndian.Uint32(b), binary.LittleEndian.Uint32(b[4:]); r != request || fl != Version|FlagReply {
+	if r, fl := binary.LittleEndian.Uint32(b), binary.LittleEndian.Uint32(b[4:]); r != request ||
+		fl != Version|FlagReply {
 		return nil, fmt.Errorf("vhosttest: message %d, flags %#x, as reply to %d", r, fl, request)
 	}
 	return b[12:], nil

@@ -70,7 +70,12 @@ func Start(path string, o Options) (*Guest, error) {
 	if o.Size == 0 {
 		o.Size = ringSize
 	}
-	g := &Guest{options: o, features: (virtio.FeaturesOfRings | virtio.FeatureMergeable) &^ o.Without, path: path, done: make(chan struct{})}
+	g := &Guest{
+		options:  o,
+		features: (virtio.FeaturesOfRings | virtio.FeatureMergeable) &^ o.Without,
+		path:     path,
+		done:     make(chan struct{}),
+	}
 	if err := g.boot(); err != nil {
 		return nil, errors.Join(err, g.free())
 	}
@@ -87,7 +92,8 @@ func (g *Guest) boot() (err error) {
 		rest = 1 << 20
 	)
 	size := (g.options.Size*(slots[0]+slots[1]) + rest) &^ (page - 1)
-	if g.Memory, err = virtiotest.NewMemory(rest, size); err != nil { // Use two regions, like a machine with a hole below 4 GiB.
+	if g.Memory, err = virtiotest.NewMemory(rest, size); err != nil {
+		// Use two regions, like a machine with a hole below 4 GiB.
 		return err
 	}
 	for i := range g.rings {

@@ -49,8 +49,12 @@ func NewDriver(m *Memory, size, slot int, features uint64) (*Driver, error) {
 func (r Ring) NewDriver(slot int) (*Driver, error) {
 	size := r.Config.Size
 	d := &Driver{
-		Ring: r, slot: slot,
-		free: make([]uint16, 0, size), sizes: make([]int, size), next: make([]uint16, size), pending: make([]uint16, size),
+		Ring:    r,
+		slot:    slot,
+		free:    make([]uint16, 0, size),
+		sizes:   make([]int, size),
+		next:    make([]uint16, size),
+		pending: make([]uint16, size),
 	}
 	var err error
 	if d.slots, err = r.Memory.Alloc(size*slot, 1); err != nil {
@@ -82,7 +86,8 @@ func (d *Driver) StartAt(index uint16) {
 // are free, which is always so for a chain longer than the ring (virtio 1.2 section 2.7.5.3.1). It panics if a
 // part does not fit its slot.
 func (d *Driver) Send(parts ...[]byte) bool {
-	return d.add(len(parts), 0, func(i int) int { return len(parts[i]) }, func(i int, at uint64) { d.Memory.Write(at, parts[i]) })
+	return d.add(len(parts), 0, func(i int) int { return len(parts[i]) },
+		func(i int, at uint64) { d.Memory.Write(at, parts[i]) })
 }
 
 // Post adds a device-writable buffer with one descriptor for each size. It returns false if too few descriptors

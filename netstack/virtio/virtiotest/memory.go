@@ -73,7 +73,8 @@ func (m *Memory) add(guest uint64, size int) error {
 		return err
 	}
 	m.maps = append(m.maps, mapping{addr, whole})
-	inside, err := unix.MmapPtr(fd, 0, unsafe.Add(addr, page), uintptr(size), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED|unix.MAP_FIXED)
+	inside, err := unix.MmapPtr(fd, 0, unsafe.Add(addr, page), uintptr(size),
+		unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED|unix.MAP_FIXED)
 	if err != nil {
 		return err
 	}

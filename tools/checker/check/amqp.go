@@ -26,7 +26,10 @@ func openAMQP(c connection) (_ session, err error) {
 	s := &amqpSession{connection: c}
 	s.conn, err = amqp.DialConfig("amqp://"+c.Broker.String()+"/", amqp.Config{
 		Dial: func(_, _ string) (net.Conn, error) { return c.Connect() },
-		SASL: []amqp.Authentication{&amqp.PlainAuth{Username: cmp.Or(c.run.config.User, "guest"), Password: cmp.Or(c.run.config.Password, "guest")}},
+		SASL: []amqp.Authentication{&amqp.PlainAuth{
+			Username: cmp.Or(c.run.config.User, "guest"),
+			Password: cmp.Or(c.run.config.Password, "guest"),
+		}},
 		// The broker's heartbeat interval applies if it is shorter.
 		Heartbeat: time.Hour,
 	})

@@ -77,7 +77,9 @@ const redial = 200 * time.Millisecond
 // stayConnected runs work on a connection, and reconnects until ctx ends. It
 // sends the result of the first attempt to first, and gives up if that attempt
 // failed.
-func (c *client) stayConnected(ctx context.Context, subscriber bool, first chan<- error, work func(context.Context, session) error) {
+func (c *client) stayConnected(
+	ctx context.Context, subscriber bool, first chan<- error, work func(context.Context, session) error,
+) {
 	for ; ; time.Sleep(redial) {
 		up := false
 		err := c.connect(ctx, subscriber, func(ctx context.Context, s session) error {

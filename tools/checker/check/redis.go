@@ -41,7 +41,8 @@ func (s *redisSession) subscribe(ctx context.Context) error {
 
 func (s *redisSession) consume(ctx context.Context) error {
 	for {
-		streams, err := s.db.XRead(ctx, &redis.XReadArgs{Streams: []string{s.run.topic, cmp.Or(s.position(), "0")}}).Result()
+		streams, err := s.db.XRead(ctx, &redis.XReadArgs{Streams: []string{s.run.topic, cmp.Or(s.position(), "0")}}).
+			Result()
 		if err != nil {
 			return err
 		}

@@ -52,7 +52,8 @@ type Report struct {
 
 // String gives the sums in one line.
 func (r *Report) String() string {
-	return fmt.Sprintf("%d sent, %d in doubt; %v; %v; longest pause %v", r.Sent, r.InDoubt, r.Counts, r.Latency, r.Pause.Round(time.Millisecond))
+	return fmt.Sprintf("%d sent, %d in doubt; %v; %v; longest pause %v",
+		r.Sent, r.InDoubt, r.Counts, r.Latency, r.Pause.Round(time.Millisecond))
 }
 
 // A Guarantee is what a protocol promises when a connection breaks. On unbroken
@@ -75,7 +76,8 @@ func (r *Report) Faults(g Guarantee) (faults []string) {
 		faults = append(faults, "nothing arrived")
 	}
 	if r.InDoubt > len(r.PublisherBreaks) {
-		faults = append(faults, fmt.Sprintf("%d not acknowledged, with %d reconnects of publishers", r.InDoubt, len(r.PublisherBreaks)))
+		faults = append(faults, fmt.Sprintf("%d not acknowledged, with %d reconnects of publishers",
+			r.InDoubt, len(r.PublisherBreaks)))
 	}
 	for _, s := range r.Subscribers {
 		mayLose := g == AtMostOnce && s.Reconnects+len(r.PublisherBreaks) > 0
@@ -99,7 +101,8 @@ func (r *Report) Beyond(plain *Report, g Guarantee) []string {
 		for _, s := range r.Subscribers {
 			why = append(why, s.Breaks...)
 		}
-		faults = append(faults, fmt.Sprintf("%d connections broke, and %d of plain's: %q", r.Reconnects, plain.Reconnects, why[:min(len(why), 3)]))
+		faults = append(faults, fmt.Sprintf("%d connections broke, and %d of plain's: %q",
+			r.Reconnects, plain.Reconnects, why[:min(len(why), 3)]))
 	}
 	return faults
 }

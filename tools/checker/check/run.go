@@ -52,7 +52,8 @@ func Start(c Config, w Way) (*Run, error) {
 		return nil, fmt.Errorf("no protocol %q", c.Protocol)
 	}
 	if c.Every <= 0 || c.Padding < 0 || len(w.Publishers) == 0 || len(w.Subscribers) == 0 {
-		return nil, errors.New("a run needs a publisher, a subscriber, a time between messages, and padding of 0 or more")
+		return nil,
+			errors.New("a run needs a publisher, a subscriber, a time between messages, and padding of 0 or more")
 	}
 	ctx, stop := context.WithCancelCause(context.Background())
 	r := &Run{config: c, protocol: p, topic: "check" + rand.Text()[:8], stop: stop}
@@ -183,7 +184,8 @@ func (h History) drained() bool {
 			last--
 		}
 		for _, s := range h.Subscribers {
-			if last >= 0 && !slices.ContainsFunc(s.Events, func(e Event) bool { return e.Hash == p.Events[last].Hash }) {
+			if last >= 0 &&
+				!slices.ContainsFunc(s.Events, func(e Event) bool { return e.Hash == p.Events[last].Hash }) {
 				return false
 			}
 		}

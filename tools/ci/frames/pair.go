@@ -133,7 +133,8 @@ func (p *pair) line(fault error) string {
 }
 
 func (p *pair) counts() string {
-	return fmt.Sprintf("up %d/%d\tdown %d/%d\tpackets %d", p.frames[up], p.bytes[up], p.frames[down], p.bytes[down], p.packets)
+	return fmt.Sprintf("up %d/%d\tdown %d/%d\tpackets %d",
+		p.frames[up], p.bytes[up], p.frames[down], p.bytes[down], p.packets)
 }
 
 // replay prints one line per configuration for a capture. It stops reading at

@@ -43,7 +43,12 @@ func mutant_max[T cmp.Ordered](n int, a, b T) T { if mutantIsOn(n) { return min(
 `
 
 // boundaries maps each comparison to the one that differs only at equality.
-var boundaries = map[token.Token]token.Token{token.LSS: token.LEQ, token.LEQ: token.LSS, token.GTR: token.GEQ, token.GEQ: token.GTR}
+var boundaries = map[token.Token]token.Token{
+	token.LSS: token.LEQ,
+	token.LEQ: token.LSS,
+	token.GTR: token.GEQ,
+	token.GEQ: token.GTR,
+}
 
 // exempt matches the calls that are never left out. A log line is no behaviour, a missing lock needs the race
 // detector, and a function may depend on a panic to compile.
@@ -58,8 +63,8 @@ type generator struct {
 	before, after map[int]string // These hold the text to insert at an offset, around the nodes there.
 }
 
-// generate appends the variants of a file to all, and returns the source that contains them. Each variant
-// forces a condition or a part of one, moves the boundary of a comparison, swaps min and max, or leaves out a statement.
+// generate appends the variants of a file to all, and returns the source that contains them. Each variant forces
+// a condition or a part of one, moves the boundary of a comparison, swaps min and max, or leaves out a statement.
 func generate(all []variant, name string, source []byte) ([]variant, []byte, error) {
 	files := token.NewFileSet()
 	tree, err := parser.ParseFile(files, name, source, parser.SkipObjectResolution)

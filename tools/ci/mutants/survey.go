@@ -156,7 +156,8 @@ func writeOverlay(dir string, sources map[string][]byte) (string, error) {
 
 // addTests builds the tests of a package, and runs each without a mutant.
 func (s *survey) addTests(pkg, binary, overlay string) error {
-	if out, err := exec.Command("go", "test", "-c", "-vet=off", "-overlay="+overlay, "-o", binary, "./"+pkg).CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "test", "-c", "-vet=off", "-overlay="+overlay, "-o", binary, "./"+pkg).
+		CombinedOutput(); err != nil {
 		return fmt.Errorf("building the tests: %w\n%s", err, out)
 	}
 	names, err := exec.Command(binary, "-test.list=^(Test|Fuzz)").Output()
@@ -215,9 +216,11 @@ func (c *testCase) run(variable string, limit usage) (usage, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit.elapsed)
 	defer cancel()
 	limited := fmt.Sprintf(`ulimit -v %d && ulimit -t %.0f && exec "$@"`, memory, limit.cpu.Seconds())
-	cmd := exec.CommandContext(ctx, "sh", "-c", limited, "sh", c.binary, "-test.short", "-test.failfast", "-test.run=^"+c.name+"$")
+	cmd := exec.CommandContext(ctx, "sh", "-c", limited, "sh", c.binary,
+		"-test.short", "-test.failfast", "-test.run=^"+c.name+"$")
 	cmd.Dir = c.pkg
-	cmd.Env = append(os.Environ(), variable, "GOMAXPROCS=1", "RAPID_SEED=1", "RAPID_NOFAILFILE=true", "RAPID_SHRINKTIME=1ms")
+	cmd.Env = append(os.Environ(), variable, "GOMAXPROCS=1",
+		"RAPID_SEED=1", "RAPID_NOFAILFILE=true", "RAPID_SHRINKTIME=1ms")
 	began := time.Now()
 	if err := cmd.Run(); err != nil {
 		return usage{}, err

@@ -84,7 +84,8 @@ func (t *tester) test(m *mutant) (v verdict, err error) {
 	start := time.Now()
 	limit := max(t.least, timeoutFactor*s.took)
 	for _, short := range []string{"-test.short", "-test.short=false"} {
-		if v.by, err = t.run(binary, pkg, append([]string{short, "-test.timeout=" + limit.String()}, s.args...)); v.by != "" || err != nil {
+		if v.by, err = t.run(binary, pkg,
+			append([]string{short, "-test.timeout=" + limit.String()}, s.args...)); v.by != "" || err != nil {
 			break
 		}
 	}
@@ -144,7 +145,8 @@ func (t *tester) build(pkg string, args ...string) (binary string, err error) {
 // run runs a test binary in the package's directory until the first failure. It
 // returns the failed test or the crash, or "" if all tests pass.
 func (t *tester) run(binary, pkg string, args []string) (by string, err error) {
-	limited := append([]string{"-c", fmt.Sprintf(`ulimit -v %d && exec "$@"`, memory), "sh", binary, "-test.failfast"}, args...)
+	limited := append([]string{"-c", fmt.Sprintf(`ulimit -v %d && exec "$@"`, memory), "sh", binary, "-test.failfast"},
+		args...)
 	cmd := exec.Command("sh", limited...)
 	cmd.Dir = pkg
 	out, err := cmd.CombinedOutput()

@@ -28,7 +28,8 @@ func main() {
 	}
 }
 
-// run prints each reason once, with the number of tests and subtests that gave it. The most frequent reason comes first.
+// run prints each reason once, with the number of tests and subtests that gave it.
+// The most frequent reason comes first.
 func run(out io.Writer, path string) error {
 	events, err := os.Open(path)
 	if err != nil {

@@ -10,9 +10,9 @@ import (
 // maxFlows bounds the flows of a boundaries. At the bound, all are forgotten, and each counts as having had a gap.
 const maxFlows = 1 << 16
 
-// boundaries follows the TCP flows, to find the messages whose start a scanner has only guessed. A scanner guesses
-// after a gap, in a retransmission and after unrecognised bytes. It can then take a piece of a login for a message, with
-// the password as its topic or body. The zero value is ready for use.
+// boundaries follows the TCP flows, to find the messages whose start a scanner has only guessed.
+// A scanner guesses after a gap, in a retransmission and after unrecognised bytes. It can then take a piece of a
+// login for a message, with the password as its topic or body. The zero value is ready for use.
 type boundaries struct {
 	flows        map[parsers.FlowKey]position
 	hasForgotten bool

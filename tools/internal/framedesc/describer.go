@@ -86,7 +86,9 @@ func (d *Describer) Received(a *codec.Arrival, _ float64) {
 	r.bytes += len(seg.Packet)
 	if g.Kind.TCP() {
 		spans := d.trace.Advice[len(d.received)-1]
-		isWhole := func() bool { return dissect.IsWhole(d.Registry.Name(parsers.ProtocolID(spans[0].Protocol)), a.Payload) }
+		isWhole := func() bool {
+			return dissect.IsWhole(d.Registry.Name(parsers.ProtocolID(spans[0].Protocol)), a.Payload)
+		}
 		guesses := d.boundaries.follow(seg, spans, isWhole)
 		if a.Member == 0 {
 			r.guesses = guesses
@@ -95,7 +97,12 @@ func (d *Describer) Received(a *codec.Arrival, _ float64) {
 	if d.frames+1 != d.Open && d.OpenPacket == 0 {
 		return
 	}
-	m := member{key: seg.Key, packet: bytes.Clone(seg.Packet), headers: seg.HeaderLen + seg.TransportLen, payload: bytes.Clone(a.Payload)}
+	m := member{
+		key:     seg.Key,
+		packet:  bytes.Clone(seg.Packet),
+		headers: seg.HeaderLen + seg.TransportLen,
+		payload: bytes.Clone(a.Payload),
+	}
 	for i := range g.Spans {
 		m.spans = append(m.spans, a.SpanLen(i))
 	}
@@ -107,8 +114,12 @@ func (d *Describer) Describe(at time.Duration, direction replay.Direction, why a
 	d.frames++
 	t := &d.trace
 	f := &Frame{
-		Number: d.frames, Seconds: at.Round(time.Microsecond).Seconds(), Direction: direction.String(), Reason: why.String(),
-		BytesFrame: t.Padding + t.Framing + t.Control + t.Literals, Groups: make([]Group, len(d.received)),
+		Number:     d.frames,
+		Seconds:    at.Round(time.Microsecond).Seconds(),
+		Direction:  direction.String(),
+		Reason:     why.String(),
+		BytesFrame: t.Padding + t.Framing + t.Control + t.Literals,
+		Groups:     make([]Group, len(d.received)),
 	}
 	if d.OpenPacket != 0 && slices.Contains(t.Numbers, d.OpenPacket) {
 		d.Open = f.Number

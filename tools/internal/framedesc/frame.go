@@ -88,7 +88,8 @@ type Message struct {
 	Topic     string  `json:"topic,omitempty"`
 	Continued bool    `json:"continued,omitempty"` // Continued is set for the later pieces of a message.
 	Bytes     int     `json:"bytes"`               // Bytes excludes the fields that differ between the packets.
-	// Body is empty if it is encrypted or hidden. With Describer.AllBytes, a type without a body has all its bytes here.
+	// Body is empty if it is encrypted or hidden. With Describer.AllBytes, a type without
+	// a body has all its bytes here.
 	Body    string `json:"body,omitempty"`
 	Coding  string `json:"coding"`            // Coding is one of the constants below.
 	Similar string `json:"similar,omitempty"` // Similar says how the encoder found an earlier message.

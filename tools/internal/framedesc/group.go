@@ -57,7 +57,9 @@ func (d *Describer) group(i int, costs *meter) Group {
 			continue
 		}
 		g.Differences = append(g.Differences, Difference{
-			Cost: costs.add(c.Cost), Field: cmp.Or(fieldNames[c.Name], c.Name), Predicted: c.Bits < 1 && c.Literals == 0,
+			Cost:      costs.add(c.Cost),
+			Field:     cmp.Or(fieldNames[c.Name], c.Name),
+			Predicted: c.Bits < 1 && c.Literals == 0,
 		})
 	}
 	g.Cost = round(costs.shown - before)

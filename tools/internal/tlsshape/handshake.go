@@ -4,17 +4,19 @@ package tlsshape
 const (
 	// overhead13 is what TLS 1.3 adds to a record's plaintext: the content type and the tag.
 	overhead13 = 1 + 16
-	// finished12 is the size of a Finished message in TLS 1.2, and maxFinished12 is its longest record, which has an IV,
-	// a block of padding and an HMAC-SHA384.
+	// finished12 is the size of a Finished message in TLS 1.2, and maxFinished12 is its longest record,
+	// which has an IV, a block of padding and an HMAC-SHA384.
 	finished12    = 4 + 12
 	maxFinished12 = 4 + 12 + 16 + 16 + 48
-	// minCertificate is smaller than any Certificate message, and larger than the other messages of a resumed handshake.
+	// minCertificate is smaller than any Certificate message, and larger than the other
+	// messages of a resumed handshake.
 	minCertificate = 200
 	// maxClientFlight counts Certificate, CertificateVerify and Finished.
 	maxClientFlight = 3
 )
 
-// isFinished13 reports whether a record has the length of a Finished message with SHA-256 or SHA-384 (RFC 8446 section 4.4.4).
+// isFinished13 reports whether a record has the length of a Finished message with SHA-256 or
+// SHA-384 (RFC 8446 section 4.4.4).
 func isFinished13(r record) bool {
 	size := r.length - overhead13
 	return size == 4+32 || size == 4+48
@@ -43,13 +45,15 @@ func (h *handshake) add(from End, r record) bool {
 		return false
 	case r.kind == typeChangeCipherSpec:
 		h.changedCipher[from] = true
-	case r.kind == typeHandshake && from == Client && h.changedCipher[Client] && r.length > finished12 && r.length <= maxFinished12:
+	case r.kind == typeHandshake && from == Client && h.changedCipher[Client] &&
+		r.length > finished12 && r.length <= maxFinished12:
 		// In TLS 1.2, the server finishes first only if it resumes a session (RFC 5246 section 7.3).
 		h.isFull = !h.changedCipher[Server]
 		h.overhead = r.length - finished12
 	case r.kind == typeData && from == Server:
 		h.addFromServer(r)
-	case r.kind == typeData && h.serverReplied: // The client has put its whole flight into one record, or has padded it.
+	case r.kind == typeData && h.serverReplied:
+		// The client has put its whole flight into one record, or has padded it.
 		h.overhead = overhead13
 		return false
 	case r.kind == typeData:

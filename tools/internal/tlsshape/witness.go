@@ -6,7 +6,8 @@ const (
 	// replyTime is how long a host may take to answer, and closeTime how long before a FIN its last records may be.
 	replyTime = 4 * time.Second
 	closeTime = time.Second
-	// maxHeartbeat is the size of AMQP's heartbeat, and of a PINGREQ in a WebSocket frame. Those of STOMP and NATS are shorter.
+	// maxHeartbeat is the size of AMQP's heartbeat, and of a PINGREQ in a WebSocket frame.
+	// Those of STOMP and NATS are shorter.
 	maxHeartbeat = 8
 	// maskSize is what a client's WebSocket frame has more than a server's (RFC 6455 section 5.2).
 	maskSize = 4
@@ -17,7 +18,8 @@ const (
 
 // Evidence counts the writes on the connections to one server.
 type Evidence struct {
-	// fits counts the answers that have the size of a PINGRESP, CONNACK or PUBACK. misfits counts the short writes that MQTT does not explain.
+	// fits counts the answers that have the size of a PINGRESP, CONNACK or PUBACK.
+	// misfits counts the short writes that MQTT does not explain.
 	writes, fits, misfits int
 	webSocketPings        int
 }
@@ -42,7 +44,8 @@ type Witness struct {
 	// Until answerBy, each end may still acknowledge a message, and until pongBy the server may answer a ping.
 	answerBy [2]time.Duration
 	pongBy   time.Duration
-	// closing is what the latest writes have added, as far as they may be a DISCONNECT or a close_notify. Those have a ping's size.
+	// closing is what the latest writes have added, as far as they may be a DISCONNECT or a close_notify.
+	// Those have a ping's size.
 	closing Evidence
 }
 

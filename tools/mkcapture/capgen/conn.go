@@ -149,7 +149,13 @@ func (c *conn) send(from *endpoint, flags uint16, payload []byte, queued time.Du
 	tsVal := from.tsOffset + from.host.clock(s.now)
 	options := c.options(from, flags, tsVal)
 	seg := segment{
-		ip:      ipHeader{src: from.host.addr, dst: to.host.addr, ttl: from.host.ttl, frag: dontFragment, label: from.label},
+		ip: ipHeader{
+			src:   from.host.addr,
+			dst:   to.host.addr,
+			ttl:   from.host.ttl,
+			frag:  dontFragment,
+			label: from.label,
+		},
 		srcPort: from.port, dstPort: to.port,
 		seq: from.next, ack: from.received, flags: flags, window: from.window,
 		options: options,

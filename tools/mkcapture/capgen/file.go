@@ -29,15 +29,40 @@ func Standard() []File {
 	return []File{
 		{Name: "fanout-100.pcap.gz", Workload: Fanout, Config: Config{Clients: 100, Messages: 15, Seed: 1}},
 		{Name: "fanout-20-qos1.pcap.gz", Workload: Fanout, Config: Config{Clients: 20, Messages: 40, QoS: 1, Seed: 2}},
-		{Name: "fanout-10-ipv6.pcap.gz", Workload: Fanout, Config: Config{Clients: 10, Messages: 40, IPv6: true, Seed: 3}},
-		{Name: "fanout-40-4hosts.pcap.gz", Workload: Fanout, Config: Config{Clients: 40, Hosts: 4, Messages: 15, Seed: 4}},
-		{Name: "fanout-20-qos1-rtt40.pcap.gz", Workload: Fanout, Config: Config{Clients: 20, Messages: 20, QoS: 1, RTT: 40 * time.Millisecond, Seed: 5}},
+		{
+			Name:     "fanout-10-ipv6.pcap.gz",
+			Workload: Fanout,
+			Config:   Config{Clients: 10, Messages: 40, IPv6: true, Seed: 3},
+		},
+		{
+			Name:     "fanout-40-4hosts.pcap.gz",
+			Workload: Fanout,
+			Config:   Config{Clients: 40, Hosts: 4, Messages: 15, Seed: 4},
+		},
+		{
+			Name:     "fanout-20-qos1-rtt40.pcap.gz",
+			Workload: Fanout,
+			Config:   Config{Clients: 20, Messages: 20, QoS: 1, RTT: 40 * time.Millisecond, Seed: 5},
+		},
 		{Name: "fanoutskew-20-qos1.pcap.gz", Workload: FanoutSkew, Config: Config{Clients: 20, Messages: 40, Seed: 6}},
 		{Name: "telemetry-40.pcap.gz", Workload: Telemetry, Config: Config{Clients: 40, Messages: 8, Seed: 7}},
-		{Name: "control-50.pcap.gz", Workload: Control, Config: Config{Clients: 50, Messages: 10, Seed: 8}, Nanos: true},
+		{
+			Name:     "control-50.pcap.gz",
+			Workload: Control,
+			Config:   Config{Clients: 50, Messages: 10, Seed: 8},
+			Nanos:    true,
+		},
 		{Name: "mixed-20.pcap.gz", Workload: Mixed, Config: Config{Clients: 20, Messages: 200, Seed: 9}},
-		{Name: "telemetry-40-ws.pcap.gz", Workload: Telemetry, Config: Config{Clients: 40, Messages: 8, Seed: 7, WebSocket: true}},
-		{Name: "fanout-20-qos1-ws.pcap.gz", Workload: Fanout, Config: Config{Clients: 20, Messages: 40, QoS: 1, Seed: 2, WebSocket: true}},
+		{
+			Name:     "telemetry-40-ws.pcap.gz",
+			Workload: Telemetry,
+			Config:   Config{Clients: 40, Messages: 8, Seed: 7, WebSocket: true},
+		},
+		{
+			Name:     "fanout-20-qos1-ws.pcap.gz",
+			Workload: Fanout,
+			Config:   Config{Clients: 20, Messages: 40, QoS: 1, Seed: 2, WebSocket: true},
+		},
 		{Name: "odd.pcap", Workload: Odd, Config: Config{Seed: 10}},
 	}
 }

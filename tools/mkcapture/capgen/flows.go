@@ -49,7 +49,14 @@ func (s *FlowStream) Next() (time.Duration, []byte) {
 	port := 1<<15 | uint16((mix(uint64(s.flow%flowHosts))+uint64(s.flow/flowHosts))&0x7fff)
 
 	seg := segment{
-		ip:      ipHeader{src: s.broker, dst: client, ttl: 64, id: uint16(key) + uint16(s.round), frag: dontFragment, label: uint32(key>>16) & 0xfffff},
+		ip: ipHeader{
+			src:   s.broker,
+			dst:   client,
+			ttl:   64,
+			id:    uint16(key) + uint16(s.round),
+			frag:  dontFragment,
+			label: uint32(key>>16) & 0xfffff,
+		},
 		srcPort: brokerPort, dstPort: port,
 		seq: uint32(down) + s.sent, ack: uint32(up), flags: flagPSH | flagACK, window: 64,
 	}

@@ -70,13 +70,19 @@ var ipOddities = []oddity{
 		o.put(t.fromBroker(alarm(2), ext(protoHopByHop, protoTCP, 0, 5, 2, 0, 0, 1, 0)))
 		o.put(t.fromClient(nil, ext(protoHopByHop, protoTCP, 0, 5, 2, 0, 0, 1, 0)))
 		o.put(t.fromBroker(alarm(3), ext(protoDestOpts, protoTCP, 0, 1, 4, 0, 0, 0, 0)))
-		o.put(t.fromBroker(alarm(4), ext(protoHopByHop, protoDestOpts, 0, 1, 4, 0, 0, 0, 0, protoTCP, 0, 1, 4, 0, 0, 0, 0)))
+		o.put(t.fromBroker(alarm(4),
+			ext(protoHopByHop, protoDestOpts, 0, 1, 4, 0, 0, 0, 0, protoTCP, 0, 1, 4, 0, 0, 0, 0)))
 		o.put(t.fromBroker(alarm(5), ext(protoRouting, protoTCP, 0, 4, 0, 0, 0, 0, 0)))
 		o.put(t.fromBroker(alarm(6), ext(protoFragment, protoTCP, 0, 0, 0, 1, 2, 3, 4))) // an atomic fragment
 		o.put(t.fromBroker(alarm(7), ext(protoFragment, protoTCP, 0, 0, 0x11, 1, 2, 3, 5)))
-		o.put(t.fromBroker(alarm(8), ext(protoHopByHop, protoTCP, 9, 5, 2, 0, 0, 1, 0))) // The header claims 80 bytes, but has 8.
+		// The header claims 80 bytes, but has 8.
+		o.put(t.fromBroker(alarm(8), ext(protoHopByHop, protoTCP, 9, 5, 2, 0, 0, 1, 0)))
 		for i := range 3 {
-			o.put(t.fromBroker(alarm(9+i), func(s *segment) { s.ip.label = uint32(i); s.ip.tos = byte(i); s.ip.ttl = byte(60 + i) }))
+			o.put(t.fromBroker(alarm(9+i), func(s *segment) {
+				s.ip.label = uint32(i)
+				s.ip.tos = byte(i)
+				s.ip.ttl = byte(60 + i)
+			}))
 		}
 		h := o.ip(true)
 		o.put(appendIP(nil, &h, protoNoNext, 0))
@@ -85,9 +91,12 @@ var ipOddities = []oddity{
 		t := o.talk(brokerPort, false)
 		alarm := o.alarms()
 		t.exchange(1, alarm)
-		o.put(t.fromBroker(alarm(1), func(s *segment) { s.ip.options = []byte{148, 4, 0, 0} }))                          // router alert
-		o.put(t.fromBroker(alarm(2), func(s *segment) { s.ip.options = []byte{7, 7, 4, 0, 0, 0, 0, 0} }))                // record route
-		o.put(t.fromBroker(alarm(3), func(s *segment) { s.ip.options = append([]byte{68, 40, 5, 0}, o.random(36)...) })) // timestamps
+		// router alert
+		o.put(t.fromBroker(alarm(1), func(s *segment) { s.ip.options = []byte{148, 4, 0, 0} }))
+		// record route
+		o.put(t.fromBroker(alarm(2), func(s *segment) { s.ip.options = []byte{7, 7, 4, 0, 0, 0, 0, 0} }))
+		// timestamps
+		o.put(t.fromBroker(alarm(3), func(s *segment) { s.ip.options = append([]byte{68, 40, 5, 0}, o.random(36)...) }))
 		o.put(t.fromClient(nil, func(s *segment) { s.ip.options = []byte{1, 1, 1, 0} }))
 	}},
 	{"payload of zero length, other protocols", func(o *oddWriter) {

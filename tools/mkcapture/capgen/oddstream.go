@@ -63,7 +63,8 @@ var streamOddities = []oddity{
 		t := o.talk(7007, false)
 		for i := range 12 {
 			o.put(t.fromClient(fmt.Appendf(nil, "GETVAL pump%d.speed;unit=rpm #%d\r\n", i%4, 1000+i)))
-			o.put(t.fromBroker(fmt.Appendf(nil, "OK #%d %d.%d rpm GOOD\r\n", 1000+i, 1480+o.rng.IntN(9), o.rng.IntN(10))))
+			o.put(t.fromBroker(fmt.Appendf(nil, "OK #%d %d.%d rpm GOOD\r\n",
+				1000+i, 1480+o.rng.IntN(9), o.rng.IntN(10))))
 			o.put(t.fromClient(nil))
 			o.wait(30 * time.Millisecond)
 		}

@@ -91,8 +91,10 @@ var tcpOddities = []oddity{
 		o.put(t.fromClient(nil, moreOptions(9, 40, 1, 1)))                              // a length past the end
 		o.put(t.fromBroker(alarm(4), onlyOptions(8, 10, 0, 0, 0, 9, 0, 0, 0, 8, 1, 1))) // NOPs at the end
 		o.put(t.fromBroker(alarm(5), onlyOptions()))
-		o.put(t.fromBroker(alarm(6), onlyOptions(append([]byte{19, 18}, append(o.random(16), 1, 1)...)...))) // MD5 signature
-		o.put(t.fromBroker(alarm(7), moreOptions(30, 20, 0x20, 1, 0, 0, 0, 1, 0, 0, 0, 2, 0, 8, 9, 9, 0, 0, 0, 0, 1, 1, 1, 1)))
+		// MD5 signature
+		o.put(t.fromBroker(alarm(6), onlyOptions(append([]byte{19, 18}, append(o.random(16), 1, 1)...)...)))
+		o.put(t.fromBroker(alarm(7),
+			moreOptions(30, 20, 0x20, 1, 0, 0, 0, 1, 0, 0, 0, 2, 0, 8, 9, 9, 0, 0, 0, 0, 1, 1, 1, 1)))
 	}},
 	{"reset", func(o *oddWriter) {
 		t := o.talk(brokerPort, false)
@@ -124,7 +126,8 @@ var tcpOddities = []oddity{
 			o.put(t.fromBroker(nil, flags(flagSYN|flagACK), syn, func(s *segment) { s.ip.id = 0 }))
 			o.put(t.fromClient(nil))
 			o.put(t.fromClient(appendConnect(nil, "odd", 60)), t.fromBroker(appendConnAck(nil)))
-			o.put(t.fromClient(nil, flags(flagFIN|flagACK)), t.fromBroker(nil, flags(flagFIN|flagACK)), t.fromClient(nil))
+			o.put(t.fromClient(nil, flags(flagFIN|flagACK)),
+				t.fromBroker(nil, flags(flagFIN|flagACK)), t.fromClient(nil))
 		}
 		o.put(t.fromClient(appendConnect(nil, "fast-open", 60), flags(flagSYN), // RFC 7413
 			onlyOptions(2, 4, 5, 0xb4, 34, 10, 1, 2, 3, 4, 5, 6, 7, 8, 1, 1)))

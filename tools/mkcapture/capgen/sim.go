@@ -118,11 +118,14 @@ func (s *sim) buffer() []byte {
 type eventQueue []event
 
 func (q eventQueue) Len() int { return len(q) }
+
 func (q eventQueue) Less(i, j int) bool {
 	return q[i].at < q[j].at || (q[i].at == q[j].at && q[i].order < q[j].order)
 }
+
 func (q eventQueue) Swap(i, j int) { q[i], q[j] = q[j], q[i] }
 func (q *eventQueue) Push(x any)   { *q = append(*q, x.(event)) }
+
 func (q *eventQueue) Pop() any {
 	old := *q
 	e := old[len(old)-1]

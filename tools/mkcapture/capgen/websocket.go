@@ -63,9 +63,11 @@ func (c *conn) upgrade(upgraded func()) {
 	key := base64.StdEncoding.EncodeToString(nonce)
 	accept := sha1.Sum([]byte(key + "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"))
 	request := fmt.Sprintf("GET /mqtt HTTP/1.1\r\nHost: broker.example:%d\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"+
-		"Sec-WebSocket-Key: %s\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Protocol: mqtt\r\n\r\n", webSocketPort, key)
+		"Sec-WebSocket-Key: %s\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Protocol: mqtt\r\n\r\n",
+		webSocketPort, key)
 	answer := fmt.Sprintf("HTTP/1.1 101 Switching Protocols\r\nUpgrade: WebSocket\r\nConnection: Upgrade\r\n"+
-		"Sec-WebSocket-Accept: %s\r\nSec-WebSocket-Protocol: mqtt\r\n\r\n", base64.StdEncoding.EncodeToString(accept[:]))
+		"Sec-WebSocket-Accept: %s\r\nSec-WebSocket-Protocol: mqtt\r\n\r\n",
+		base64.StdEncoding.EncodeToString(accept[:]))
 	c.transmit(&c.client, []byte(request), ackNow, func() {
 		s.onBroker(80*time.Microsecond, 160*time.Microsecond, func() {
 			c.transmit(&c.broker, []byte(answer), ackNow, func() {

@@ -69,13 +69,37 @@ type spec struct {
 type emitFunc func(t time.Duration, packet []byte) error
 
 var specs = map[Workload]spec{
-	Fanout:     {"one topic to every client, 20 messages a second", Config{Clients: 100, Messages: 15, Rate: 20, QoS: -1}, simulated(fanout)},
-	FanoutSkew: {"the same in mid-life, packet identifiers differ per client", Config{Clients: 20, Messages: 40, Rate: 20, QoS: 1}, simulated(fanoutSkew)},
-	Telemetry:  {"every client publishes a reading every 2 seconds", Config{Clients: 40, Messages: 10, Rate: 0.5, QoS: 1}, simulated(telemetry)},
-	Control:    {"a status from and a command to every client each second", Config{Clients: 50, Messages: 10, Rate: 1, QoS: -1}, simulated(control)},
-	Mixed:      {"topics of many rates and sizes, several subscribers each", Config{Clients: 20, Messages: 200, Rate: 5, QoS: -1}, simulated(mixed)},
-	Odd:        {"what is rare, broken or not pub-sub", Config{Clients: 1, Messages: 1, Rate: 1, QoS: -1}, odd},
-	Flows:      {"round robin over very many flows from the middle of their life", Config{Clients: 1000, Messages: 10, Rate: 1, QoS: -1}, runFlows},
+	Fanout: {
+		"one topic to every client, 20 messages a second",
+		Config{Clients: 100, Messages: 15, Rate: 20, QoS: -1},
+		simulated(fanout),
+	},
+	FanoutSkew: {
+		"the same in mid-life, packet identifiers differ per client",
+		Config{Clients: 20, Messages: 40, Rate: 20, QoS: 1},
+		simulated(fanoutSkew),
+	},
+	Telemetry: {
+		"every client publishes a reading every 2 seconds",
+		Config{Clients: 40, Messages: 10, Rate: 0.5, QoS: 1},
+		simulated(telemetry),
+	},
+	Control: {
+		"a status from and a command to every client each second",
+		Config{Clients: 50, Messages: 10, Rate: 1, QoS: -1},
+		simulated(control),
+	},
+	Mixed: {
+		"topics of many rates and sizes, several subscribers each",
+		Config{Clients: 20, Messages: 200, Rate: 5, QoS: -1},
+		simulated(mixed),
+	},
+	Odd: {"what is rare, broken or not pub-sub", Config{Clients: 1, Messages: 1, Rate: 1, QoS: -1}, odd},
+	Flows: {
+		"round robin over very many flows from the middle of their life",
+		Config{Clients: 1000, Messages: 10, Rate: 1, QoS: -1},
+		runFlows,
+	},
 }
 
 // Workloads returns the names of all workloads in alphabetical order.
@@ -130,9 +154,11 @@ func prepare(w Workload, cfg Config) (spec, Config, error) {
 	case cfg.Clients < 1 || cfg.Clients > maxClients:
 		return sp, cfg, fmt.Errorf("capgen: %s: %d clients: want 1 to %d", w, cfg.Clients, maxClients)
 	case cfg.Hosts < 1 || cfg.Hosts > cfg.Clients:
-		return sp, cfg, fmt.Errorf("capgen: %s: %d client hosts: want 1 to the number of clients, %d", w, cfg.Hosts, cfg.Clients)
+		return sp, cfg, fmt.Errorf("capgen: %s: %d client hosts: want 1 to the number of clients, %d",
+			w, cfg.Hosts, cfg.Clients)
 	case w != Flows && cfg.Clients > maxPerHost*cfg.Hosts:
-		return sp, cfg, fmt.Errorf("capgen: %s: %d clients on %d hosts: want at most %d on each", w, cfg.Clients, cfg.Hosts, maxPerHost)
+		return sp, cfg, fmt.Errorf("capgen: %s: %d clients on %d hosts: want at most %d on each",
+			w, cfg.Clients, cfg.Hosts, maxPerHost)
 	case cfg.Messages < 1 || cfg.Messages > MaxMessages:
 		return sp, cfg, fmt.Errorf("capgen: %s: %d messages: want 1 to %d", w, cfg.Messages, MaxMessages)
 	case !(cfg.Rate >= 0.001 && cfg.Rate <= 1000):

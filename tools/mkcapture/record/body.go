@@ -23,7 +23,8 @@ func (a *alarm) next(now time.Time) []byte {
 	for i := range a.values {
 		a.values[i] *= 1 + (rand.Float64()-0.5)/500
 	}
-	return fmt.Appendf(nil, `{"seq":%d,"ts":%d,"temperature":%.2f,"pressure":%.3f,"speed":%.0f,"load":%.3f,"state":"RUN"}`,
+	return fmt.Appendf(nil,
+		`{"seq":%d,"ts":%d,"temperature":%.2f,"pressure":%.3f,"speed":%.0f,"load":%.3f,"state":"RUN"}`,
 		a.seq, now.UnixMilli(), a.values[0], a.values[1], a.values[2], a.values[3])
 }
 

@@ -15,7 +15,8 @@ import (
 func keyUpdates(name string, n, after int, length time.Duration) Workload {
 	return Workload{
 		Name: name, Protocol: "mqtt", Clients: n, Length: length,
-		About: fmt.Sprintf("mqtt over TLS 1.3: %d subscribers of OpenSSL's, QoS 1, %d messages/s, new keys both ways every %d messages", n, rate, after),
+		About: fmt.Sprintf("mqtt over TLS 1.3: %d subscribers of OpenSSL's, QoS 1, %d messages/s, new keys both ways every %d messages",
+			n, rate, after),
 		run: func(s *stage) error {
 			at, err := s.forward(mqttPort)
 			if err != nil {
@@ -66,7 +67,11 @@ func (s *stage) playUpdates(clients []*opensslConn, after int) error {
 	var all []event
 	for i := range int(s.Length * rate / time.Second) {
 		at := time.Duration(i) * time.Second / rate
-		all = append(all, event{at, len(clients), func() error { return await(publisher.Publish(alarms, 1, false, next(s.clock.Now()))) }})
+		all = append(all, event{
+			at,
+			len(clients),
+			func() error { return await(publisher.Publish(alarms, 1, false, next(s.clock.Now()))) },
+		})
 		for j, c := range clients {
 			if (i+j)%after == after-1 {
 				all = append(all, event{at + time.Second/rate/2, 0, c.updateKeys})

@@ -13,7 +13,9 @@ func large(name string, n int, sizes []int) Workload {
 	const interval = time.Second
 	return Workload{
 		Name: name, Protocol: "mqtt", Clients: n, Length: time.Duration(len(sizes)) * interval,
-		About: fmt.Sprintf("mqtt over TLS 1.3: %d subscribers, QoS 1, messages of about %d bytes, over a link that loses packets", n, sizes),
+		About: fmt.Sprintf(
+			"mqtt over TLS 1.3: %d subscribers, QoS 1, messages of about %d bytes, over a link that loses packets",
+			n, sizes),
 		run: func(s *stage) error {
 			at, err := s.forward(mqttPort)
 			if err != nil {
@@ -33,7 +35,11 @@ func large(name string, n int, sizes []int) Workload {
 			var all []event
 			for i, size := range sizes {
 				next := newState(size).next
-				all = append(all, event{time.Duration(i) * interval, n, func() error { return await(publisher.Publish(alarms, 1, false, next(s.clock.Now()))) }})
+				all = append(all, event{
+					time.Duration(i) * interval,
+					n,
+					func() error { return await(publisher.Publish(alarms, 1, false, next(s.clock.Now()))) },
+				})
 			}
 			return s.play(all)
 		},

@@ -115,13 +115,15 @@ func control(name string, n int, length time.Duration) Workload {
 			defer controller.Disconnect(0)
 			all := s.every(time.Second, n, func() (err error) {
 				for i := range n {
-					err = errors.Join(err, await(controller.Publish(fmt.Sprintf("site/1/unit/%04d/command", i), 0, false, `{"command":"hold","until":"next"}`)))
+					err = errors.Join(err, await(controller.Publish(fmt.Sprintf("site/1/unit/%04d/command", i),
+						0, false, `{"command":"hold","until":"next"}`)))
 				}
 				return err
 			})
 			for i, c := range units {
 				all = append(all, s.every(time.Second, 1, func() error {
-					return await(c.Publish(fmt.Sprintf("site/1/unit/%04d/status", i), 0, false, `{"state":"running","load":0.75}`))
+					return await(c.Publish(fmt.Sprintf("site/1/unit/%04d/status", i),
+						0, false, `{"state":"running","load":0.75}`))
 				})...)
 			}
 			return s.play(all)
@@ -140,7 +142,9 @@ func mixed(name string, length time.Duration) Workload {
 	topic := func(i int) string { return fmt.Sprintf("plant/%d/line/%d/state", i/10, i%10) }
 	return Workload{
 		Name: name, Protocol: "mqtt", Clients: clients, Length: length,
-		About: fmt.Sprintf("mqtt: %d topics, 0.2 to 5 messages/s of 50 to 2000 bytes, %d subscribers each, over %d connections, QoS 0", topics, each, clients),
+		About: fmt.Sprintf(
+			"mqtt: %d topics, 0.2 to 5 messages/s of 50 to 2000 bytes, %d subscribers each, over %d connections, QoS 0",
+			topics, each, clients),
 		run: func(s *stage) error {
 			at, err := s.forward(mqttPort)
 			if err != nil {
@@ -169,7 +173,9 @@ func mixed(name string, length time.Duration) Workload {
 				share := float64(i) / (topics - 1)
 				interval := time.Duration(float64(time.Second) / (0.2 * math.Pow(25, share)))
 				next := newState(int(50 * math.Pow(40, float64(i*7%topics)/(topics-1)))).next
-				all = append(all, s.every(interval, each, func() error { return await(publisher.Publish(topic(i), 0, false, next(s.clock.Now()))) })...)
+				all = append(all, s.every(interval, each, func() error {
+					return await(publisher.Publish(topic(i), 0, false, next(s.clock.Now())))
+				})...)
 			}
 			return s.play(all)
 		},
@@ -181,7 +187,9 @@ func mixed(name string, length time.Duration) Workload {
 func skewed(name string, n int, length time.Duration) Workload {
 	return Workload{
 		Name: name, Protocol: "mqtt", Clients: n, Length: length,
-		About: fmt.Sprintf("mqtt: %d subscribers, QoS 1, %d messages/s, every packet identifier another; recorded midstream", n, rate),
+		About: fmt.Sprintf(
+			"mqtt: %d subscribers, QoS 1, %d messages/s, every packet identifier another; recorded midstream",
+			n, rate),
 		run: func(s *stage) error {
 			at, err := s.forward(mqttPort)
 			if err != nil {

@@ -97,7 +97,10 @@ func newHost(link stack.LinkEndpoint, own []netip.Addr, c tcpip.Clock) (*stack.S
 		return nil, errors.New(err.String())
 	}
 	for _, a := range own {
-		address := tcpip.ProtocolAddress{Protocol: ipv4.ProtocolNumber, AddressWithPrefix: tcpip.AddrFromSlice(a.AsSlice()).WithPrefix()}
+		address := tcpip.ProtocolAddress{
+			Protocol:          ipv4.ProtocolNumber,
+			AddressWithPrefix: tcpip.AddrFromSlice(a.AsSlice()).WithPrefix(),
+		}
 		if err := s.AddProtocolAddress(nic, address, stack.AddressProperties{}); err != nil {
 			return nil, fmt.Errorf("%s: %s", a, err)
 		}
@@ -117,7 +120,8 @@ func (n *network) dialer(i int) pubsub.DialFunc {
 		if err != nil {
 			return nil, err
 		}
-		c, err := gonet.DialTCPWithBind(ctx, n.clients, fullAddress(netip.AddrPortFrom(client(i), 0)), fullAddress(to), ipv4.ProtocolNumber)
+		c, err := gonet.DialTCPWithBind(ctx, n.clients,
+			fullAddress(netip.AddrPortFrom(client(i), 0)), fullAddress(to), ipv4.ProtocolNumber)
 		if err != nil {
 			return nil, err
 		}

@@ -21,7 +21,8 @@ func resuming(c *tls.Config) {
 func reconnects(name string, n, times int, interval time.Duration) Workload {
 	return Workload{
 		Name: name, Protocol: "mqtt", Clients: n, Length: time.Duration(times) * interval,
-		About: fmt.Sprintf("mqtt over TLS 1.3: %d devices connect every %v, resuming a session, publish about 137 bytes, QoS 1, and leave", n, interval),
+		About: fmt.Sprintf("mqtt over TLS 1.3: %d devices connect every %v, resuming a session, publish about 137 bytes, QoS 1, and leave",
+			n, interval),
 		run: func(s *stage) error {
 			at, err := s.forward(mqttPort)
 			if err != nil {

@@ -67,7 +67,11 @@ func startSecureNATS(a *authority) (*broker, error) {
 	if err != nil {
 		return nil, err
 	}
-	b, err := startNATSWith(&nats.Options{TLS: true, TLSTimeout: timeout.Seconds(), TLSConfig: &tls.Config{Certificates: []tls.Certificate{cert}}})
+	b, err := startNATSWith(&nats.Options{
+		TLS:        true,
+		TLSTimeout: timeout.Seconds(),
+		TLSConfig:  &tls.Config{Certificates: []tls.Certificate{cert}},
+	})
 	if err != nil {
 		return nil, err
 	}

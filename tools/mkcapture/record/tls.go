@@ -90,8 +90,13 @@ func (a *authority) save(dir string) error {
 	for _, f := range []struct {
 		name, kind string
 		der        []byte
-	}{{"ca.pem", "CERTIFICATE", a.cert.Raw}, {"broker.pem", "CERTIFICATE", cert.Certificate[0]}, {"broker.key", "PRIVATE KEY", key}} {
-		if err := os.WriteFile(filepath.Join(dir, f.name), pem.EncodeToMemory(&pem.Block{Type: f.kind, Bytes: f.der}), 0o600); err != nil {
+	}{
+		{"ca.pem", "CERTIFICATE", a.cert.Raw},
+		{"broker.pem", "CERTIFICATE", cert.Certificate[0]},
+		{"broker.key", "PRIVATE KEY", key},
+	} {
+		if err := os.WriteFile(filepath.Join(dir, f.name),
+			pem.EncodeToMemory(&pem.Block{Type: f.kind, Bytes: f.der}), 0o600); err != nil {
 			return err
 		}
 	}

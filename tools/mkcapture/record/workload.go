@@ -52,17 +52,25 @@ func Workloads() []Workload {
 		noise("mqtt-noise-50-qos1", 50, 20*time.Second),
 		overTLS("mqtt-tls-fanout-100", 100, time.Second),
 		bulk("bulk", 300_000),
-		fanout("mqtt-tls13-fanout-20", "mqtt", 20, 0, 900*time.Millisecond).over(security{about: "over TLS 1.3 of OpenSSL's, AES-256-GCM"}),
+		fanout("mqtt-tls13-fanout-20", "mqtt", 20, 0, 900*time.Millisecond).over(security{
+			about: "over TLS 1.3 of OpenSSL's, AES-256-GCM",
+		}),
 		fanout("mqtt-tls12-fanout-20-qos1", "mqtt", 20, 1, time.Second).over(security{
 			about:     "over TLS 1.2, AES-128-GCM",
 			configure: tls12,
 		}),
 		telemetry("mqtt-mtls13-telemetry-20-qos1", 20, 2*time.Second, 12*time.Second).over(security{
-			about:        "over TLS 1.3, ChaCha20-Poly1305, with certificates",
-			lines:        []string{"require_certificate true", "use_identity_as_username true", "ciphers_tls1.3 TLS_CHACHA20_POLY1305_SHA256"},
+			about: "over TLS 1.3, ChaCha20-Poly1305, with certificates",
+			lines: []string{
+				"require_certificate true",
+				"use_identity_as_username true",
+				"ciphers_tls1.3 TLS_CHACHA20_POLY1305_SHA256",
+			},
 			certificates: true,
 		}),
-		fanout("nats-tls13-fanout-20", "nats", 20, 0, 600*time.Millisecond).over(security{about: "over TLS 1.3 of Go's behind INFO, AES-128-GCM"}),
+		fanout("nats-tls13-fanout-20", "nats", 20, 0, 600*time.Millisecond).over(security{
+			about: "over TLS 1.3 of Go's behind INFO, AES-128-GCM",
+		}),
 		reconnects("mqtt-tls13-reconnect-5", 5, 10, 2*time.Second).over(security{configure: resuming}),
 		keyUpdates("mqtt-tls13-keyupdate-6-qos1", 6, 4, 2*time.Second).over(security{}),
 		large("mqtt-tls13-large-3-lossy", 3, []int{2000, 5000, 9000, 17500}).over(security{loses: 11}),
@@ -132,7 +140,9 @@ func fanout(name, protocol string, n int, qos byte, length time.Duration) Worklo
 			}
 			s.rec.start()
 			topic := topicOf(protocol)
-			if err := s.each(func(i int) error { return p.Subscribe(s.caller(i, qos, at), topic, s.deliver) }); err != nil {
+			if err := s.each(func(i int) error {
+				return p.Subscribe(s.caller(i, qos, at), topic, s.deliver)
+			}); err != nil {
 				return err
 			}
 			return s.fanOut(p, topic, qos)

@@ -55,7 +55,8 @@ func (e *endpoint) segment(now time.Time, flags header.TCPFlags, payload []byte)
 	})
 	ip.SetChecksum(^ip.CalculateChecksum())
 	tcp.Encode(&fields)
-	tcp.SetChecksum(^checksum.Checksum(tcp, header.PseudoHeaderChecksum(header.TCPProtocolNumber, e.addr, e.peer.addr, uint16(len(tcp)))))
+	tcp.SetChecksum(^checksum.Checksum(tcp,
+		header.PseudoHeaderChecksum(header.TCPProtocolNumber, e.addr, e.peer.addr, uint16(len(tcp)))))
 
 	if e.peer.unacked == 0 { // RFC 7323 section 4.3
 		e.peer.tsRecent = tsVal

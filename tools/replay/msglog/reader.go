@@ -52,7 +52,12 @@ type Reader struct {
 // NewReader returns a Reader of UTF-8 or UTF-16 text. A positive rate, in messages per second,
 // replaces the log's times and keeps its order. A log without times requires it.
 func NewReader(r io.Reader, rate float64) *Reader {
-	reader := &Reader{decoder: logformat.NewDecoder(r, !(rate > 0)), rate: rate, memory: sortMemory, clients: make(map[string]bool)}
+	reader := &Reader{
+		decoder: logformat.NewDecoder(r, !(rate > 0)),
+		rate:    rate,
+		memory:  sortMemory,
+		clients: make(map[string]bool),
+	}
 	if rate > 0 {
 		reader.memory = 1
 	}
@@ -152,7 +157,8 @@ func (r *Reader) fill() {
 		case len(rec.Topic) > maxTopic:
 			r.err = fmt.Errorf("line %d: the topic has %d bytes; the limit is %d", rec.Line, len(rec.Topic), maxTopic)
 		case len(rec.Client) > maxClientName:
-			r.err = fmt.Errorf("line %d: the client name has %d bytes; the limit is %d", rec.Line, len(rec.Client), maxClientName)
+			r.err = fmt.Errorf("line %d: the client name has %d bytes; the limit is %d",
+				rec.Line, len(rec.Client), maxClientName)
 		case rec.Retained:
 			r.retained++
 		default:
@@ -166,8 +172,11 @@ func (r *Reader) fill() {
 	if r.messages == 0 {
 		r.times.chooseReading(r.window)
 	}
-	if i := slices.IndexFunc(r.window, func(rec logformat.Record) bool { return r.times.of(rec) == logformat.NoReading }); i >= 0 {
-		r.err = fmt.Errorf("line %d: the time has another form than the earlier ones; write dates as 2026-01-31", r.window[i].Line)
+	if i := slices.IndexFunc(r.window, func(rec logformat.Record) bool {
+		return r.times.of(rec) == logformat.NoReading
+	}); i >= 0 {
+		r.err = fmt.Errorf("line %d: the time has another form than the earlier ones; write dates as 2026-01-31",
+			r.window[i].Line)
 		r.window = r.window[:i]
 	}
 	order := func(a, b logformat.Record) int { return cmp.Compare(r.times.of(a), r.times.of(b)) }

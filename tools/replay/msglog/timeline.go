@@ -64,7 +64,8 @@ func (t *timeline) chooseReading(records []logformat.Record) {
 	}
 	switch {
 	case ambiguity == logformat.DayOrMonthFirst && valid[0] == valid[1]:
-		t.assumption = fmt.Sprintf("dates such as 01/02/2026 were read with the %s first; 2026-01-31 is unambiguous", [...]string{"day", "month"}[t.reading])
+		t.assumption = fmt.Sprintf("dates such as 01/02/2026 were read with the %s first; 2026-01-31 is unambiguous",
+			[...]string{"day", "month"}[t.reading])
 	case ambiguity == logformat.DaysOrSeconds && t.reading == 0:
 		t.assumption = `the times were read as a spreadsheet's days; if they are seconds, name the column "time_s"`
 	}
@@ -86,13 +87,15 @@ func (t *timeline) advance(rec logformat.Record) (time.Time, error) {
 	}
 	switch step := time.Duration(at-t.latest) * time.Microsecond; {
 	case step < -maxStepBack:
-		return time.Time{}, fmt.Errorf("the time goes back by %v, and the log is too long to sort in memory; sort it by time", -step)
+		return time.Time{},
+			fmt.Errorf("the time goes back by %v, and the log is too long to sort in memory; sort it by time", -step)
 	case step > longGap && t.gapLine == 0:
 		t.gapLine = rec.Line
 	}
 	t.latest = max(t.latest, at)
 	t.fractions = t.fractions || at%1e6 != 0
-	t.burstOver = t.burstOver || rec.Marked || at-t.first > burstTime.Microseconds() || t.burst[rec.Topic] || len(t.burst) == mostBurst
+	t.burstOver = t.burstOver || rec.Marked || at-t.first > burstTime.Microseconds() ||
+		t.burst[rec.Topic] || len(t.burst) == mostBurst
 	if !t.burstOver {
 		t.burst[rec.Topic] = true
 	}
@@ -107,9 +110,13 @@ func (t *timeline) notes() (all []string) {
 	}
 	add(t.assumption != "", "%s", t.assumption)
 	add(t.sorted, "the messages were sorted by time")
-	add(t.ties > 0 && !t.fractions, "the times are whole seconds or coarser, so messages replay in bursts, which overstates the savings; --rate spreads them")
+	add(t.ties > 0 && !t.fractions,
+		"the times are whole seconds or coarser, so messages replay in bursts, which overstates the savings; --rate spreads them")
 	add(t.gapLine > 0, "more than a day passes before the message in line %d; check its time", t.gapLine)
-	add(len(t.burst) >= leastBurst, "the log starts with a burst on %d topics; if those are retained messages, they overstate the savings; record with mosquitto_sub -R", len(t.burst))
+	add(len(t.burst) >= leastBurst,
+		"the log starts with a burst on %d topics; "+
+			"if those are retained messages, they overstate the savings; record with mosquitto_sub -R",
+		len(t.burst))
 	add(t.unmarked, "the log does not mark retained messages, which overstate the savings unless mosquitto_sub had -R")
 	return all
 }

@@ -142,7 +142,8 @@ func (b *Book) Run(ctx context.Context, configured func(peer string) bool) {
 		last = ctx.Err() != nil
 		err := b.save(configured)
 		if err != nil && !failing {
-			b.log.Warn("cannot write the state file; peer addresses will not survive a restart", "path", b.path, "err", err)
+			b.log.Warn("cannot write the state file; peer addresses will not survive a restart",
+				"path", b.path, "err", err)
 		}
 		failing = err != nil
 	}

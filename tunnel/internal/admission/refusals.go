@@ -47,6 +47,7 @@ type UnknownKey identity.Fingerprint
 func (k UnknownKey) Error() string {
 	return fmt.Sprintf("%v: fingerprint %v", identity.ErrUnknownPeer, identity.Fingerprint(k))
 }
+
 func (UnknownKey) Unwrap() error { return identity.ErrUnknownPeer }
 
 // LastUnknown returns the last connection that was refused for its key, or zero.

@@ -175,7 +175,8 @@ func (t *Table) Timeout(e *Entry) time.Duration {
 func (t *Table) Enter(e *Entry) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if all, sameSource := t.competitors(e); len(all) >= overcommit*t.slots(e) || len(sameSource) >= sourceOvercommit*t.share(e) {
+	if all, sameSource := t.competitors(e); len(all) >= overcommit*t.slots(e) ||
+		len(sameSource) >= sourceOvercommit*t.share(e) {
 		t.stats.Busy++
 		return ErrBusy
 	}

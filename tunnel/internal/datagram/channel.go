@@ -115,7 +115,8 @@ func (c *Channel) Seal(g Datagram) (packet []byte, err error) {
 		s = &c.sealingRepeats
 	}
 	if g.Number <= s.last || g.Flags > first.flagMask || len(g.Payload) > MaxPayload {
-		return nil, fmt.Errorf("%w: number %d after %d, flags %#x, %d bytes", ErrInvalid, g.Number, s.last, g.Flags, len(g.Payload))
+		return nil, fmt.Errorf("%w: number %d after %d, flags %#x, %d bytes",
+			ErrInvalid, g.Number, s.last, g.Flags, len(g.Payload))
 	}
 	s.last = g.Number
 	header := append(c.packet[:0], first.prefix|g.Flags, byte(g.Number))

@@ -61,7 +61,8 @@ func ParseFingerprint(s string) (Fingerprint, error) {
 		}
 		v := strings.IndexRune(alphabet, r)
 		if v < 0 {
-			return Fingerprint{}, fmt.Errorf("%w: %q at position %d is not used in fingerprints", ErrFingerprint, r, i+1)
+			return Fingerprint{}, fmt.Errorf("%w: %q at position %d is not used in fingerprints",
+				ErrFingerprint, r, i+1)
 		}
 		chars++
 		if chars > textChars {
@@ -75,12 +76,15 @@ func ParseFingerprint(s string) (Fingerprint, error) {
 		}
 	}
 	if chars != textChars {
-		return Fingerprint{}, fmt.Errorf("%w: it has %d characters without the dashes, not %d", ErrFingerprint, chars, textChars)
+		return Fingerprint{}, fmt.Errorf("%w: it has %d characters without the dashes, not %d",
+			ErrFingerprint, chars, textChars)
 	}
 	f := Fingerprint(b[:32])
 	sum := crc24(f[:])
 	if !bytes.Equal(b[32:], []byte{byte(sum >> 16), byte(sum >> 8), byte(sum)}) {
-		return Fingerprint{}, fmt.Errorf("%w: a character is wrong or two are swapped; compare it with what the peer's keygen printed", ErrFingerprint)
+		return Fingerprint{}, fmt.Errorf(
+			"%w: a character is wrong or two are swapped; compare it with what the peer's keygen printed",
+			ErrFingerprint)
 	}
 	return f, nil
 }

@@ -49,7 +49,11 @@ func New(k Key) (*Identity, error) {
 	if err != nil {
 		return nil, fmt.Errorf("tunnel: certificate: %w", err)
 	}
-	id := &Identity{Key: k, Fingerprint: k.Fingerprint(), certificate: tls.Certificate{Certificate: [][]byte{der}, PrivateKey: k.private}}
+	id := &Identity{
+		Key:         k,
+		Fingerprint: k.Fingerprint(),
+		certificate: tls.Certificate{Certificate: [][]byte{der}, PrivateKey: k.private},
+	}
 	for _, key := range k.previous {
 		previous, err := New(key)
 		if err != nil {

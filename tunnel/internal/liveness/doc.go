@@ -51,9 +51,9 @@
 //	  after a failed handshake  doubles from 10 s               1 day    1 day
 //	  handshake without a probe doubles from 1 h                1 day    1 day
 //
-// While no traffic waits, pings and probes are spaced by a quarter of the outage, up to the longest
-// keepalive interval. A listener's pauses double up to an hour. Handshakes without a probe become six
-// times rarer, and so do the sweeps of a metered link. Traffic waits for 15 minutes after a host has sent it or an outage has interrupted it.
+// While no traffic waits, pings and probes are spaced by a quarter of the outage, up to the longest keepalive interval.
+// A listener's pauses double up to an hour. Handshakes without a probe become six times rarer, and so do the sweeps
+// of a metered link. Traffic waits for 15 minutes after a host has sent it or an outage has interrupted it.
 //
 // Host traffic brings the next probe forward, and a new route or source address causes one at once.
 // A refused initiator sends key queries over UDP, which the listener answers once it lists the key.

@@ -44,7 +44,12 @@ type natKeepalive struct {
 // not be safe.
 func (k *natKeepalive) restart() {
 	*k.interval = min(*k.interval, k.cfg.KeepAlive)
-	*k = natKeepalive{stepContext: k.stepContext, interval: k.interval, warmAt: k.now.Add(warmUp + k.timeout()), divisor: 1}
+	*k = natKeepalive{
+		stepContext: k.stepContext,
+		interval:    k.interval,
+		warmAt:      k.now.Add(warmUp + k.timeout()),
+		divisor:     1,
+	}
 }
 
 // step sends keepalives. At the longest interval it asks for a ping instead.

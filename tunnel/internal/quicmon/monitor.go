@@ -180,7 +180,8 @@ func (m *Monitor) Ping() (possible bool) {
 func (m *Monitor) Release() {
 	m.mu.Lock()
 	now := time.Now()
-	due := m.gate.suspended && m.blocked() && now.Sub(m.released) > time.Duration(m.releases)*m.estimator.Path().Timeout()
+	due := m.gate.suspended && m.blocked() &&
+		now.Sub(m.released) > time.Duration(m.releases)*m.estimator.Path().Timeout()
 	if due {
 		m.released = now
 		m.gate.passNext = true
@@ -253,7 +254,11 @@ func (m *Monitor) sent(now time.Time, e *qlog.PacketSent) Events {
 	if slices.ContainsFunc(e.Frames, isFrame[qlog.DatagramFrame]) {
 		m.pingQueued = false
 	}
-	p := congestion.Packet{Space: spaceOf(e.Header), Number: int64(e.Header.PacketNumber), Size: e.Raw.Length + m.headers}
+	p := congestion.Packet{
+		Space:  spaceOf(e.Header),
+		Number: int64(e.Header.PacketNumber),
+		Size:   e.Raw.Length + m.headers,
+	}
 	needed := e.DatagramPayloadChecksum == 0 || slices.ContainsFunc(e.Frames, isFrame[qlog.AckFrame])
 	p.Withheld = m.gate.withholds(now, m.estimator.Path(), p.Size, needed)
 	if p.Withheld {
@@ -285,7 +290,12 @@ func (m *Monitor) received(now time.Time, e *qlog.PacketReceived) Events {
 	for _, f := range e.Frames {
 		if ack, ok := f.Frame.(*qlog.AckFrame); ok {
 			covers := func(n int64) bool { return ack.AcksPacket(qlog.PacketNumber(n)) }
-			if m.estimator.Acked(now, congestion.Ack{Space: spaceOf(e.Header), Largest: int64(ack.LargestAcked()), Delay: ack.DelayTime, Covers: covers}) {
+			if m.estimator.Acked(now, congestion.Ack{
+				Space:   spaceOf(e.Header),
+				Largest: int64(ack.LargestAcked()),
+				Delay:   ack.DelayTime,
+				Covers:  covers,
+			}) {
 				events = events | Acked
 				m.releases = 0
 				m.gate.acked(m.estimator.Awaiting().IsZero())

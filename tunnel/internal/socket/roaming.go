@@ -210,7 +210,8 @@ func (r *Roamer) received(e *qlog.PacketReceived) (moved bool) {
 	r.newest = max(r.newest, e.Header.PacketNumber)
 	r.dequeue(e.DatagramPayloadChecksum)
 	// A packet with an unknown ID, or behind a long header, has passed the table unseen.
-	isCandidates := r.candidate != nil && e.DatagramPayloadChecksum == 0 && string(e.Header.DestConnectionID.Bytes()) == string(r.candidateID[:])
+	isCandidates := r.candidate != nil && e.DatagramPayloadChecksum == 0 &&
+		string(e.Header.DestConnectionID.Bytes()) == string(r.candidateID[:])
 	if !isNewest || !isCandidates {
 		return false
 	}

@@ -32,5 +32,7 @@ func withoutTrafficClass(oob []byte) []byte { return oob }
 
 // isRouteError reports whether a write failed because the host has no route at present.
 func isRouteError(err error) bool {
-	return errors.Is(err, system.ENETUNREACH) || errors.Is(err, system.EHOSTUNREACH) || errors.Is(err, system.EADDRNOTAVAIL)
+	return errors.Is(err, system.ENETUNREACH) ||
+		errors.Is(err, system.EHOSTUNREACH) ||
+		errors.Is(err, system.EADDRNOTAVAIL)
 }

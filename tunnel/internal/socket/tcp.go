@@ -44,7 +44,13 @@ type TCP struct {
 
 // AcceptedTCP starts counting a connection from a listener.
 func (m *Meter) AcceptedTCP(conn TCPConn) *TCP {
-	c := &TCP{TCPConn: conn, meter: m, opened: time.Now(), account: new(Account), ip: uint64(ipHeader(IP(conn.RemoteAddr())))}
+	c := &TCP{
+		TCPConn: conn,
+		meter:   m,
+		opened:  time.Now(),
+		account: new(Account),
+		ip:      uint64(ipHeader(IP(conn.RemoteAddr()))),
+	}
 	c.counted.Received = 1
 	syn := Volume{Packets: 1, Bytes: c.ip + tcpSYN}.as(Handshakes)
 	m.mu.Lock()

@@ -61,7 +61,12 @@ type UDP struct {
 
 // NewUDP takes over a socket.
 func NewUDP(conn UDPConn, cfg UDPConfig) *UDP {
-	u := &UDP{UDPConn: conn, cfg: cfg, opened: time.Now(), segmentation: sync.OnceValue(func() []byte { return segmentControl(conn) })}
+	u := &UDP{
+		UDPConn:      conn,
+		cfg:          cfg,
+		opened:       time.Now(),
+		segmentation: sync.OnceValue(func() []byte { return segmentControl(conn) }),
+	}
 	if cfg.Roaming {
 		u.roamers = newRoamers()
 	}

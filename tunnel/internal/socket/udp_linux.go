@@ -10,7 +10,9 @@ import (
 // isRouteError reports whether a write failed because the host's routes, interfaces or
 // firewall do not pass the packet at present.
 func isRouteError(err error) bool {
-	for _, e := range []error{unix.ENETUNREACH, unix.EHOSTUNREACH, unix.ENETDOWN, unix.EADDRNOTAVAIL, unix.ENOBUFS, unix.EPERM} {
+	for _, e := range []error{
+		unix.ENETUNREACH, unix.EHOSTUNREACH, unix.ENETDOWN, unix.EADDRNOTAVAIL, unix.ENOBUFS, unix.EPERM,
+	} {
 		if errors.Is(err, e) {
 			return true
 		}
@@ -28,7 +30,8 @@ func withoutTrafficClass(oob []byte) []byte {
 		if err != nil {
 			break
 		}
-		if (h.Level == unix.IPPROTO_IP && h.Type == unix.IP_TOS) || (h.Level == unix.IPPROTO_IPV6 && h.Type == unix.IPV6_TCLASS) {
+		if (h.Level == unix.IPPROTO_IP && h.Type == unix.IP_TOS) ||
+			(h.Level == unix.IPPROTO_IPV6 && h.Type == unix.IPV6_TCLASS) {
 			return oob[:len(oob)-len(rest)]
 		}
 		rest = next

@@ -98,7 +98,11 @@ const maxUnknown = 1024
 
 // NewMeter returns a meter whose counts are zero.
 func NewMeter() *Meter {
-	return &Meter{inbound: map[netip.AddrPort]*QUICCounter{}, unknown: map[netip.AddrPort]*Usage{}, tcp: map[*TCP]struct{}{}}
+	return &Meter{
+		inbound: map[netip.AddrPort]*QUICCounter{},
+		unknown: map[netip.AddrPort]*Usage{},
+		tcp:     map[*TCP]struct{}{},
+	}
 }
 
 // Total returns all IP bytes, including those of removed peers and unauthenticated clients.

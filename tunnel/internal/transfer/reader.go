@@ -112,7 +112,8 @@ func (r *reader) schedule() {
 		return
 	}
 	path, _ := r.cfg.Path.Estimates()
-	if r.in.probed { // The writer's timeout has expired, so this end's recent round trips may be longer than the writer's.
+	if r.in.probed {
+		// The writer's timeout has expired, so this end's recent round trips may be longer than the writer's.
 		path = congestion.Path{RTT: path.MinRTT, MinRTT: path.MinRTT}
 	}
 	if r.scheduled && !r.timer.Stop() {

@@ -130,7 +130,13 @@ func (r *receiver) take(p []byte) int {
 
 // receipt returns the next receipt, which is valid until the receiver changes.
 func (r *receiver) receipt(now time.Time, clock uint16) receipt {
-	next := receipt{read: r.read, probed: r.probed, clock: clock, newest: r.newest, held: r.held[:min(len(r.held), maxReported)]}
+	next := receipt{
+		read:   r.read,
+		probed: r.probed,
+		clock:  clock,
+		newest: r.newest,
+		held:   r.held[:min(len(r.held), maxReported)],
+	}
 	if !r.newestAt.IsZero() {
 		next.delay = now.Sub(r.newestAt)
 	}

@@ -239,7 +239,8 @@ func (s *sender) receive(now time.Time, r receipt, p congestion.Path) {
 		s.overtaker = d.Newest.Sent()
 		s.lossAt = time.Time{}
 		// At the end of a transfer, no later chunk reveals the last losses (RFC 9002 section 6.1.2).
-		if reported == maxOffset && slices.ContainsFunc(s.chunks, func(c chunk) bool { return c.wasSentBefore(s.overtaker) }) {
+		if reported == maxOffset &&
+			slices.ContainsFunc(s.chunks, func(c chunk) bool { return c.wasSentBefore(s.overtaker) }) {
 			s.lossAt = now.Add(reordering + p.ReceiptInterval())
 		}
 	}

@@ -92,7 +92,8 @@ func (w *writer) accept(now time.Time, p []byte, starved *time.Time) int {
 	bulky := len(p) > smallWrite || len(w.out.chunks) > 0
 	// QUIC sends at least two packets in a round trip, so only chunks can keep to a smaller window or to
 	// a policer's rate.
-	exceedsQUIC := path.InFlight+len(p) > min(quicWindow, transferFlight) || path.Window < socket.MaxPayload || path.Policed
+	exceedsQUIC := path.InFlight+len(p) > min(quicWindow, transferFlight) ||
+		path.Window < socket.MaxPayload || path.Policed
 	transfer := usable && bulky && exceedsQUIC
 	if transfer && asChunks > 0 {
 		n := int(min(int64(len(p)), asChunks))

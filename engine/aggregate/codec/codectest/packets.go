@@ -120,7 +120,8 @@ func Sum(b []byte) uint16 {
 
 // SYN returns a SYN with the options that Linux sends.
 func SYN() []byte {
-	return Segment{Client: 9, Flags: 2, Window: 64240, Seq: 77}.With(2, 4, 5, 180, 4, 2, 8, 10, 0, 0, 0, 5, 0, 0, 0, 0, 1, 3, 3, 7)
+	return Segment{Client: 9, Flags: 2, Window: 64240, Seq: 77}.With(2,
+		4, 5, 180, 4, 2, 8, 10, 0, 0, 0, 5, 0, 0, 0, 0, 1, 3, 3, 7)
 }
 
 // UDP returns a datagram without a checksum.
@@ -202,8 +203,16 @@ func NewFanout(n int) *Fanout {
 	f := &Fanout{Flows: make([]Segment, n)}
 	for i := range f.Flows {
 		f.Flows[i] = Segment{
-			Client: i, Port: i, Down: true, Flags: 0x18, Window: 64,
-			Seq: uint32(i) * 7919, Ack: uint32(i) * 104729, ID: uint16(i * 31), TSval: uint32(i)*65537 + 1, TSecr: uint32(i)*257 + 1,
+			Client: i,
+			Port:   i,
+			Down:   true,
+			Flags:  0x18,
+			Window: 64,
+			Seq:    uint32(i) * 7919,
+			Ack:    uint32(i) * 104729,
+			ID:     uint16(i * 31),
+			TSval:  uint32(i)*65537 + 1,
+			TSecr:  uint32(i)*257 + 1,
 		}
 	}
 	return f

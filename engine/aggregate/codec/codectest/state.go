@@ -144,7 +144,8 @@ func planOf(t reflect.Type) *plan {
 		for i := range t.NumField() {
 			f := t.Field(i)
 			p.fields = append(p.fields, f.Name)
-			if n := len(p.runs); n > 0 && flat(f.Type) && flat(t.Field(i-1).Type) && p.runs[n-1].offset+p.runs[n-1].size == f.Offset {
+			if n := len(p.runs); n > 0 && flat(f.Type) && flat(t.Field(i-1).Type) &&
+				p.runs[n-1].offset+p.runs[n-1].size == f.Offset {
 				p.runs[n-1].fields++
 				p.runs[n-1].size += f.Type.Size()
 			} else {

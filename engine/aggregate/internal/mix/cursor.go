@@ -229,7 +229,10 @@ func (c *cursor) endsToken(b, old byte) bool {
 	if c.mode == inHeader {
 		return !c.inLengthPrefix() || b == old
 	}
-	return classOf[b] == delimiter || byte(c.recent>>8) == '"' || (!c.diverged && b == old) || c.classes&(digit|letter) != digit|letter
+	return classOf[b] == delimiter ||
+		byte(c.recent>>8) == '"' ||
+		(!c.diverged && b == old) ||
+		c.classes&(digit|letter) != digit|letter
 }
 
 // inLengthPrefix reports whether the cursor is at the start of a header, where binary protocols

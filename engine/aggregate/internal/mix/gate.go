@@ -10,7 +10,8 @@ type gate struct {
 	runs  [numSources]uint8
 }
 
-// gateBits model a gate's decision, by the class of its run, the sources that agree, and whether the token has diverged.
+// gateBits model a gate's decision, by the class of its run, the sources that agree,
+// and whether the token has diverged.
 type gateBits [8][8][2]model.Bit
 
 // A prediction is what is known about the next byte before it is coded.
@@ -129,7 +130,10 @@ func (m *Model) codeText(coder *model.Coder, c *cursor, b []byte) {
 func (m *Model) codeByte(coder *model.Coder, c *cursor, v byte) byte {
 	w := &m.window
 	old := w.at(c.sources[fromTopic].at)
-	p := prediction{bytes: [numSources]byte{old, w.at(c.sources[fromField].at), w.at(c.sources[fromMatch].at)}, margin: noDigit}
+	p := prediction{
+		bytes:  [numSources]byte{old, w.at(c.sources[fromField].at), w.at(c.sources[fromMatch].at)},
+		margin: noDigit,
+	}
 	if c.inLengthPrefix() {
 		p.bytes[fromField] = old&0x80 | (old+byte(c.growth))&0x7f
 	} else if c.mode != inBinary && classOf[old] == digit {
@@ -168,7 +172,8 @@ func (m *Model) confirmOrMix(coder *model.Coder, c *cursor, g *gate, p *predicti
 	best := g.best()
 	guess := p.bytes[best]
 	reliable := uint8(reliableByte)
-	agreement := bit(guess == p.bytes[fromTopic])<<2 | bit(guess == p.bytes[fromField])<<1 | bit(guess == p.bytes[fromMatch])
+	agreement := bit(guess == p.bytes[fromTopic])<<2 |
+		bit(guess == p.bytes[fromField])<<1 | bit(guess == p.bytes[fromMatch])
 	if best == fromTopic && p.margin == 0 {
 		reliable = reliableDigit
 	} else if agreement == 7 && !m.version6 {

@@ -65,7 +65,8 @@ func (m *Model) mixLight(coder *model.Coder, c *cursor, p *prediction, first, se
 			wb := &w[1][confidence[cb&15]&7]
 			sa := int32(stretchTable[ca>>4])
 			sb := int32(stretchTable[cb>>4])
-			prob := squash((topic**topicBias+match**matchBias)>>8 + int32((int64(*wa)*int64(sa)+int64(*wb)*int64(sb))>>16))
+			prob := squash((topic**topicBias+match**matchBias)>>8 +
+				int32((int64(*wa)*int64(sa)+int64(*wb)*int64(sb))>>16))
 			y := int32(coder.Decide(uint16(prob), int(bit(sides[node] > 0))))
 			step := (y<<16 - prob) * baseRate >> 6
 			*wa += (sa*step + 1<<12) >> 13

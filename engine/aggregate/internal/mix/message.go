@@ -117,7 +117,8 @@ func (m *Model) Code(c *model.Coder, buf []byte, msg *Message) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !base.inWindow || (base.format == Raw && next.format != Raw) || m.window.end-base.start > uint32(len(m.window.bytes)/2) {
+	if !base.inWindow || (base.format == Raw && next.format != Raw) ||
+		m.window.end-base.start > uint32(len(m.window.bytes)/2) {
 		base.start = m.window.end
 		m.window.append(msg.Base)
 		c.Work += len(msg.Base) / copiedPerWork
@@ -191,7 +192,9 @@ func (m *Model) codeShape(c *model.Coder, msg *Message) (Topic, error) {
 		header = m.Number(c, forHeader, &contexts, header, uint32(msg.Header))
 	}
 	was := base.length - base.header
-	contexts := Contexts{kind, base.id, hash(base.id, was), hash(kind, was), hash(header, format), hash(base.id, m.last.length)}
+	contexts := Contexts{
+		kind, base.id, hash(base.id, was), hash(kind, was), hash(header, format), hash(base.id, m.last.length),
+	}
 	length := header + m.Number(c, forLength, &contexts, was, uint32(len(msg.Bytes)-msg.Header))
 	if format >= uint32(Resume)+MaxSuspended || (format >= uint32(Resume) && header != 0) || int(length) > msg.Limit {
 		return Topic{}, ErrMessage

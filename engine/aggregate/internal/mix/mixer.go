@@ -12,7 +12,9 @@ const numContexts = 6
 type counter uint16
 
 // counterRates is the share of the error that an update corrects, in units of 2^-16.
-var counterRates = [16]int32{43690, 26214, 18724, 14563, 11915, 10082, 8738, 7710, 6898, 6241, 5698, 5242, 4854, 4519, 4228, 1700}
+var counterRates = [16]int32{
+	43690, 26214, 18724, 14563, 11915, 10082, 8738, 7710, 6898, 6241, 5698, 5242, 4854, 4519, 4228, 1700,
+}
 
 // confidence groups update counts. A counter's weight depends on its group.
 var confidence = [16]uint8{0, 1, 2, 3, 4, 4, 5, 5, 5, 6, 6, 6, 6, 6, 6, 7}

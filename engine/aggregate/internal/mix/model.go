@@ -16,7 +16,8 @@ const (
 	shrinkPeriod = 1024
 
 	// Overhead is the most that a Model holds beside its tables, in bytes.
-	Overhead = int(unsafe.Sizeof(Model{}) + unsafe.Sizeof(lightMixer{}) + uintptr(numModes)*(noDigit+1)*unsafe.Sizeof(gateBits{}) +
+	Overhead = int(unsafe.Sizeof(Model{}) + unsafe.Sizeof(lightMixer{}) +
+		uintptr(numModes)*(noDigit+1)*unsafe.Sizeof(gateBits{}) +
 		uintptr(numByteWeights+2*int(numPurposes))*unsafe.Sizeof(weights{}))
 )
 

@@ -63,7 +63,9 @@ func (m *Model) beginNumber(c *cursor) {
 	n.key = hash(n.shared, c.topic)
 	n.trend = *m.trend(n.key, n.shared)
 	v := n.old.value
-	n.forecasts = forecasts{v, v + n.trend.step, v + n.trend.toMean, v + c.cause(n.old), w.decimal(c.sources[fromField].at).value}
+	n.forecasts = forecasts{
+		v, v + n.trend.step, v + n.trend.toMean, v + c.cause(n.old), w.decimal(c.sources[fromField].at).value,
+	}
 	n.active = true
 	n.inFraction = false
 	n.start = w.end
@@ -141,5 +143,6 @@ func (m *Model) endNumber(n *number) {
 
 // mayStartNumber excludes the digits inside identifiers and encoded data.
 func (c *cursor) mayStartNumber() bool {
-	return c.offset == 0 || (classOf[byte(c.recent)] != digit && (c.classes&letter == 0 || (!c.diverged && c.classes&digit == 0)))
+	return c.offset == 0 ||
+		(classOf[byte(c.recent)] != digit && (c.classes&letter == 0 || (!c.diverged && c.classes&digit == 0)))
 }

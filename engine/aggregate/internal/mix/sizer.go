@@ -47,7 +47,8 @@ func (s *Sizer) Add(clock uint32, length, cost int) {
 	s.volume += int64(cost) * costUnit
 	byMean := 2048 * s.mean * (s.mean + 8*costUnit) / (costUnit * costUnit)
 	volume := min(s.volume/costUnit, maxSize)
-	s.peak = max(s.peak-s.peak/shrinkPeriod, byMean, min(s.length*perLength, maxByLength), min(volume*volume/128, maxSize))
+	s.peak = max(s.peak-s.peak/shrinkPeriod, byMean,
+		min(s.length*perLength, maxByLength), min(volume*volume/128, maxSize))
 }
 
 // AddReference records the bytes spent on identifying a message's topic, which also uses the tables.

@@ -28,7 +28,8 @@ func (m *Model) codeToken(coder *model.Coder, c *cursor, b []byte) int {
 		return 0
 	}
 	token := w.token(c.starts[best], min(len(b), maxToken))
-	if len(token) == 0 || !coder.Bool(&m.tokenBits[best][runClass[g.runs[best]]][bit(hint == 0)], bytes.HasPrefix(b, token)) {
+	if len(token) == 0 ||
+		!coder.Bool(&m.tokenBits[best][runClass[g.runs[best]]][bit(hint == 0)], bytes.HasPrefix(b, token)) {
 		return 0
 	}
 	if coder.Reading() {

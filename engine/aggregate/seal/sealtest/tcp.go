@@ -14,7 +14,8 @@ type Segment struct {
 // true, a SYN from each side comes first. If ended is true, a FIN from each side comes last.
 func (c *Conn) Segments(begun, ended bool) (all []Segment) {
 	if begun {
-		c.next = [2]uint32{uint32(c.choose(3)) * 0x7fff_fff0, uint32(c.choose(3)) * 0x7fff_ff00} // Choice 2 starts just before the sequence numbers wrap.
+		// Choice 2 starts just before the sequence numbers wrap.
+		c.next = [2]uint32{uint32(c.choose(3)) * 0x7fff_fff0, uint32(c.choose(3)) * 0x7fff_ff00}
 		for side := range c.next {
 			all = append(all, Segment{Side: side, Flags: parsers.FlagSYN, Seq: c.next[side]})
 			c.next[side]++

@@ -56,9 +56,15 @@ func Check(c *net.UnixConn, path string) error {
 	}
 	switch me := os.Geteuid(); {
 	case s.Mode&0o022 != 0:
-		return &advice.FixError{Err: fmt.Errorf("%w %s: other users can write to it (mode %04o)", ErrControl, path, s.Mode&0o777), Fix: "run: chmod 600 " + usertext.ShellQuote(path)}
+		return &advice.FixError{
+			Err: fmt.Errorf("%w %s: other users can write to it (mode %04o)", ErrControl, path, s.Mode&0o777),
+			Fix: "run: chmod 600 " + usertext.ShellQuote(path),
+		}
 	case uid != int(s.Uid), me != 0 && uid != me:
-		return &advice.FixError{Err: fmt.Errorf("%w %s: it belongs to user %d, and user %d is listening", ErrControl, path, s.Uid, uid), Fix: "run as the gateway's user, or restart the gateway"}
+		return &advice.FixError{
+			Err: fmt.Errorf("%w %s: it belongs to user %d, and user %d is listening", ErrControl, path, s.Uid, uid),
+			Fix: "run as the gateway's user, or restart the gateway",
+		}
 	}
 	return nil
 }

@@ -12,9 +12,9 @@
 //     has no certificate, they go to the host as they are. Otherwise [Hub.Divert] takes them into a TCP/IP stack.
 //     A stream of split mode needs no stack, and goes to [Hub.RelayStream].
 //  3. The hub connects to the server from its own address, and only then answers the device. It thereby needs no
-//     forwarding, no firewall rule and no route back. If that connection fails, the site sees the failure and uses the
-//     direct path. With the key device_addresses, the hub connects to a server on its own host from the device's address
-//     instead. That connection passes through the stack of split mode and the host's firewall.
+//     forwarding, no firewall rule and no route back. If that connection fails, the site sees the failure and uses
+//     the direct path. With the key device_addresses, the hub connects to a server on its own host from the device's
+//     address instead. That connection passes through the stack of split mode and the host's firewall.
 //  4. If the hub has the server's certificate, a [tlsterm.StandIn] terminates the TLS, or signs for a site that does.
 //
 // The hub never dials a loopback address, whose listener and clients a broker may trust.

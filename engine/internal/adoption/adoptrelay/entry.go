@@ -78,8 +78,8 @@ func signingOf(table config.Adoption) signing {
 	return signNever
 }
 
-// hasStandIn reports whether the entry has a certificate. It is constant in the slim build, which thereby leaves out the
-// hub's side of TLS.
+// hasStandIn reports whether the entry has a certificate. It is constant in the slim build,
+// which thereby leaves out the hub's side of TLS.
 func (e *entry) hasStandIn() bool { return netstack.HasStack && e.standIn != nil }
 
 // hasStandIn is like [entry.hasStandIn].
@@ -108,7 +108,8 @@ func (h *Hub) update(e *entry) (changed bool) {
 	e.certified.Store(h.resolveSoleName(e))
 	addresses, err := h.addressesOf(e.host)
 	if err != nil && len(addresses) > 0 {
-		e.faults = append(e.faults, fmt.Sprintf("the sites keep its last addresses, because the hub cannot resolve it: %v", err))
+		e.faults = append(e.faults,
+			fmt.Sprintf("the sites keep its last addresses, because the hub cannot resolve it: %v", err))
 	} else if err != nil {
 		e.faults = append(e.faults, fmt.Sprintf("the hub cannot resolve it: %v", err))
 	}
@@ -141,7 +142,8 @@ func (h *Hub) updateStandIn(e *entry, table config.Adoption) {
 	case table.Certificate == "":
 		e.standIn = nil
 	case !netstack.HasStack:
-		e.faults = append(e.faults, "its TLS stays encrypted, because the slim build has no TLS server; install the full build on the hub")
+		e.faults = append(e.faults,
+			"its TLS stays encrypted, because the slim build has no TLS server; install the full build on the hub")
 	case e.standIn == nil:
 		e.standIn = tlsterm.NewStandIn(e.server, files, h.cfg.KeyLog, h.cfg.Log)
 	default:
@@ -152,8 +154,8 @@ func (h *Hub) updateStandIn(e *entry, table config.Adoption) {
 	}
 }
 
-// resolveSoleName returns the only name of an entry's certificate with that name's known addresses. It returns nil if the
-// entry has no certificate, or if the sign key decides. The caller holds mu.
+// resolveSoleName returns the only name of an entry's certificate with that name's known addresses.
+// It returns nil if the entry has no certificate, or if the sign key decides. The caller holds mu.
 func (h *Hub) resolveSoleName(e *entry) *resolvedName {
 	if !e.hasStandIn() || setkeys.AdoptionOf(h.current, e.server).Sign != nil {
 		return nil
@@ -181,7 +183,8 @@ func (h *Hub) targetFor(e *entry, server, to netip.AddrPort) (*target, error) {
 	t := &target{entry: e, server: server, backend: server}
 	hasTable, hasKeys := tablesFor(h.cfg.Start, server)
 	t.hasKeys = hasKeys
-	isTerminated := h.cfg.Start.Terminate != nil && slices.ContainsFunc(h.cfg.Start.Terminate.Prefixes, func(p config.Prefix) bool { return p.Contains(server.Addr()) })
+	isTerminated := h.cfg.Start.Terminate != nil && slices.ContainsFunc(h.cfg.Start.Terminate.Prefixes,
+		func(p config.Prefix) bool { return p.Contains(server.Addr()) })
 	if hasTable || (isTerminated && e.standIn == nil) { // The operator has said where these connections go.
 		return t, nil
 	}
@@ -195,7 +198,9 @@ func (h *Hub) targetFor(e *entry, server, to netip.AddrPort) (*target, error) {
 	case !h.cfg.Network.Source(net.TCPAddrFromAddrPort(t.backend)).IsValid():
 		return nil, fmt.Errorf("the hub has no route to %v", t.backend.Addr())
 	case !netstack.HasStack:
-		return nil, fmt.Errorf("the slim build cannot relay to %v, and adopts only listeners at the hub's own addresses; install the full build on the hub", t.backend)
+		return nil, fmt.Errorf(
+			"the slim build cannot relay to %v, and adopts only listeners at the hub's own addresses; install the full build on the hub",
+			t.backend)
 	}
 	if err := h.openStack(); err != nil {
 		return nil, err
@@ -215,15 +220,18 @@ func (h *Hub) isOnHost(server netip.AddrPort) bool {
 // whether a [[tls]] table provides their keys.
 func tablesFor(cfg *config.Config, server netip.AddrPort) (endsHere, hasKeys bool) {
 	for i := range cfg.TLS {
-		if servers, _ := config.TLSServers(&cfg.TLS[i]); slices.Contains(servers, server) { // This was validated earlier.
+		if servers, _ := config.TLSServers(&cfg.TLS[i]); slices.Contains(servers, server) {
+			// This was validated earlier.
 			return cfg.TLS[i].Certificate != "", true
 		}
 	}
-	return slices.ContainsFunc(cfg.Upstreams, func(u config.Upstream) bool { return slices.Contains(u.Addresses(), server) }), false
+	return slices.ContainsFunc(cfg.Upstreams, func(u config.Upstream) bool {
+		return slices.Contains(u.Addresses(), server)
+	}), false
 }
 
-// isTranslated reports whether an entry's "to" key applies to the address a. A name may have moved to another host since
-// the key was written. For a name, the key therefore applies only while a is the hub's own or public address.
+// isTranslated reports whether an entry's "to" key applies to the address a. A name may have moved to another host
+// since the key was written. For a name, the key therefore applies only while a is the hub's own or public address.
 func (h *Hub) isTranslated(e *entry, a, to netip.Addr) bool {
 	public, _ := h.addressesOf(setkeys.PublicHost(h.current))
 	return !isName(e.host) || (a.Is4() == to.Is4() && (h.cfg.IsOwn(a) || slices.Contains(public, a)))
@@ -243,14 +251,20 @@ func (e *entry) addresses() (all []netip.AddrPort) {
 
 // status describes an entry. The caller holds the hub's lock.
 func (e *entry) status() status.AdoptedServer {
-	out := status.AdoptedServer{Server: e.server, Sites: e.sites, Addresses: e.addresses(), Faults: slices.Clone(e.faults)}
+	out := status.AdoptedServer{
+		Server:    e.server,
+		Sites:     e.sites,
+		Addresses: e.addresses(),
+		Faults:    slices.Clone(e.faults),
+	}
 	for _, t := range e.targets {
 		if (t.isOnHost && !t.isRelayed) || t.dialsAsDevice {
 			out.OnHost = append(out.OnHost, t.backend)
 		}
 	}
 	if e.isCut {
-		out.Faults = append(out.Faults, fmt.Sprintf("some of its addresses stay direct, because a site can adopt at most %d", settings.MaxAdopted))
+		out.Faults = append(out.Faults,
+			fmt.Sprintf("some of its addresses stay direct, because a site can adopt at most %d", settings.MaxAdopted))
 	}
 	e.outcomes.report(&out)
 	return out

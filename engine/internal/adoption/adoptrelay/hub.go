@@ -27,8 +27,8 @@ const settleTimeout = 3 * time.Second
 type Config struct {
 	// Start is the configuration at start-up, whose [[tls]], [[upstream]] and [terminate] tables are in effect.
 	Start *config.Config
-	// File is the path that stores the addresses of host names. Proofs is the directory that stores the proofs of client
-	// certificates. Either may be empty.
+	// File is the path that stores the addresses of host names. Proofs is the directory that stores the proofs of
+	// client certificates. Either may be empty.
 	File, Proofs string
 	Network      Network
 	Stack        netstack.StackConfig
@@ -98,17 +98,17 @@ func (h *Hub) Configure(cfg *config.Config) {
 	}
 }
 
-// Identify sets the fingerprints of a site's tunnel keys. keys is empty if the site has been removed. The proofs that the
-// site has under other keys are deleted. Identify must be called before [Hub.Assign].
+// Identify sets the fingerprints of a site's tunnel keys. keys is empty if the site has been removed.
+// The proofs that the site has under other keys are deleted. Identify must be called before [Hub.Assign].
 func (h *Hub) Identify(s *Site, keys []string) {
 	if netstack.HasStack {
 		s.proofs.Store(h.proofs.Follow(s.proofs.Load(), keys))
 	}
 }
 
-// Assign gives a site the entries of its adopt key, which must be in their standard spelling. It returns the servers that
-// the site's settings must list. A server that the site no longer adopts stays reachable for the delay, which is how long
-// the hub waits before it sends those settings.
+// Assign gives a site the entries of its adopt key, which must be in their standard spelling.
+// It returns the servers that the site's settings must list. A server that the site no longer adopts stays reachable
+// for the delay, which is how long the hub waits before it sends those settings.
 func (h *Hub) Assign(s *Site, servers []string, delay time.Duration) (adopted []config.AdoptedServer) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -153,7 +153,8 @@ func targetsOf(entries []*entry) (all []*target) {
 	return all
 }
 
-// acquire returns a server's entry, which it creates if necessary, and counts one more site for it. The caller holds mu.
+// acquire returns a server's entry, which it creates if necessary, and counts one more site for it.
+// The caller holds mu.
 func (h *Hub) acquire(server string) *entry {
 	e := h.entries[server]
 	if e == nil {
@@ -210,8 +211,8 @@ func (h *Hub) hosts() (all []string) {
 	return slices.DeleteFunc(slices.Compact(all), func(host string) bool { return !isName(host) })
 }
 
-// A Listener is called when the result of [Hub.Servers] has changed, or how the hub serves one of those servers. It must
-// call [Hub.Assign] for all sites again.
+// A Listener is called when the result of [Hub.Servers] has changed, or how the hub serves one of those servers.
+// It must call [Hub.Assign] for all sites again.
 type Listener func()
 
 // Settle looks up the names that have no addresses yet, and returns when the sites have been offered the result.

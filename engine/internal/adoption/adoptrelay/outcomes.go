@@ -22,8 +22,8 @@ type outcomes struct {
 	failure  error
 	failedAt netip.AddrPort
 	when     time.Time
-	// limit is the last error that one of the hub's own limits has caused. A success does not clear it, because a full hub
-	// has room for one device whenever another leaves.
+	// limit is the last error that one of the hub's own limits has caused. A success does not clear it,
+	// because a full hub has room for one device whenever another leaves.
 	limit   error
 	limitAt time.Time
 }
@@ -82,7 +82,8 @@ func (o *outcomes) report(out *status.AdoptedServer) {
 		out.Faults = append(out.Faults, out.LimitFault)
 	}
 	if o.failure != nil && slices.Contains(out.Addresses, o.failedAt) {
-		out.ConnectionFault = fmt.Sprintf("the hub's connection failed at %s UTC: %v", o.when.UTC().Format(time.DateTime), o.failure)
+		out.ConnectionFault = fmt.Sprintf("the hub's connection failed at %s UTC: %v",
+			o.when.UTC().Format(time.DateTime), o.failure)
 		out.Faults = append(out.Faults, out.ConnectionFault)
 	}
 }

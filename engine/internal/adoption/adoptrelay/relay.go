@@ -98,7 +98,8 @@ func (h *Hub) takes(stack *netstack.Stack, header *ip.Header) bool {
 		return false
 	}
 	t := g.target.Load()
-	mayEndHostConnection := t.isOnHost && isReset(header) // The host still has the connections from before the hub had a certificate.
+	// The host still has the connections from before the hub had a certificate.
+	mayEndHostConnection := t.isOnHost && isReset(header)
 	return (t.isRelayed && !g.hasEnded() && !mayEndHostConnection) || stack.HasConnection(server, client)
 }
 
@@ -155,7 +156,8 @@ func (h *Hub) RelayStream(s Stream) {
 		defer cancel()
 		defer context.AfterFunc(s.Context(), cancel)()
 		dial := i.Dial
-		if backend, ok := h.DialsAsClient(client, server); ok { // A retry from the hub's address would evade a ban of the device's address.
+		if backend, ok := h.DialsAsClient(client, server); ok {
+			// A retry from the hub's address would evade a ban of the device's address.
 			dial = func(ctx context.Context) (net.Conn, error) { return s.DialAsClient(ctx, backend) }
 		}
 		i.Dial = func(ctx context.Context) (net.Conn, error) {
@@ -187,7 +189,8 @@ func (h *Hub) interceptFor(client, server netip.AddrPort, asker tlsterm.Asker) *
 		Report: func(err error) {
 			first := t.entry.outcomes.count(server, err)
 			if first != nil {
-				h.cfg.Log.Warn("cannot connect to an adopted server", "server", t.entry.server, "client", client, "err", first)
+				h.cfg.Log.Warn("cannot connect to an adopted server",
+					"server", t.entry.server, "client", client, "err", first)
 			}
 		},
 	}

@@ -21,8 +21,8 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// lingerTime is how long the hub silently drops the packets to a server that was given back. Such packets were in flight,
-// or come from a site that has yet to apply its new settings.
+// lingerTime is how long the hub silently drops the packets to a server that was given back.
+// Such packets were in flight, or come from a site that has yet to apply its new settings.
 const lingerTime = time.Minute
 
 // A Site holds what one peer may reach through adoption. The zero value has nothing. Its exported methods
@@ -251,8 +251,8 @@ func (s *Site) Reconnect() (connections int) {
 	return connections
 }
 
-// CrossingTLS says why the site does not terminate its devices' TLS to an adopted server whose session keys the hub gets.
-// It returns "" if no reason is known.
+// CrossingTLS says why the site does not terminate its devices' TLS to an adopted server whose session keys the
+// hub gets. It returns "" if no reason is known.
 func (s *Site) CrossingTLS() string {
 	for _, g := range s.all() {
 		if clause := s.crossing(g); clause != "" && !g.hasEnded() {

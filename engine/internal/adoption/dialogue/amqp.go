@@ -19,8 +19,8 @@ func isAMQP(request []byte) bool {
 	return len(request) >= amqpHeaderLength && bytes.HasPrefix(request, []byte("AMQP"))
 }
 
-// judgeAMQP reads the server's frames. Bytes that cannot be parsed count as an acceptance, like any answer in an unknown
-// protocol.
+// judgeAMQP reads the server's frames. Bytes that cannot be parsed count as an acceptance,
+// like any answer in an unknown protocol.
 func judgeAMQP(request, response []byte) reply {
 	judgeFrame := judgeAMQP09Frame
 	if bytes.HasSuffix(request[:amqpHeaderLength], []byte{1, 0, 0}) {

@@ -9,7 +9,8 @@ import (
 // rely on the outcome alone.
 type Evidence struct {
 	Sign Sign
-	// AnswerSize is the size of the server's answer in plaintext. It leaves out messages that are as long as a session ticket.
+	// AnswerSize is the size of the server's answer in plaintext. It leaves out messages that
+	// are as long as a session ticket.
 	AnswerSize int
 }
 
@@ -25,7 +26,8 @@ const (
 	SignAccepted
 	// SignAnswered means that the client has left after an encrypted answer, which may have been a refusal.
 	SignAnswered
-	// SignRefused means that the handshake has failed, or that the server has refused the login or ended the connection.
+	// SignRefused means that the handshake has failed, or that the server has refused
+	// the login or ended the connection.
 	SignRefused
 )
 
@@ -74,8 +76,8 @@ func (d *dialogue) witnessAnswer(b []byte) {
 	}
 }
 
-// witnessMessage processes an encrypted message of the server. A long one may be only a session ticket, but the refusals
-// of AMQP are long too.
+// witnessMessage processes an encrypted message of the server. A long one may be only a session ticket,
+// but the refusals of AMQP are long too.
 func (d *dialogue) witnessMessage(length int) {
 	w := &d.witness
 	w.hasMessage = true

@@ -13,8 +13,8 @@ const (
 	replyRejects
 )
 
-// maxLogin and maxReply limit the bytes that are kept. A request that reaches maxLogin is assumed to contain more than a
-// login, and a response that reaches maxReply counts as an acceptance.
+// maxLogin and maxReply limit the bytes that are kept. A request that reaches maxLogin is assumed to contain more
+// than a login, and a response that reaches maxReply counts as an acceptance.
 const (
 	maxLogin = 2 << 10
 	maxReply = 8 << 10
@@ -61,7 +61,8 @@ func (l *login) addResponse(b []byte) reply {
 	return r
 }
 
-// isWholeSession reports whether the client has sent a login and a message, and expects no acknowledgement from the server.
+// isWholeSession reports whether the client has sent a login and a message, and expects no
+// acknowledgement from the server.
 func (l *login) isWholeSession() bool {
 	return !l.kind.IsRepeatable() && !isAMQP(l.request) && !awaitsBroker(l.request)
 }

@@ -19,8 +19,8 @@ func bodyOf(b []byte) []byte {
 	return b[1+n:]
 }
 
-// identifyMQTT distinguishes programs by the flags and the keepalive of their CONNECT (MQTT 5.0 section 3.1.2). It ignores
-// the protocol version and the Clean Start flag, which libraries change between attempts.
+// identifyMQTT distinguishes programs by the flags and the keepalive of their CONNECT (MQTT 5.0 section 3.1.2).
+// It ignores the protocol version and the Clean Start flag, which libraries change between attempts.
 func identifyMQTT(request []byte) ways.Program {
 	const cleanStart = 0b10
 	body := bodyOf(request)
@@ -58,8 +58,8 @@ func judgeMQTT(response []byte) reply {
 	return replyRejects
 }
 
-// awaitsBroker reports whether a client's first packets request an acknowledgement and include no DISCONNECT. Such a client
-// intends to stay connected, however much it has sent.
+// awaitsBroker reports whether a client's first packets request an acknowledgement and include no DISCONNECT.
+// Such a client intends to stay connected, however much it has sent.
 func awaitsBroker(b []byte) (awaits bool) {
 	const qos = 0b0110 // MQTT 5.0 section 3.3.1.2.
 	login, n, err := mqtt.Parse(b, 0)

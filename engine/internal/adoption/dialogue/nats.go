@@ -28,8 +28,8 @@ func operations(b []byte) iter.Seq2[string, string] {
 	}
 }
 
-// classifyNATS returns the kind of a NATS client's first bytes. Libraries send a PING after their CONNECT, because nothing
-// else makes the server confirm a login.
+// classifyNATS returns the kind of a NATS client's first bytes. Libraries send a PING after their CONNECT,
+// because nothing else makes the server confirm a login.
 func classifyNATS(request []byte) greeting.Kind {
 	var pings, publishes bool
 	for name := range operations(request) {
@@ -59,7 +59,12 @@ func judgeNATS(response []byte) reply {
 }
 
 func judgeNATSError(line string) reply {
-	for _, text := range [...]string{"AUTHORIZATION VIOLATION", "PERMISSIONS VIOLATION", "AUTHENTICATION EXPIRED", "AUTHENTICATION REVOKED"} {
+	for _, text := range [...]string{
+		"AUTHORIZATION VIOLATION",
+		"PERMISSIONS VIOLATION",
+		"AUTHENTICATION EXPIRED",
+		"AUTHENTICATION REVOKED",
+	} {
 		if strings.Contains(line, text) {
 			return replyDenies
 		}
@@ -67,8 +72,8 @@ func judgeNATSError(line string) reply {
 	return replyRejects
 }
 
-// judgeNATSGreeting reads what a server has sent before the client's first bytes. A server that has reached its connection
-// limit sends its refusal at that point.
+// judgeNATSGreeting reads what a server has sent before the client's first bytes.
+// A server that has reached its connection limit sends its refusal at that point.
 func judgeNATSGreeting(response []byte) reply {
 	if bytes.HasPrefix(response, []byte("INFO ")) && judgeNATS(response) == replyRejects {
 		return replyRejects

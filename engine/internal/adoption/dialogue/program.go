@@ -23,8 +23,8 @@ func ProgramWith(traits string) ways.Program {
 	return ways.Program(crc32.ChecksumIEEE([]byte(traits)) | 1)
 }
 
-// ProgramOf returns the program that has sent a ClientHello. It ignores the list of extensions, which changes with session
-// resumption.
+// ProgramOf returns the program that has sent a ClientHello. It ignores the list of extensions,
+// which changes with session resumption.
 func ProgramOf(h *tls.ClientHelloInfo) ways.Program {
 	return ProgramWith(fmt.Sprint(h.ServerName, h.SupportedProtos,
 		choices(h.SupportedVersions), choices(h.CipherSuites), choices(h.SupportedCurves), choices(h.SignatureSchemes)))

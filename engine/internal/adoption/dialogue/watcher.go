@@ -79,8 +79,8 @@ func (w *Watcher) Decrypt() {
 	})
 }
 
-// ClientSent processes bytes from the client, which are borrowed for the call. It ignores them unless they belong to the
-// layer that the watcher observes.
+// ClientSent processes bytes from the client, which are borrowed for the call. It ignores them unless they belong
+// to the layer that the watcher observes.
 func (w *Watcher) ClientSent(layer Layer, b []byte) {
 	w.follow(func(d *dialogue, now time.Duration) {
 		if layer == w.layer && len(b) > 0 {
@@ -138,8 +138,8 @@ func (w *Watcher) HasGivenUp() bool {
 	return w.dialogue.hasGivenUp
 }
 
-// Watch wraps a client's stream, so that the watcher sees its bytes and its end. The wrapper has no Flush method, so the
-// caller must flush the original stream.
+// Watch wraps a client's stream, so that the watcher sees its bytes and its end. The wrapper has no Flush method,
+// so the caller must flush the original stream.
 func (w *Watcher) Watch(client netstack.Stream, layer Layer) netstack.Stream {
 	return &watchedStream{Stream: client, watcher: w, layer: layer}
 }

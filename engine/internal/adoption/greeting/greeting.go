@@ -17,8 +17,8 @@ const MaxLength = 16 << 10
 // MinLength is how many bytes identify a greeting. Fewer may just as well be a whole message of another protocol.
 const MinLength = 6
 
-// A Kind classifies what a client has sent before the server's first bytes. An incomplete greeting has the same kind as the
-// complete one.
+// A Kind classifies what a client has sent before the server's first bytes. An incomplete greeting has
+// the same kind as the complete one.
 type Kind uint8
 
 // These are the kinds.
@@ -26,8 +26,8 @@ const (
 	None Kind = iota
 	// Hello is a greeting that changes no state at the server, such as a ClientHello or AMQP's protocol header.
 	Hello
-	// Login is a greeting that opens a session, such as a CONNECT. It may be sent twice, but the original must not arrive
-	// after the copy.
+	// Login is a greeting that opens a session, such as a CONNECT. It may be sent twice,
+	// but the original must not arrive after the copy.
 	Login
 	// Pipelined is a Hello or a Login followed by further bytes. The server must answer, and nothing may be sent twice.
 	Pipelined

@@ -66,7 +66,8 @@ func (a *attempt) configFor(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	expected.profile.Apply(cfg, hello, expected.authorities)
 	cfg.Certificates = []tls.Certificate{certificate}
 	cfg.DynamicRecordSizingDisabled = true
-	expected.profile.UseTickets(cfg, a.chain.tickets, func(clientcert.ID) bool { return true }) // The hub checks the reported certificate.
+	// The hub checks the reported certificate.
+	expected.profile.UseTickets(cfg, a.chain.tickets, func(clientcert.ID) bool { return true })
 	cfg.VerifyConnection = func(state tls.ConnectionState) error {
 		a.isResumed = state.DidResume
 		return nil

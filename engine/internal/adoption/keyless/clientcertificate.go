@@ -18,8 +18,8 @@ const maxAuthorities = 2 << 10
 // Authorities lists the DER names of the CAs that a broker accepts. A device may select its certificate by them.
 type Authorities [][]byte
 
-// AuthoritiesOf returns the CA names in a broker's CertificateRequest. If they exceed maxAuthorities, it returns an empty
-// list, which permits any CA.
+// AuthoritiesOf returns the CA names in a broker's CertificateRequest. If they exceed maxAuthorities,
+// it returns an empty list, which permits any CA.
 func AuthoritiesOf(request *tls.CertificateRequestInfo) (names Authorities) {
 	size := 0
 	for _, name := range request.AcceptableCAs {
@@ -56,18 +56,20 @@ func (a Authorities) pool() *x509.CertPool {
 // A Report says which certificate a device has presented to its site. It is zero if the device has presented none.
 type Report struct {
 	Chain clientcert.ID
-	// Issuer lets the hub recognise a certificate from another CA, which it would not copy, without seeing that certificate.
+	// Issuer lets the hub recognise a certificate from another CA, which it would not copy,
+	// without seeing that certificate.
 	Issuer NameID
 }
 
-// Unreadable is the report for a certificate on which the site's handshake has failed. It matches no proof and no issuer,
-// so every hub that accepts reports leaves the device's next connection encrypted.
+// Unreadable is the report for a certificate on which the site's handshake has failed.
+// It matches no proof and no issuer, so every hub that accepts reports leaves the device's next connection encrypted.
 var Unreadable = Report{Chain: clientcert.ID{1}}
 
 // IsAboutCertificate reports whether a device's handshake has failed because crypto/tls cannot read or check its
 // certificate, as is true of a negative serial number. Those errors have no type.
 func IsAboutCertificate(err error) bool {
-	return strings.Contains(err.Error(), "client certificate") || strings.Contains(err.Error(), "client sent certificate")
+	return strings.Contains(err.Error(), "client certificate") ||
+		strings.Contains(err.Error(), "client sent certificate")
 }
 
 // ReportOf describes a device's chain, which may be empty.
@@ -78,7 +80,8 @@ func ReportOf(chain []*x509.Certificate) Report {
 	return Report{Chain: clientcert.IDOf(clientcert.DER(chain)), Issuer: IssuerID(chain[0].Issuer)}
 }
 
-// AppendReport appends a report. It is never empty, so that a missing one cannot pass for a device without a certificate.
+// AppendReport appends a report. It is never empty, so that a missing one cannot pass for
+// a device without a certificate.
 func AppendReport(dst []byte, r Report) []byte {
 	if r == (Report{}) {
 		return append(dst, 0)

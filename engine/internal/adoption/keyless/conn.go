@@ -25,11 +25,11 @@ import (
 const (
 	// handshakeTimeout is how long a device may take for its handshake after the hub's approval.
 	handshakeTimeout = 30 * time.Second
-	// maxQueueTime is how long a handshake waits for the site's CPU. After a longer wait, the device would be about to give
-	// up. The hub then terminates the TLS instead, and moves the device to the site some minutes later.
+	// maxQueueTime is how long a handshake waits for the site's CPU. After a longer wait, the device would be about
+	// to give up. The hub then terminates the TLS instead, and moves the device to the site some minutes later.
 	maxQueueTime = 2 * time.Second
-	// maxBacklog limits the records that wait for a device to read them, in bytes. Only the answers to the device's own key
-	// updates can reach this limit.
+	// maxBacklog limits the records that wait for a device to read them, in bytes.
+	// Only the answers to the device's own key updates can reach this limit.
 	maxBacklog = 128 << 10
 	// maxHandshake bounds what a device sends in its handshake, in bytes. crypto/tls would keep a chain of 256 kB.
 	maxHandshake = 2 * tlshello.MaxFlight
@@ -45,9 +45,9 @@ type Stream interface {
 	netstack.Stream
 	// Ask takes ownership of a question, and returns the answer. It fails if the stream ends first.
 	Ask(question []byte) (answer []byte, err error)
-	// CanImitate reports whether the hub understands a [Profile]. ReportHandshake is called only for such a hub. It reports
-	// the end of the device's handshake, unless the device's first data has already shown that. It takes ownership of an
-	// encoded [Report], which is nil unless the device was asked for a certificate.
+	// CanImitate reports whether the hub understands a [Profile]. ReportHandshake is called only for such a hub.
+	// It reports the end of the device's handshake, unless the device's first data has already shown that.
+	// It takes ownership of an encoded [Report], which is nil unless the device was asked for a certificate.
 	CanImitate() bool
 	ReportHandshake(report []byte)
 	// Err returns the error of TryRead once the stream has been reset, and nil before that. It consumes no bytes.
@@ -68,7 +68,8 @@ type Stream interface {
 type state uint8
 
 const (
-	// greeting lasts until the ClientHello is complete. The server's bytes, such as the INFO line of NATS, pass unchanged.
+	// greeting lasts until the ClientHello is complete. The server's bytes, such as the
+	// INFO line of NATS, pass unchanged.
 	greeting state = iota
 	// negotiating waits for the hub's answer. Nothing is sent to the device.
 	negotiating
@@ -372,7 +373,8 @@ func (c *Conn) decrypt() error {
 func (c *Conn) TryRead(b []byte) (int, error) {
 	c.mu.Lock()
 	state := c.state
-	if state == greeting { // The lock keeps data that follows an approval from being mistaken for the server's greeting.
+	if state == greeting {
+		// The lock keeps data that follows an approval from being mistaken for the server's greeting.
 		defer c.mu.Unlock()
 		return c.Stream.TryRead(b)
 	}
@@ -403,8 +405,8 @@ func (c *Conn) whyUnreadable() error {
 	return netstack.ErrWouldBlock
 }
 
-// encrypt reads the stream's next bytes into scratch, and writes them as TLS records. At the end of the stream, it writes
-// a close_notify.
+// encrypt reads the stream's next bytes into scratch, and writes them as TLS records.
+// At the end of the stream, it writes a close_notify.
 func (c *Conn) encrypt(scratch []byte) error {
 	n, err := c.Stream.TryRead(scratch)
 	if n > 0 {

@@ -13,8 +13,8 @@ import (
 	dertag "golang.org/x/crypto/cryptobyte/asn1"
 )
 
-// IssuerID returns the ID of a CA's name, which must come from a parsed certificate. It hashes the name's text, because one
-// name can have several encodings.
+// IssuerID returns the ID of a CA's name, which must come from a parsed certificate. It hashes the name's text,
+// because one name can have several encodings.
 func IssuerID(name pkix.Name) NameID {
 	sum := sha256.Sum256([]byte(nameText(name)))
 	return NameID(sum[:])
@@ -28,8 +28,8 @@ type attribute struct {
 	values []string
 }
 
-// nameText returns the text of a name as the wire format defines it. That is what [pkix.Name.String] returns in Go 1.26.
-// Later releases of Go print some names differently, and both gateways must hash the same bytes.
+// nameText returns the text of a name as the wire format defines it. That is what [pkix.Name.String] returns in
+// Go 1.26. Later releases of Go print some names differently, and both gateways must hash the same bytes.
 func nameText(name pkix.Name) string {
 	known := []attribute{
 		{"SERIALNUMBER", 5, unlessEmpty(name.SerialNumber)}, {"CN", 3, unlessEmpty(name.CommonName)},
@@ -43,7 +43,9 @@ func nameText(name pkix.Name) string {
 		}
 	}
 	for _, other := range slices.Backward(name.Names) {
-		hasKeyword := slices.ContainsFunc(known, func(a attribute) bool { return other.Type.Equal(asn1.ObjectIdentifier{2, 5, 4, a.arc}) })
+		hasKeyword := slices.ContainsFunc(known, func(a attribute) bool {
+			return other.Type.Equal(asn1.ObjectIdentifier{2, 5, 4, a.arc})
+		})
 		if !hasKeyword {
 			value, _ := other.Value.(string) // Go 1.26 parses no certificate with another kind of value.
 			parts = append(parts, fmt.Sprintf("%s=#%x", dotted(other.Type), encodeString(value)))
@@ -86,7 +88,8 @@ func dotted(oid asn1.ObjectIdentifier) string {
 	return strings.Join(arcs, ".")
 }
 
-// encodeString returns a value's DER as a PrintableString if that type has all its characters, and otherwise as a UTF8String.
+// encodeString returns a value's DER as a PrintableString if that type has all its characters,
+// and otherwise as a UTF8String.
 func encodeString(value string) []byte {
 	const printable = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789 '()+,-./:=?"
 	tag := dertag.PrintableString

@@ -36,8 +36,8 @@ type Question struct {
 	// Chain and Protocol are what the site has answered the offer with. Protocol is empty or one of Protocols.
 	Chain    ChainID
 	Protocol string
-	// Profile is the profile with which the site has answered. It is nil before wire version 12. A site that sends a profile
-	// also reports the end of the device's handshake.
+	// Profile is the profile with which the site has answered. It is nil before wire version 12.
+	// A site that sends a profile also reports the end of the device's handshake.
 	Profile *Profile
 	// ToSign is zero if the handshake needs no signature.
 	ToSign ToSign
@@ -72,7 +72,11 @@ func (p Profile) flags() (flags uint8) {
 }
 
 func profileOf(flags uint8) *Profile {
-	return &Profile{StopsAtTLS12: flags&flagStopsAtTLS12 != 0, SendsTickets: flags&flagTickets != 0, AsksForCertificate: flags&flagAsks != 0}
+	return &Profile{
+		StopsAtTLS12:       flags&flagStopsAtTLS12 != 0,
+		SendsTickets:       flags&flagTickets != 0,
+		AsksForCertificate: flags&flagAsks != 0,
+	}
 }
 
 // AppendQuestion appends a question. It fails if a field is too long for its length.

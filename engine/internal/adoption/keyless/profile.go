@@ -7,14 +7,15 @@ import (
 	"sheaf/internal/base/tlshello"
 )
 
-// A Profile is a broker's TLS profile: how the broker answers an [Offer], apart from its chain and its ALPN protocol. A
-// gateway that stands in for the broker must not offer a device further features, because the device's firmware may never
-// have been tested with them.
+// A Profile is a broker's TLS profile: how the broker answers an [Offer], apart from its chain and its ALPN protocol.
+// A gateway that stands in for the broker must not offer a device further features, because the device's firmware
+// may never have been tested with them.
 type Profile struct {
 	// StopsAtTLS12 is set if the broker answers an offer of TLS 1.3 with TLS 1.2.
 	StopsAtTLS12 bool
 	SendsTickets bool
-	// AsksForCertificate is set if the broker asks for a client certificate, and Authorities identifies the CAs that it names.
+	// AsksForCertificate is set if the broker asks for a client certificate, and Authorities
+	// identifies the CAs that it names.
 	AsksForCertificate bool
 	Authorities        NameID
 }
@@ -34,9 +35,9 @@ func (p Profile) CanAnswer(hello *tls.ClientHelloInfo, certificate *tls.Certific
 	return len(narrowed.SupportedVersions) > 0 && tlshello.CanAnswer(narrowed, certificate)
 }
 
-// Apply makes a server's settings answer a ClientHello with this profile, and with the curve that needs the least CPU
-// time. The server does not require a client certificate, and checks only its key, because the broker decides whether to
-// accept the device.
+// Apply makes a server's settings answer a ClientHello with this profile, and with the curve that
+// needs the least CPU time. The server does not require a client certificate, and checks only its key,
+// because the broker decides whether to accept the device.
 func (p Profile) Apply(cfg *tls.Config, hello *tls.ClientHelloInfo, names Authorities) {
 	if p.AsksForCertificate {
 		cfg.ClientAuth = tls.RequestClientCert

@@ -9,12 +9,12 @@ import (
 
 // This file has the methods of Conn that report to the hub how the device's handshake has ended.
 
-// reportDelay is how long the site waits for a device's first data before it reports the end of the handshake. That data
-// shows the hub the same without an extra frame.
+// reportDelay is how long the site waits for a device's first data before it reports the end of the handshake.
+// That data shows the hub the same without an extra frame.
 const reportDelay = 250 * time.Millisecond
 
-// planReport schedules the report of the handshake's end, which the device's first data makes unnecessary. A [Report] of
-// a certificate is always sent, and waits only so that it can share a frame with that data.
+// planReport schedules the report of the handshake's end, which the device's first data makes unnecessary.
+// A [Report] of a certificate is always sent, and waits only so that it can share a frame with that data.
 func (c *Conn) planReport(profile *Profile, state *tls.ConnectionState) {
 	switch {
 	case profile == nil:
@@ -43,8 +43,8 @@ func (c *Conn) reportUnreadable() {
 	c.err = io.EOF
 }
 
-// Reset implements [netstack.Stream]. The hub treats a reset without any data as a failed handshake. If the handshake has
-// succeeded and no data has followed, as in a health check, Reset therefore closes the stream first.
+// Reset implements [netstack.Stream]. The hub treats a reset without any data as a failed handshake. If the handshake
+// has succeeded and no data has followed, as in a health check, Reset therefore closes the stream first.
 func (c *Conn) Reset() {
 	if c.current() == decrypting {
 		c.firstMove.Do(func() { _ = c.Stream.CloseWrite() }) // It fails only if the stream has ended.

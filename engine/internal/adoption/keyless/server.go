@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// RefusalTime is how long a site sends no questions after its hub has refused one, because each question costs a round
-	// trip.
+	// RefusalTime is how long a site sends no questions after its hub has refused one,
+	// because each question costs a round trip.
 	RefusalTime = 2 * time.Minute
 	// maxOffers limits the offers for which the broker's choices are kept. At the limit, all choices are forgotten.
 	maxOffers = 16
@@ -35,8 +35,8 @@ type Server struct {
 	cfg                     Config
 	active                  atomic.Int64
 	opened, resumed, failed atomic.Uint64
-	// turns has a token for each handshake that is computing its first flight. If all handshakes shared a slow CPU, they
-	// would finish together, after their devices' timeouts.
+	// turns has a token for each handshake that is computing its first flight. If all handshakes shared a slow CPU,
+	// they would finish together, after their devices' timeouts.
 	turns chan struct{}
 	// These fields record whether a client, or the server, has ever sent the first data after a handshake.
 	hasClientBegun, hasServerBegun atomic.Bool
@@ -71,11 +71,16 @@ func NewServer(cfg Config) *Server {
 
 // Stats returns the counters of the handshakes that the hub has approved.
 func (s *Server) Stats() netstack.TLSFrontStats {
-	return netstack.TLSFrontStats{Active: s.active.Load(), Opened: s.opened.Load(), Resumed: s.resumed.Load(), Failed: s.failed.Load()}
+	return netstack.TLSFrontStats{
+		Active:  s.active.Load(),
+		Opened:  s.opened.Load(),
+		Resumed: s.resumed.Load(),
+		Failed:  s.failed.Load(),
+	}
 }
 
-// reportWait returns how long the site may delay the report of a handshake's end. A server that sends first must wait for
-// that report, so there is a delay only if the clients have always sent first.
+// reportWait returns how long the site may delay the report of a handshake's end.
+// A server that sends first must wait for that report, so there is a delay only if the clients have always sent first.
 func (s *Server) reportWait() time.Duration {
 	if s.hasClientBegun.Load() && !s.hasServerBegun.Load() {
 		return reportDelay

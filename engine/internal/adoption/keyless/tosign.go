@@ -109,7 +109,8 @@ func isKeyExchange(message []byte) bool {
 		point     cryptobyte.String
 	)
 	s := cryptobyte.String(message)
-	isWhole := s.Skip(randoms) && s.ReadUint8(&curveType) && s.ReadUint16(&id) && s.ReadUint8LengthPrefixed(&point) && s.Empty()
+	isWhole := s.Skip(randoms) && s.ReadUint8(&curveType) &&
+		s.ReadUint16(&id) && s.ReadUint8LengthPrefixed(&point) && s.Empty()
 	curve := curveOf(tls.CurveID(id))
 	if !isWhole || curveType != namedCurve || curve == nil {
 		return false

@@ -13,7 +13,8 @@ import (
 // maxIdleBuffer is the most that an idle connection keeps for its next records, in bytes.
 const maxIdleBuffer = 1 << 10
 
-// A transport presents a device's records to crypto/tls as a net.Conn. It ignores deadlines, because nothing blocks in it.
+// A transport presents a device's records to crypto/tls as a net.Conn. It ignores deadlines,
+// because nothing blocks in it.
 type transport struct {
 	// The goroutine that passes in the device's bytes owns these fields. unread is borrowed from its caller.
 	unread  []byte
@@ -31,8 +32,8 @@ type transport struct {
 	records []byte
 	taken   int
 	written int
-	// held counts the bytes at the end of records that the handshake has written since it last waited for the device. take
-	// does not return them.
+	// held counts the bytes at the end of records that the handshake has written since it last waited for the device.
+	// take does not return them.
 	held int
 }
 
@@ -70,8 +71,8 @@ func (t *transport) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// release permits sending what the handshake has written. The alert of a failed handshake is never released, because the
-// broker might have accepted the device, and some clients never connect again after an alert.
+// release permits sending what the handshake has written. The alert of a failed handshake is never released,
+// because the broker might have accepted the device, and some clients never connect again after an alert.
 func (t *transport) release() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -1,10 +1,11 @@
 // Package packetleg connects a site's devices to an adopted server in packet mode, after the site has ended their
 // own connections.
 //
-// A TCP/IP stack dials the server from the device's address and port, so the hub and the server see the same addresses as if
-// the device had sent the packets. The gateway's main stack cannot do this, because it already has a connection between
-// those addresses, in which it plays the server. The package therefore opens a second stack for its first connection, so a
-// site in split mode spends no memory on it. In the slim build, the kernel dials instead, through a reflector.
+// A TCP/IP stack dials the server from the device's address and port, so the hub and the server see
+// the same addresses as if the device had sent the packets. The gateway's main stack cannot do this,
+// because it already has a connection between those addresses, in which it plays the server.
+// The package therefore opens a second stack for its first connection, so a site in split mode spends no memory on it.
+// In the slim build, the kernel dials instead, through a reflector.
 package packetleg
 
 import (
@@ -95,8 +96,8 @@ func (d *Dialer) Dial(ctx context.Context, client, server netip.AddrPort) (netst
 	return stack.Dial(ctx, client, server)
 }
 
-// Take delivers a packet from a server to a client to the stack, if the stack has that connection. It reports whether it has
-// consumed the packet, which is borrowed for the call.
+// Take delivers a packet from a server to a client to the stack, if the stack has that connection.
+// It reports whether it has consumed the packet, which is borrowed for the call.
 func (d *Dialer) Take(server, client netip.AddrPort, packet []byte) bool {
 	stack := d.current()
 	if stack == nil || !stack.HasConnection(client, server) {

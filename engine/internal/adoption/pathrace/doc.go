@@ -6,12 +6,14 @@
 //	device --TCP-- conn +                                                               +-- server
 //	                    '-- direct leg: a socket of the site's host --------------------'
 //
-// The tunnel has a head start, as the preferred address has in RFC 8305. If the server's first bytes do not arrive through
-// the tunnel, the direct leg gets the device's bytes instead. Bytes are sent twice only if they are just a greeting.
+// The tunnel has a head start, as the preferred address has in RFC 8305.
+// If the server's first bytes do not arrive through the tunnel, the direct leg gets the device's bytes instead.
+// Bytes are sent twice only if they are just a greeting.
 //
-// The first bytes that a device receives do not show that it can use its connection, because they may be a gateway's own TLS
-// handshake. Package dialogue therefore watches each connection for longer, and a device that keeps failing tries the direct
-// path too. That path may be blocked, so it gets only a short head start until the device is known to need it.
+// The first bytes that a device receives do not show that it can use its connection, because they may
+// be a gateway's own TLS handshake. Package dialogue therefore watches each connection for longer,
+// and a device that keeps failing tries the direct path too. That path may be blocked, so it gets only a short head
+// start until the device is known to need it.
 //
 // A direct leg that connects shows that the link works, but not that the tunnel has failed, because the link may have
 // returned only a moment ago. Each decision against the tunnel therefore follows a grace period. While both paths are

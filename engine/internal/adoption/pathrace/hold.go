@@ -2,8 +2,8 @@ package pathrace
 
 import "time"
 
-// This file keeps a client's new connection behind the bytes of its earlier ones. The site has acknowledged those bytes,
-// and a broker would drop them when the new connection takes the session over.
+// This file keeps a client's new connection behind the bytes of its earlier ones.
+// The site has acknowledged those bytes, and a broker would drop them when the new connection takes the session over.
 
 const (
 	// uploadPoll is how often a waiting race looks at the earlier connections.
@@ -27,15 +27,15 @@ const (
 
 func (h hold) has(path hold) bool { return h&path != 0 }
 
-// An upload records the number of unacknowledged bytes in a connection's leg at the last poll, and when that number last
-// changed.
+// An upload records the number of unacknowledged bytes in a connection's leg at the last poll,
+// and when that number last changed.
 type upload struct {
 	held    int
 	movedAt time.Duration
 }
 
-// hold returns the paths on which the connection would overtake bytes of the client's earlier connections. The race calls it
-// before each step.
+// hold returns the paths on which the connection would overtake bytes of the client's earlier connections.
+// The race calls it before each step.
 func (c *conn) hold(link conditions) (h hold) {
 	cfg := &c.server.cfg
 	pause, hasUpload := cfg.Tunnel.UploadPause(c.client.Addr(), cfg.Address)

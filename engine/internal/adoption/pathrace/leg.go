@@ -22,8 +22,8 @@ type Stream interface {
 	Flush()
 }
 
-// A Leg is a connection to the server, on either path. If the tunnel could not carry the connection to the server, TryRead
-// returns [netstack.ErrNoAnswer].
+// A Leg is a connection to the server, on either path. If the tunnel could not carry the connection to the server,
+// TryRead returns [netstack.ErrNoAnswer].
 type Leg interface {
 	Stream
 	// Unacknowledged returns how many bytes may still be on their way.
@@ -44,8 +44,8 @@ type leg struct {
 	stream Leg
 	cancel context.CancelFunc
 
-	// given counts the client's bytes that have been passed to stream. isClosed is set once the client's FIN has been passed
-	// on too.
+	// given counts the client's bytes that have been passed to stream. isClosed is set once the
+	// client's FIN has been passed on too.
 	given    int
 	isClosed bool
 	// askedAt is when the leg connected, or was given its first bytes.

@@ -8,8 +8,8 @@ import (
 	"sheaf/engine/status"
 )
 
-// A loginRecord says whether the server turns an address away on the direct path. It serves only the status, because the
-// ledger gives that path the benefit of the doubt.
+// A loginRecord says whether the server turns an address away on the direct path. It serves only the status,
+// because the ledger gives that path the benefit of the doubt.
 type loginRecord struct {
 	// refusal is the latest refusal that was beyond doubt, and refusedAt is its time.
 	refusal   dialogue.Evidence
@@ -20,7 +20,8 @@ type loginRecord struct {
 	inARow int
 	// failedDirectlyAt is when the latest of those occurred, or zero unless that was on the direct path.
 	failedDirectlyAt time.Duration
-	// mixedAt is when a login last followed a refusal on the direct path. That suggests several programs at the address.
+	// mixedAt is when a login last followed a refusal on the direct path.
+	// That suggests several programs at the address.
 	mixedAt time.Duration
 }
 

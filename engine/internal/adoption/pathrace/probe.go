@@ -21,7 +21,8 @@ const (
 	maxProbeRead = 64 << 10
 )
 
-// startProbe tests the direct path, using the given client's route. Each outage has only one such test. The caller holds mu.
+// startProbe tests the direct path, using the given client's route. Each outage has only one
+// such test. The caller holds mu.
 func (s *Server) startProbe(client netip.AddrPort) {
 	s.endProbe()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -54,7 +55,8 @@ func (s *Server) noteProbe(outage time.Duration) {
 	}
 	s.mu.Unlock()
 	if isCurrent {
-		s.cfg.Log.Warn("resetting the connections to an adopted server, because the tunnel is down and the direct path works")
+		s.cfg.Log.Warn(
+			"resetting the connections to an adopted server, because the tunnel is down and the direct path works")
 		s.cfg.Stepper.Wake()
 	}
 }
@@ -91,8 +93,8 @@ func (s *Server) probe(ctx context.Context, client netip.AddrPort, c conditions)
 	return true
 }
 
-// hasHubReturned reports whether the hub's host has begun to answer again during the outage. The outage was then a gap in
-// the link, and a second gap may have used up the tunnel's grace period.
+// hasHubReturned reports whether the hub's host has begun to answer again during the outage.
+// The outage was then a gap in the link, and a second gap may have used up the tunnel's grace period.
 func (s *Server) hasHubReturned() bool {
 	s.observe()
 	s.mu.Lock()

@@ -10,8 +10,8 @@ import (
 	"sheaf/netstack"
 )
 
-// A serverEnd is the [netstack.Stream] to which a client is spliced. It passes the client's bytes to the race until the race
-// has ended, and then forwards all calls to the chosen leg.
+// A serverEnd is the [netstack.Stream] to which a client is spliced. It passes the client's bytes to the race until
+// the race has ended, and then forwards all calls to the chosen leg.
 type serverEnd struct {
 	conn *conn
 	// settled is closed once the race has ended, and the chosen leg has been given all that was held.
@@ -27,8 +27,8 @@ func newServerEnd(c *conn) *serverEnd {
 	return &serverEnd{conn: c, settled: make(chan struct{}), broken: make(chan struct{})}
 }
 
-// settle is called when the race has ended. If the client has reset its connection meanwhile, settle resets the chosen leg
-// now that the leg has been given the held bytes.
+// settle is called when the race has ended. If the client has reset its connection meanwhile,
+// settle resets the chosen leg now that the leg has been given the held bytes.
 func (e *serverEnd) settle() {
 	close(e.settled)
 	if isClosed(e.broken) {

@@ -44,8 +44,8 @@ func (s *Server) discardStale() {
 	}
 }
 
-// takeStale returns the connections that discardStale must reset, and the clients whose bytes it must drop. It returns each
-// of them only once.
+// takeStale returns the connections that discardStale must reset, and the clients whose bytes it must drop.
+// It returns each of them only once.
 func (s *Server) takeStale() (superseded []*conn, clients []netip.Addr) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -44,8 +44,8 @@ func (s *Server) Lockouts(maxAge time.Duration) []ways.Lockout {
 	return all
 }
 
-// turnedAway returns the time of the last attempt for each address that the server turns away on the direct path. It omits
-// an address with a connection that has lasted for longer than a refusal takes. The caller holds mu.
+// turnedAway returns the time of the last attempt for each address that the server turns away on the direct path.
+// It omits an address with a connection that has lasted for longer than a refusal takes. The caller holds mu.
 func (s *Server) turnedAway(now time.Duration) map[netip.Addr]time.Duration {
 	all := map[netip.Addr]time.Duration{}
 	for client, d := range s.history.devices {
@@ -69,7 +69,13 @@ func (s *Server) Status() Status {
 	now := s.now()
 	h := &s.history
 	failures, avoidUntil := h.ledger.PathFailures()
-	t := Status{Down: h.down, IsBypassed: h.isBypassed, Cause: h.cause, Since: max(h.since, h.failedAt), Retry: avoidUntil}
+	t := Status{
+		Down:       h.down,
+		IsBypassed: h.isBypassed,
+		Cause:      h.cause,
+		Since:      max(h.since, h.failedAt),
+		Retry:      avoidUntil,
+	}
 	turnedAway := s.turnedAway(now)
 	var served, refused []netip.Addr
 	for client, devices := range s.countDirect(now) {

@@ -25,13 +25,13 @@ const (
 )
 
 const (
-	// SettleTime is how long the hub keeps terminating a client's connections after it has first seen that client, or a new
-	// certificate from it. Devices behind one NAT share an address, and tend to connect together.
+	// SettleTime is how long the hub keeps terminating a client's connections after it has first seen that client,
+	// or a new certificate from it. Devices behind one NAT share an address, and tend to connect together.
 	SettleTime = 10 * time.Second
-	// The hub also terminates a client's connections for minAwait after the site has reported a certificate without a proof.
-	// The time is short, because the certificate may belong to a command that somebody has run once. After a further report,
-	// the time is awaitFactor times the interval between the two reports, up to maxAwait, because a meter may connect only
-	// once a day.
+	// The hub also terminates a client's connections for minAwait after the site has reported a certificate without
+	// a proof. The time is short, because the certificate may belong to a command that somebody has run once.
+	// After a further report, the time is awaitFactor times the interval between the two reports, up to maxAwait,
+	// because a meter may connect only once a day.
 	minAwait, maxAwait = time.Minute, 25 * time.Hour
 	awaitFactor        = 3
 )

@@ -1,14 +1,14 @@
 // Package proofs remembers the client certificates whose keys a hub has seen proved through each site.
 //
-// A site that terminates a device's TLS only reports which certificate the device has presented. Certificates are public,
-// so the hub believes that report only if the same chain has once completed a full handshake with the hub itself, through
-// the same site. The record of that handshake is a proof.
+// A site that terminates a device's TLS only reports which certificate the device has presented.
+// Certificates are public, so the hub believes that report only if the same chain has once completed a full handshake
+// with the hub itself, through the same site. The record of that handshake is a proof.
 //
-// The hub must decide which gateway terminates a connection before it knows the certificate. It therefore also remembers
-// the clients' addresses, and itself terminates the first connection from an unknown address.
+// The hub must decide which gateway terminates a connection before it knows the certificate. It therefore also
+// remembers the clients' addresses, and itself terminates the first connection from an unknown address.
 //
-// A site's proofs belong to its tunnel keys, and are deleted when those keys are removed or changed. Losing the proofs is
-// safe, because the hub then only terminates one more connection of each device.
+// A site's proofs belong to its tunnel keys, and are deleted when those keys are removed or changed.
+// Losing the proofs is safe, because the hub then only terminates one more connection of each device.
 package proofs
 
 import (
@@ -46,8 +46,8 @@ func NewStore(dir string, log *slog.Logger) *Store {
 	return &Store{dir: dir, log: log, sites: map[*Site]struct{}{}}
 }
 
-// Follow returns the proofs of the site that has these tunnel keys, or nil if keys is empty. previous is the last result
-// for the same site, or nil. If previous belongs to other keys, its proofs are deleted.
+// Follow returns the proofs of the site that has these tunnel keys, or nil if keys is empty.
+// previous is the last result for the same site, or nil. If previous belongs to other keys, its proofs are deleted.
 func (s *Store) Follow(previous *Site, keys []string) *Site {
 	name := nameFor(keys)
 	if previous != nil && previous.name == name {
@@ -87,8 +87,8 @@ func (s *Store) remove(name string) {
 	}
 }
 
-// Sweep deletes the files of the sites that were removed while the hub was stopped. Follow must have been called for all
-// sites.
+// Sweep deletes the files of the sites that were removed while the hub was stopped.
+// Follow must have been called for all sites.
 func (s *Store) Sweep() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -129,7 +129,8 @@ func (s *Store) save(site *Site) {
 		site.keepChanges()
 	}
 	if err != nil && !s.isFailing {
-		s.log.Warn("cannot store the proofs of client certificates; after a restart, the devices will prove them again", "err", err)
+		s.log.Warn("cannot store the proofs of client certificates; after a restart, the devices will prove them again",
+			"err", err)
 	}
 	s.isFailing = err != nil
 }
@@ -141,7 +142,8 @@ func (s *Store) load(name string) record {
 	}
 	r, err := readRecord(filepath.Join(s.dir, name))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		s.log.Warn("cannot read the proofs of a site's client certificates; its devices will prove them again", "err", err)
+		s.log.Warn("cannot read the proofs of a site's client certificates; its devices will prove them again",
+			"err", err)
 	}
 	return r
 }

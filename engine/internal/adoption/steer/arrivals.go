@@ -11,26 +11,28 @@ import (
 	"sheaf/engine/internal/host/hostconns"
 )
 
-// This file detects that a subnet's packets do not reach the gateway, as happens behind a firewall that does not forward
-// them to the tunnel. The kernel reports when it last tried to forward such a packet, so a device that sends nothing is not
-// mistaken for a blocked one. Package hostconns gets that time from entries that appear in "ip xfrm policy". The entries
-// only count packets, and expire within 10 minutes if the gateway crashes.
+// This file detects that a subnet's packets do not reach the gateway, as happens behind a firewall that
+// does not forward them to the tunnel. The kernel reports when it last tried to forward such a packet,
+// so a device that sends nothing is not mistaken for a blocked one. Package hostconns gets that time from entries
+// that appear in "ip xfrm policy". The entries only count packets, and expire within 10 minutes if the gateway crashes.
 //
-// A subnet is watched only until its first connection has reached the gateway, so that a device that the firewall blocks on
-// every path does not count against the other devices. A site that cannot read its firewall also watches some of the devices
-// that have had a connection on either path, because the rules may change or may cover only a part of the subnet.
+// A subnet is watched only until its first connection has reached the gateway,
+// so that a device that the firewall blocks on every path does not count against the other devices.
+// A site that cannot read its firewall also watches some of the devices that have had a connection on either path,
+// because the rules may change or may cover only a part of the subnet.
 
 const (
 	// Packets count as dropped once minDrops polls have found that some were sent, and none has arrived since.
 	minDrops = 2
-	// A watch is polled every alertInterval for alertTime after it began or found a drop, and every pollInterval otherwise.
+	// A watch is polled every alertInterval for alertTime after it began or found a drop,
+	// and every pollInterval otherwise.
 	alertInterval = time.Second
 	alertTime     = 30 * time.Second
 	// maxWatchedDevices bounds the watches of single devices for each server. A further device takes the place of one
 	// that has been silent for idleTimeout.
 	maxWatchedDevices = 32
-	// If the kernel cannot watch packets and the firewall cannot be read, a subnet counts as blocked only if the gateway has
-	// reset one of its devices, and no device has connected within reconnectTime of that reset.
+	// If the kernel cannot watch packets and the firewall cannot be read, a subnet counts as blocked only if the
+	// gateway has reset one of its devices, and no device has connected within reconnectTime of that reset.
 	reconnectTime = 30 * time.Second
 )
 
@@ -106,12 +108,15 @@ func (s *Site) checkArrivals(now time.Duration, v *server) (deadline time.Durati
 func (s *Site) suspendSourcesOf(v *server, lost netip.Prefix) {
 	for _, source := range v.guests.omit(v.applied.Sources) {
 		if source.Overlaps(lost) && slices.Contains(v.plan.Sources, source) {
-			s.suspend(v, source, fmt.Errorf("packets from %v do not reach the gateway, so the site's firewall probably does not forward them to the tunnel", source))
+			s.suspend(v, source, fmt.Errorf(
+				"packets from %v do not reach the gateway, so the site's firewall probably does not forward them to the tunnel",
+				source))
 		}
 	}
 }
 
-// updateWatches adds and removes watches, so that they match the steered subnets and the devices that have had a connection.
+// updateWatches adds and removes watches, so that they match the steered subnets and the
+// devices that have had a connection.
 func (s *Site) updateWatches(now time.Duration, v *server) {
 	var subnets []netip.Prefix
 	if v.phase.carries() {
@@ -175,8 +180,8 @@ func (s *server) watchDevice(now time.Duration, client netip.Addr) {
 	s.watches = append(s.watches, &watch{prefix: prefix, isDevice: true, arrivedAt: now, alertUntil: now + alertTime})
 }
 
-// confirmArrival ends the watch of the subnet from which a SYN has reached the gateway. A SYN from the gateway's own address
-// may be any device's SYN after NAT, so such a SYN only clears the counts of drops.
+// confirmArrival ends the watch of the subnet from which a SYN has reached the gateway. A SYN from the gateway's
+// own address may be any device's SYN after NAT, so such a SYN only clears the counts of drops.
 func (s *Site) confirmArrival(v *server, client netip.Addr) {
 	for _, w := range v.watches {
 		switch {
@@ -232,7 +237,8 @@ func (s *Site) poll(now time.Duration, v *server, w *watch) (isLost bool) {
 	return isLost
 }
 
-// nextPoll returns the time of the next poll. The time is a multiple of the interval, so that one step polls all watches.
+// nextPoll returns the time of the next poll. The time is a multiple of the interval,
+// so that one step polls all watches.
 func (w *watch) nextPoll(now time.Duration) time.Duration {
 	interval := pollInterval
 	if now < w.alertUntil {
@@ -261,7 +267,8 @@ func (s *Site) isMasqueraded(v *server, from netip.Prefix) (found bool) {
 	}
 	s.cfg.Conns.List(func(c hostconns.Conn) {
 		translated := netip.PrefixFrom(c.Translated.Addr(), c.Translated.Addr().BitLen())
-		found = found || (c.Server == v.address && from.Contains(c.Client.Addr()) && slices.Contains(v.applied.Sources, translated))
+		found = found ||
+			(c.Server == v.address && from.Contains(c.Client.Addr()) && slices.Contains(v.applied.Sources, translated))
 	})
 	return found
 }

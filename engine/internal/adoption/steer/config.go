@@ -26,7 +26,8 @@ type Link struct {
 // A Hub is whichever of the site's hubs is in use.
 type Hub interface {
 	Link() Link
-	// State returns only the part of the link that the races need. Each race calls it at every event, so it must be cheap.
+	// State returns only the part of the link that the races need. Each race calls it at
+	// every event, so it must be cheap.
 	State() pathrace.Link
 	// Ping returns once the hub has answered, or has failed to.
 	Ping(context.Context) error
@@ -36,8 +37,8 @@ type Hub interface {
 
 // Rules are the host's policy rules.
 type Rules interface {
-	// Steer makes the host route the connections from the sources to a server into the gateway. Without sources, it removes
-	// the server's rules. With allOwn, the rules also select the host's own packets, whatever their source.
+	// Steer makes the host route the connections from the sources to a server into the gateway. Without sources,
+	// it removes the server's rules. With allOwn, the rules also select the host's own packets, whatever their source.
 	Steer(server netip.AddrPort, sources []netip.Prefix, allOwn bool) error
 }
 
@@ -79,8 +80,9 @@ type Config struct {
 	// Orphaned lists the servers that an earlier run was steering when it was killed.
 	Orphaned []netip.AddrPort
 
-	// IsFirewallUnread reports whether the gateway cannot read the host's firewall. Probe blocks while the gateway is stuck.
-	// ToHost is like ToClient, but also works while the gateway is stuck. These three may be nil only if Forwards is nil.
+	// IsFirewallUnread reports whether the gateway cannot read the host's firewall.
+	// Probe blocks while the gateway is stuck. ToHost is like ToClient, but also works while the gateway is stuck.
+	// These three may be nil only if Forwards is nil.
 	IsFirewallUnread func() bool
 	Probe            func()
 	ToHost           func(packet []byte)

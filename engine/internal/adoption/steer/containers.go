@@ -10,8 +10,8 @@ import (
 // bridge, so they reach the TUN interface with the gateway's tunnel address, as those of the host's own programs do.
 // Containers therefore need only policy rules.
 //
-// Many hosts have a bridge without any client, so a network that is left out is not reported as a problem. If such a network
-// does have connections to the server, package bypass reports them.
+// Many hosts have a bridge without any client, so a network that is left out is not reported as a problem.
+// If such a network does have connections to the server, package bypass reports them.
 
 // addContainers adds container networks to a plan, and returns their number. The parameter room limits that number.
 func (s *Survey) addContainers(p *Plan, room int) int {
@@ -51,9 +51,9 @@ func (s *Site) checkContainers(v *server) {
 	}
 }
 
-// failingContainers returns the container networks that cannot use the tunnel, judging by the recent SYNs, and a format
-// string for the reason. It clears that evidence, so that the same SYNs do not count against the site's subnets. After NAT,
-// a SYN does not show which network it is from, so all container networks are returned in that case.
+// failingContainers returns the container networks that cannot use the tunnel, judging by the recent SYNs, and a
+// format string for the reason. It clears that evidence, so that the same SYNs do not count against the site's subnets.
+// After NAT, a SYN does not show which network it is from, so all container networks are returned in that case.
 func (s *server) failingContainers(isOwn func(netip.Addr) bool) (networks []netip.Prefix, why string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -65,13 +65,15 @@ func (s *server) failingContainers(isOwn func(netip.Addr) bool) (networks []neti
 	case len(s.plan.Containers) == 0:
 	case unmasked >= 0:
 		s.foreign = netip.Addr{}
-		return s.plan.Containers[unmasked : unmasked+1], "the host does not masquerade the containers in %v on their way into the tunnel"
+		return s.plan.Containers[unmasked : unmasked+1],
+			"the host does not masquerade the containers in %v on their way into the tunnel"
 	case s.foreignSource().IsValid():
 		s.foreign = netip.Addr{}
 		return s.plan.Containers, "a NAT rule may give the containers in %v an address that the hub does not accept"
 	case stuck.IsValid() && isOwn(stuck):
 		delete(s.repeats, stuck)
-		return s.plan.Containers, "the site's firewall probably drops the replies from the tunnel to the containers in %v"
+		return s.plan.Containers,
+			"the site's firewall probably drops the replies from the tunnel to the containers in %v"
 	}
 	return nil, ""
 }

@@ -9,16 +9,19 @@ import (
 	"sheaf/internal/base/tcpsegment"
 )
 
-// This file moves the connections to a server from one path to the other. Its methods are called with the site's lock held.
+// This file moves the connections to a server from one path to the other. Its methods are
+// called with the site's lock held.
 
 const (
-	// To prompt a client is to send it a segment that makes it answer with an ACK. A client is prompted promptRounds times,
-	// because a packet can be lost on the local network. Linux answers a prompt only every 500 ms (tcp_invalid_ratelimit).
+	// To prompt a client is to send it a segment that makes it answer with an ACK.
+	// A client is prompted promptRounds times, because a packet can be lost on the local network.
+	// Linux answers a prompt only every 500 ms (tcp_invalid_ratelimit).
 	promptRounds = 3
-	// roundTime is the time between two rounds, and also how long the rules stay after the resets. It covers a delayed ACK,
-	// and ends before a client repeats its SYN.
+	// roundTime is the time between two rounds, and also how long the rules stay after the resets.
+	// It covers a delayed ACK, and ends before a client repeats its SYN.
 	roundTime = 600 * time.Millisecond
-	// queueTime is how long after a change of rules the gateway may still read packets that the old rules have selected.
+	// queueTime is how long after a change of rules the gateway may still read packets
+	// that the old rules have selected.
 	queueTime = time.Second
 )
 
@@ -91,7 +94,9 @@ func (s *Site) enterTunnel(now time.Duration, v *server) {
 	}
 	// A network of containers that comes or goes must not disturb the other connections on the direct path.
 	earlier := v.applied
-	onlyContainers := v.phase == phaseTunnel && v.plan.TLS == earlier.TLS && slices.Equal(v.plan.subnets(), earlier.subnets())
+	onlyContainers := v.phase == phaseTunnel &&
+		v.plan.TLS == earlier.TLS &&
+		slices.Equal(v.plan.subnets(), earlier.subnets())
 	isAffected := func(c hostconns.Conn) bool { return !onlyContainers || contains(v.plan.Containers, c.Client.Addr()) }
 	v.applied = v.plan
 	v.enter(phaseEntering, v.plan.subnets())
@@ -100,8 +105,8 @@ func (s *Site) enterTunnel(now time.Duration, v *server) {
 	s.findStale(now, v, isAffected)
 }
 
-// leaveTunnel resets a server's connections in the tunnel. If the flow table may lack some connections, it also prompts the
-// clients of those that the kernel knows.
+// leaveTunnel resets a server's connections in the tunnel. If the flow table may lack some connections,
+// it also prompts the clients of those that the kernel knows.
 func (s *Site) leaveTunnel(now time.Duration, v *server, unknown bool) {
 	v.changed = now
 	v.enter(phaseLeaving, v.applied.subnets())
@@ -119,7 +124,9 @@ func (s *Site) leaveTunnel(now time.Duration, v *server, unknown bool) {
 // reset resets the known connections at both their hosts, except those that a plan keeps. It reports whether the
 // tunnel has carried connections that are not known.
 func (s *Site) reset(v *server, keep Plan) (incomplete bool) {
-	v.attempts, _ = v.connections(func(client netip.Addr, f flow) bool { return !f.established && !contains(keep.Sources, client) })
+	v.attempts, _ = v.connections(func(client netip.Addr, f flow) bool {
+		return !f.established && !contains(keep.Sources, client)
+	})
 	if v.races != nil {
 		defer v.races.Reset(func(client netip.Addr) bool { return contains(keep.Sources, client) })
 	}
@@ -135,13 +142,14 @@ func (s *Site) resetMatching(v *server, matches func(client netip.Addr, f flow) 
 	return incomplete
 }
 
-// untrackAttempts deletes the conntrack entries of the clients that are still connecting, so that their repeated SYNs can
-// take the direct path. The host has tracked those connections without NAT, so the SYNs would leave with a private source
-// address. A reset does not delete the entry if the host drops the reset.
+// untrackAttempts deletes the conntrack entries of the clients that are still connecting,
+// so that their repeated SYNs can take the direct path. The host has tracked those connections without NAT,
+// so the SYNs would leave with a private source address. A reset does not delete the entry if the host drops the reset.
 func (s *Site) untrackAttempts(v *server) {
 	for _, c := range v.attempts {
 		if s.cfg.Conns != nil && !contains(v.applied.Sources, c.Local.Addr()) {
-			_ = s.cfg.Conns.Untrack(hostconns.Conn{Client: c.Local, Server: c.Remote}) // The host may not track the connection.
+			// The host may not track the connection.
+			_ = s.cfg.Conns.Untrack(hostconns.Conn{Client: c.Local, Server: c.Remote})
 		}
 	}
 	v.attempts = nil
@@ -192,9 +200,9 @@ func (s *Site) connectionsTo(server netip.AddrPort) (conns []hostconns.Conn) {
 	return conns
 }
 
-// prompt makes the clients of the stale connections send an ACK, which reveals the sequence number for a reset (RFC 5961
-// section 4.2). Connection tracking passes a SYN-ACK if it still has the connection. Otherwise it may pass only a SYN, so
-// later rounds also send a SYN.
+// prompt makes the clients of the stale connections send an ACK, which reveals the sequence number for
+// a reset (RFC 5961 section 4.2). Connection tracking passes a SYN-ACK if it still has the connection.
+// Otherwise it may pass only a SYN, so later rounds also send a SYN.
 func (s *Site) prompt(v *server) {
 	isFirst := v.rounds == promptRounds
 	for _, c := range v.stale {

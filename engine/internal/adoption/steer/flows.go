@@ -14,8 +14,8 @@ import (
 const (
 	// maxFlows bounds the table of one server at about 800 kB.
 	maxFlows = 8192
-	// A full table evicts the connections that have been idle for idleTimeout, or for endedTimeout if the client has closed
-	// them or never completed its handshake. The table is searched at most once per sweepInterval.
+	// A full table evicts the connections that have been idle for idleTimeout, or for endedTimeout if the client
+	// has closed them or never completed its handshake. The table is searched at most once per sweepInterval.
 	idleTimeout   = time.Hour
 	endedTimeout  = 10 * time.Second
 	sweepInterval = time.Second
@@ -47,7 +47,8 @@ type flowTable struct {
 	served time.Duration
 }
 
-// open records a client's SYN, and returns its flow. The parameter terminated says whether a new flow ends in the gateway.
+// open records a client's SYN, and returns its flow. The parameter terminated says whether
+// a new flow ends in the gateway.
 func (t *flowTable) open(now time.Duration, client netip.AddrPort, segment header.TCP, terminated bool) flow {
 	next := seqnum.Value(segment.SequenceNumber()).Add(1)
 	f, known := t.flows[client]

@@ -7,8 +7,8 @@ import (
 	"sheaf/engine/internal/host/hostconns"
 )
 
-// This file steers the virtual machines that are attached to the gateway. Their packets reach the gateway without passing
-// the host, so they need no policy rules, and are no evidence about the host's firewall or NAT.
+// This file steers the virtual machines that are attached to the gateway. Their packets reach the gateway without
+// passing the host, so they need no policy rules, and are no evidence about the host's firewall or NAT.
 
 // Guests lists the networks of the gateway's virtual machines.
 type Guests []netip.Prefix
@@ -18,7 +18,9 @@ func (g Guests) Has(a netip.Addr) bool { return contains(g, a) }
 
 // Cover reports whether all addresses of a subnet are guests'.
 func (g Guests) Cover(subnet netip.Prefix) bool {
-	return slices.ContainsFunc(g, func(p netip.Prefix) bool { return p.Contains(subnet.Addr()) && p.Bits() <= subnet.Bits() })
+	return slices.ContainsFunc(g, func(p netip.Prefix) bool {
+		return p.Contains(subnet.Addr()) && p.Bits() <= subnet.Bits()
+	})
 }
 
 // separate returns the subnets, preceded by each guest network that is only a part of one. The guests then stay in the

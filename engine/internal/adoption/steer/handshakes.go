@@ -40,7 +40,8 @@ func (s *server) clearRepeats(source netip.Prefix) {
 	maps.DeleteFunc(s.repeats, func(other netip.Addr, _ int) bool { return source.Contains(other) })
 }
 
-// stuckSource returns the first source that has a stuck client, and TCP keepalives for the connections from that source.
+// stuckSource returns the first source that has a stuck client, and TCP keepalives for
+// the connections from that source.
 func (s *server) stuckSource() (source netip.Prefix, keepalives [][]byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -81,6 +82,8 @@ func (s *Site) checkHandshakes(now time.Duration, v *server) (deadline time.Dura
 	v.mu.Lock()
 	v.clearRepeats(source)
 	v.mu.Unlock()
-	s.suspend(v, source, fmt.Errorf("handshakes from %v do not complete, so the site's firewall probably drops the replies from the tunnel", source))
+	s.suspend(v, source, fmt.Errorf(
+		"handshakes from %v do not complete, so the site's firewall probably drops the replies from the tunnel",
+		source))
 	return never
 }

@@ -9,8 +9,8 @@ import (
 // Kernel is the [ConnTable] and the [ForwardWatcher] of this host.
 type Kernel struct{}
 
-// List implements [ConnTable]. It reads both connection tracking and the socket table, and ignores errors, because a kernel
-// may lack either.
+// List implements [ConnTable]. It reads both connection tracking and the socket table, and ignores errors,
+// because a kernel may lack either.
 func (Kernel) List(yield func(hostconns.Conn)) {
 	_ = hostconns.Tracked(yield)
 	_ = hostconns.Sockets(yield)

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// After a restart or an outage, the devices connect directly at the very moment when the tunnel returns. Moving the server
-// into the tunnel resets their connections, and libmosquitto exits if it is reset during its TLS handshake. This file
-// therefore waits for a lull, which is a moment at which no direct connection can still be in its handshakes.
+// After a restart or an outage, the devices connect directly at the very moment when the tunnel returns. Moving the
+// server into the tunnel resets their connections, and libmosquitto exits if it is reset during its TLS handshake.
+// This file therefore waits for a lull, which is a moment at which no direct connection can still be in its handshakes.
 
 const (
 	// A connection has finished its handshakes after handshakeTime and handshakeTrips round trips.

@@ -11,11 +11,11 @@ import (
 	"sheaf/internal/base/iprule"
 )
 
-// This file tracks the clients whose packets match another program's policy rule before they reach the site's own rules. The
-// site's rules stay, because they still work for the other clients.
+// This file tracks the clients whose packets match another program's policy rule before they reach the site's
+// own rules. The site's rules stay, because they still work for the other clients.
 
-// checkOverrides resets the connections whose path has changed because another program has added or removed such a rule. It
-// returns when it must be called again. The caller holds the site's lock.
+// checkOverrides resets the connections whose path has changed because another program has added or removed such
+// a rule. It returns when it must be called again. The caller holds the site's lock.
 func (s *Site) checkOverrides(now time.Duration, v *server) (deadline time.Duration) {
 	switch {
 	case s.cfg.Overrides == nil || !v.phase.carries():
@@ -33,8 +33,11 @@ func (s *Site) checkOverrides(now time.Duration, v *server) (deadline time.Durat
 	earlier := v.overridden
 	v.overridden = current
 	if len(current) > 0 {
-		s.cfg.Log.Warn("connections to an adopted server use the direct path", "server", v.address, "why", v.whyOverridden(), "fix", "sudo sheaf doctor")
-		s.resetMatching(v, func(client netip.Addr, _ flow) bool { return contains(current, client) && !v.guests.Has(client) })
+		s.cfg.Log.Warn("connections to an adopted server use the direct path",
+			"server", v.address, "why", v.whyOverridden(), "fix", "sudo sheaf doctor")
+		s.resetMatching(v, func(client netip.Addr, _ flow) bool {
+			return contains(current, client) && !v.guests.Has(client)
+		})
 	}
 	if len(earlier) > 0 {
 		v.enter(phaseEntering, nil)
@@ -70,7 +73,9 @@ func (s *server) addOverrides(t *status.Steering) {
 	if len(s.overridden) == 0 {
 		return
 	}
-	t.From = slices.DeleteFunc(slices.Clone(t.From), func(source netip.Prefix) bool { return slices.Contains(s.overridden, source) })
+	t.From = slices.DeleteFunc(slices.Clone(t.From), func(source netip.Prefix) bool {
+		return slices.Contains(s.overridden, source)
+	})
 	t.Tunnel = t.Tunnel && len(t.From) > 0
 	t.Problem = t.Problem || slices.ContainsFunc(s.plan.subnets(), s.isOverridden)
 	if t.Why != "" {

@@ -48,16 +48,16 @@ type Survey struct {
 	RouteOf func(netip.Addr) (peer string, isHub bool)
 	// Unsupported returns why the host cannot steer the connections to an address, or nil.
 	Unsupported func(netip.Addr) error
-	// Blocked returns why a subnet's connections to a server would fail in the tunnel, or nil. Dropped does the same for a
-	// container network, and checks only the host's firewall.
+	// Blocked returns why a subnet's connections to a server would fail in the tunnel, or nil.
+	// Dropped does the same for a container network, and checks only the host's firewall.
 	Blocked, Dropped func(subnet netip.Prefix, server netip.AddrPort) error
 
 	// guests is set by the site.
 	guests Guests
 }
 
-// plans returns the plan for each server. The hub's outer address, remote, counts as an endpoint, because the configuration
-// may give the endpoint only as a host name.
+// plans returns the plan for each server. The hub's outer address, remote, counts as an endpoint,
+// because the configuration may give the endpoint only as a host name.
 func (s Survey) plans(remote netip.AddrPort) []Plan {
 	s.Endpoints = append(slices.Clip(s.Endpoints), remote)
 	plans := slices.Clone(s.Servers)
@@ -84,7 +84,9 @@ func (p *Plan) decline(why string) {
 
 func (s *Survey) complete(p *Plan) {
 	a := p.Server.Addr()
-	subnets := slices.DeleteFunc(slices.Clone(s.Subnets), func(subnet netip.Prefix) bool { return subnet.Addr().Is4() != a.Is4() })
+	subnets := slices.DeleteFunc(slices.Clone(s.Subnets), func(subnet netip.Prefix) bool {
+		return subnet.Addr().Is4() != a.Is4()
+	})
 	switch peer, isHub := s.RouteOf(a); {
 	case slices.Contains(s.Addresses, a):
 		p.decline("it is the site's own address")
@@ -114,7 +116,8 @@ func isPublicIPv6(a netip.Addr) bool { return a.Is6() && a.IsGlobalUnicast() && 
 // private address. A network that also leads to a peer is the site's uplink, and not its LAN.
 func (s *Survey) isInLAN(a netip.Addr) bool {
 	isLAN := func(p netip.Prefix) bool {
-		return p.Contains(a) && p.Bits() > 0 && !slices.ContainsFunc(s.Endpoints, func(e netip.AddrPort) bool { return p.Contains(e.Addr()) })
+		return p.Contains(a) && p.Bits() > 0 &&
+			!slices.ContainsFunc(s.Endpoints, func(e netip.AddrPort) bool { return p.Contains(e.Addr()) })
 	}
 	return slices.ContainsFunc(s.Subnets, isLAN) || (a.IsPrivate() && slices.ContainsFunc(s.LANs, isLAN))
 }

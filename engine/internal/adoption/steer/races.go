@@ -17,8 +17,8 @@ type Terminator interface {
 	pathrace.Splicer
 	// Start must have succeeded before another method is called.
 	Start() error
-	// CanAccept reports whether the Terminator can end the connections to a server at present. HasRoom reports whether it
-	// has the memory for another connection.
+	// CanAccept reports whether the Terminator can end the connections to a server at present.
+	// HasRoom reports whether it has the memory for another connection.
 	CanAccept(server netip.Addr) bool
 	HasRoom() bool
 	// IsGateway reports whether a client is the gateway itself, which tests the tunnel.
@@ -50,8 +50,8 @@ type Paths struct {
 	IsConfined func(client netip.Addr) bool
 }
 
-// newRaces returns the [pathrace.Server] for a newly adopted server, or nil if the selector must choose one path for all its
-// connections.
+// newRaces returns the [pathrace.Server] for a newly adopted server, or nil if the selector must choose
+// one path for all its connections.
 func (s *Site) newRaces(v *server) *pathrace.Server {
 	paths := s.cfg.Paths
 	log := s.cfg.Log.With("server", v.address)
@@ -64,7 +64,13 @@ func (s *Site) newRaces(v *server) *pathrace.Server {
 	}
 	o := raceObserver{s, v}
 	return pathrace.New(pathrace.Config{
-		Address: v.address, Clock: s.now, Log: log, Tunnel: paths.Tunnel, Direct: o, Splicer: paths.Terminator, Stepper: o,
+		Address:    v.address,
+		Clock:      s.now,
+		Log:        log,
+		Tunnel:     paths.Tunnel,
+		Direct:     o,
+		Splicer:    paths.Terminator,
+		Stepper:    o,
 		IsConfined: paths.IsConfined,
 	})
 }
@@ -112,8 +118,8 @@ func (s *Site) handlingOf(v *server, client netip.AddrPort) handling {
 	return handleTerminated
 }
 
-// Serve answers a client whose connection ends in the gateway, and relays the connection until the connection or ctx ends.
-// It reports false if the site does not choose the path to the client's server. The site may be nil.
+// Serve answers a client whose connection ends in the gateway, and relays the connection until the connection or
+// ctx ends. It reports false if the site does not choose the path to the client's server. The site may be nil.
 func (s *Site) Serve(ctx context.Context, r hosttcp.Request) bool {
 	client, address := r.Addrs()
 	v := s.server(address)
@@ -124,8 +130,8 @@ func (s *Site) Serve(ctx context.Context, r hosttcp.Request) bool {
 	return true
 }
 
-// stepRaces resets the connections that have a better path, including the connections that the gateway forwards as packets
-// instead of terminating them. The caller holds mu.
+// stepRaces resets the connections that have a better path, including the connections that the gateway forwards
+// as packets instead of terminating them. The caller holds mu.
 func (s *Site) stepRaces(v *server) (d decision) {
 	d.ping, d.deadline = v.races.Step()
 	if s.down && v.races.Status().IsBypassed {
@@ -134,9 +140,9 @@ func (s *Site) stepRaces(v *server) (d decision) {
 	return d
 }
 
-// promptLegs finds out which connections in packet mode have survived a reconnection of the tunnel. A hub that has restarted
-// has lost the connections that it relayed, and resets each one when it receives its next segment. An idle client would send
-// no segment before its next keepalive. The caller holds mu.
+// promptLegs finds out which connections in packet mode have survived a reconnection of the tunnel. A hub that
+// has restarted has lost the connections that it relayed, and resets each one when it receives its next segment.
+// An idle client would send no segment before its next keepalive. The caller holds mu.
 func (s *Site) promptLegs() {
 	for _, v := range *s.servers.Load() {
 		flows, _ := v.connections(func(_ netip.Addr, f flow) bool { return f.terminated && f.established })

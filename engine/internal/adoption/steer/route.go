@@ -54,9 +54,9 @@ func (s *Site) Route(now time.Duration, h *ip.Header) Verdict {
 	return verdict
 }
 
-// IsForHost reports whether a packet that the hub has sent from a server to a client must be delivered to the client's host.
-// It reports false if the client's connection ends in the gateway, or has ended. The flags are the packet's, and the site
-// may be nil.
+// IsForHost reports whether a packet that the hub has sent from a server to a client must be delivered
+// to the client's host. It reports false if the client's connection ends in the gateway, or has ended.
+// The flags are the packet's, and the site may be nil.
 func (s *Site) IsForHost(address, client netip.AddrPort, flags header.TCPFlags) bool {
 	v := s.server(address)
 	if v == nil || !s.Has(address) {
@@ -72,8 +72,8 @@ func (s *Site) IsForHost(address, client netip.AddrPort, flags header.TCPFlags) 
 // HasServers reports whether any server is adopted or was recently. The site may be nil.
 func (s *Site) HasServers() bool { return s != nil && len(*s.servers.Load()) > 0 }
 
-// Has reports whether the hubs may send from a server's address and port. The answer does not depend on the current path,
-// because the packets that end a connection arrive after a fall-back. The site may be nil.
+// Has reports whether the hubs may send from a server's address and port. The answer does not depend on the current
+// path, because the packets that end a connection arrive after a fall-back. The site may be nil.
 func (s *Site) Has(address netip.AddrPort) bool {
 	v := s.server(address)
 	return v != nil && v.hasHadSources.Load()

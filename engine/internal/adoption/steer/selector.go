@@ -9,29 +9,29 @@ import (
 const never = time.Duration(math.MaxInt64)
 
 const (
-	// A fall-back resets connections that would survive a short outage, so the tunnel must have been down for outageGrace.
-	// While a device is trying to connect, connectGrace applies instead. Both are extended by graceTrips round trips, which
-	// is the time that starting a new epoch takes.
+	// A fall-back resets connections that would survive a short outage, so the tunnel must have
+	// been down for outageGrace. While a device is trying to connect, connectGrace applies instead.
+	// Both are extended by graceTrips round trips, which is the time that starting a new epoch takes.
 	outageGrace  = 10 * time.Second
 	connectGrace = 2 * time.Second
 	graceTrips   = 4
 
-	// pingDelay is how long the hub may be silent after a device's SYN before the site pings it. The keepalives of a metered
-	// link would take minutes to show that the hub is gone.
+	// pingDelay is how long the hub may be silent after a device's SYN before the site pings it.
+	// The keepalives of a metered link would take minutes to show that the hub is gone.
 	pingDelay = time.Second
 	// pingInterval spaces the pings that must be answered before the devices return.
 	pingInterval = 10 * time.Second
 
-	// A server counts as unreachable from the hub if attempts have failed for unprovenLimit. A server that has accepted a
-	// connection through the tunnel gets provenLimit, because it is probably just restarting.
+	// A server counts as unreachable from the hub if attempts have failed for unprovenLimit. A server that has accepted
+	// a connection through the tunnel gets provenLimit, because it is probably just restarting.
 	unprovenLimit = 2 * time.Second
 	provenLimit   = 30 * time.Second
 	// An attempt may take answerTime plus graceTrips round trips to succeed.
 	answerTime = 2 * time.Second
 
-	// After a fall-back, the tunnel must stay up for a hold-down time before it is used again. The hold-down starts at
-	// minHoldDown, and doubles with each failure that the hub did not announce. It returns to minHoldDown once the tunnel
-	// has worked for stableTime.
+	// After a fall-back, the tunnel must stay up for a hold-down time before it is used again.
+	// The hold-down starts at minHoldDown, and doubles with each failure that the hub did not announce.
+	// It returns to minHoldDown once the tunnel has worked for stableTime.
 	minHoldDown, maxHoldDown = 30 * time.Second, time.Hour
 	stableTime               = 10 * time.Minute
 )
@@ -70,8 +70,8 @@ type decision struct {
 	deadline time.Duration
 }
 
-// A selector chooses one path for all connections to a server. It has no goroutine, clock or I/O. The zero value uses the
-// direct path, and switches to the tunnel as soon as the tunnel is up.
+// A selector chooses one path for all connections to a server. It has no goroutine, clock or I/O.
+// The zero value uses the direct path, and switches to the tunnel as soon as the tunnel is up.
 type selector struct {
 	tunnel bool
 	// cause is why the selector last left the tunnel. entered is when it last chose the tunnel.
@@ -86,8 +86,8 @@ type selector struct {
 
 	// waiting is the time of the first SYN since the hub was last heard. pinged is the time of the last ping.
 	waiting, pinged time.Duration
-	// failing is the time of the first failure since the server last answered. retried is the time of the first SYN after
-	// the failures had lasted for unprovenLimit or provenLimit.
+	// failing is the time of the first failure since the server last answered. retried is the time of the first
+	// SYN after the failures had lasted for unprovenLimit or provenLimit.
 	failing, retried time.Duration
 }
 

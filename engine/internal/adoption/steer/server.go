@@ -41,9 +41,9 @@ type server struct {
 	selector selector
 	// retired is when the hub gave the server back, or zero.
 	retired time.Duration
-	// isNew makes the next step enter the tunnel without waiting for a lull. It is set if the gateway has started and found
-	// no direct connection, or if a running site has just been given the server. In neither case is a burst of direct
-	// connections likely.
+	// isNew makes the next step enter the tunnel without waiting for a lull. It is set if the gateway
+	// has started and found no direct connection, or if a running site has just been given the server.
+	// In neither case is a burst of direct connections likely.
 	isNew bool
 	lull  lullWait
 	// applied is the plan that the host's rules follow.
@@ -55,18 +55,19 @@ type server struct {
 	// directDevices counts the connections that the host does not steer. They are counted again at countAt.
 	directDevices int
 	countAt       time.Duration
-	// suspect is the source whose handshakes have been stuck since suspectedAt. suspended has the sources that have been
-	// given back because they could not use the tunnel.
+	// suspect is the source whose handshakes have been stuck since suspectedAt. suspended has the sources that have
+	// been given back because they could not use the tunnel.
 	suspect     netip.Prefix
 	suspectedAt time.Duration
 	suspended   map[netip.Prefix]suspension
-	// overridden lists the clients whose packets another program's rule diverts. The rules are read again at overridesAt.
+	// overridden lists the clients whose packets another program's rule diverts.
+	// The rules are read again at overridesAt.
 	overridden  []netip.Prefix
 	overridesAt time.Duration
 	// attempts lists the handshakes that the last reset has cut short, until the rules no longer select them.
 	attempts []conntrack.Conn
-	// stale lists the connections whose clients must be prompted, and rounds counts the remaining rounds of prompts. due is
-	// the time of the next round, or of the end of the phase.
+	// stale lists the connections whose clients must be prompted, and rounds counts the remaining rounds of prompts.
+	// due is the time of the next round, or of the end of the phase.
 	stale  []hostconns.Conn
 	rounds int
 	due    time.Duration
@@ -75,7 +76,8 @@ type server struct {
 	// once, which may be before the server enters the tunnel.
 	hasHadSources atomic.Bool
 
-	// mu guards the fields below, which the packet path uses. Only the holder of the site's lock changes phase and sources.
+	// mu guards the fields below, which the packet path uses. Only the holder of the site's
+	// lock changes phase and sources.
 	mu      sync.Mutex
 	phase   phase
 	sources []netip.Prefix // sources omits the container networks, whose packets must arrive masqueraded.
@@ -92,13 +94,13 @@ type server struct {
 	// repeats counts the SYNs that each client has repeated although they had been answered. The counts of a subnet are
 	// cleared when any of its clients is seen to receive a packet.
 	repeats map[netip.Addr]int
-	// terminates is set if the gateway could terminate the last new connection. Flows that are missing from the table are
-	// assumed to be handled in the same way.
+	// terminates is set if the gateway could terminate the last new connection. Flows that are missing from the
+	// table are assumed to be handled in the same way.
 	terminates bool
 	// noMemoryAt is the last time at which a lack of memory kept the gateway from terminating a connection.
 	noMemoryAt time.Duration
-	// watches is changed only by the holder of the site's lock. newClients has the clients that have sent a SYN since the
-	// site's last step.
+	// watches is changed only by the holder of the site's lock. newClients has the clients that have sent
+	// a SYN since the site's last step.
 	watches    []*watch
 	newClients []netip.Addr
 	// isClosing is set once the gateway stops, and takes no new connection.
@@ -110,13 +112,16 @@ type handling uint8
 
 const (
 	handleAsPackets handling = iota // The connection's packets enter the tunnel unchanged.
-	handleProbe                     // The packets enter unchanged, because the connection is the gateway's own test of the tunnel.
-	handleNoMemory                  // The packets enter unchanged, because the gateway lacks the memory to terminate the connection.
+	// The packets enter unchanged, because the connection is the gateway's own test of the tunnel.
+	handleProbe
+	handleNoMemory // The packets enter unchanged, because the gateway lacks the memory to terminate the connection.
 	handleTerminated
 )
 
 // admitSYN returns the verdict for a client's SYN. If the verdict is Taken, reply may hold a packet for the client.
-func (s *server) admitSYN(now time.Duration, client netip.AddrPort, segment header.TCP, how handling) (_ Verdict, reply []byte) {
+func (s *server) admitSYN(
+	now time.Duration, client netip.AddrPort, segment header.TCP, how handling,
+) (_ Verdict, reply []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	selected := s.selects(client.Addr())
@@ -162,8 +167,8 @@ func (s *server) admit(now time.Duration, client netip.AddrPort, segment header.
 	isReset := flags.Contains(header.TCPFlagRst)
 	isAck := flags.Contains(header.TCPFlagAck)
 	mayPass := (s.selects(client.Addr()) && (isReset || s.phase.carries())) || s.carriesAlone(client.Addr())
-	// A client's reset may belong to a connection from before the gateway's start. It must reach the server, which would
-	// otherwise keep retransmitting.
+	// A client's reset may belong to a connection from before the gateway's start. It must reach the server,
+	// which would otherwise keep retransmitting.
 	mayAnswerServer := isReset && !s.terminates
 	isTracked := mayPass && s.flows.update(now, client, segment)
 	if !isTracked && !(mayPass && mayAnswerServer) {
@@ -174,7 +179,8 @@ func (s *server) admit(now time.Duration, client netip.AddrPort, segment header.
 		return Taken, reply
 	}
 	s.noteArrival(now, client.Addr(), false)
-	// A segment with bytes or a FIN may be a retransmission, but a bare ACK shows that the client has received a packet.
+	// A segment with bytes or a FIN may be a retransmission, but a bare ACK shows that
+	// the client has received a packet.
 	isBareAck := flags == header.TCPFlagAck && int(segment.DataOffset()) == len(segment)
 	if isBareAck || (isAck && !isReset && known && !before.established) {
 		s.noteDelivery(client.Addr())
@@ -212,8 +218,8 @@ func (s *server) passAnswer(client netip.AddrPort) {
 	s.flows.answer(client, false)
 }
 
-// exchangesPackets reports whether the server's packets for a client must be delivered to the client's host, because the
-// connection does not end in the gateway.
+// exchangesPackets reports whether the server's packets for a client must be delivered to the client's host,
+// because the connection does not end in the gateway.
 func (s *server) exchangesPackets(client netip.AddrPort) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -279,7 +285,12 @@ func (s *server) connections(matches func(client netip.Addr, f flow) bool) (flow
 	defer s.mu.Unlock()
 	for client, f := range s.flows.flows {
 		if matches(client.Addr(), f) {
-			flows = append(flows, conntrack.Conn{Local: client, Remote: s.address, LocalExpects: uint32(f.acked), RemoteExpects: uint32(f.next)})
+			flows = append(flows, conntrack.Conn{
+				Local:         client,
+				Remote:        s.address,
+				LocalExpects:  uint32(f.acked),
+				RemoteExpects: uint32(f.next),
+			})
 		}
 	}
 	return flows, s.flows.incomplete

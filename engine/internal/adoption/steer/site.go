@@ -29,8 +29,8 @@ const (
 	countInterval = 15 * time.Second
 )
 
-// A Site steers the connections to a site's adopted servers. Its methods are safe for concurrent use. The methods on the
-// packet path take no lock unless a packet belongs to an adopted server.
+// A Site steers the connections to a site's adopted servers. Its methods are safe for concurrent use.
+// The methods on the packet path take no lock unless a packet belongs to an adopted server.
 type Site struct {
 	cfg   Config
 	woken chan struct{}
@@ -81,8 +81,8 @@ func (s *Site) server(address netip.AddrPort) *server {
 	return (*s.servers.Load())[address]
 }
 
-// Configure replaces the servers and the description of the site. If the site is running and the tunnel is up, the change
-// applies to new connections as soon as Configure returns.
+// Configure replaces the servers and the description of the site. If the site is running and the tunnel is up,
+// the change applies to new connections as soon as Configure returns.
 func (s *Site) Configure(survey Survey) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -123,7 +123,8 @@ func (s *Site) replan() {
 			servers[p.Server] = v
 		}
 		if p.Problem && p.Why != v.plan.Why {
-			s.cfg.Log.Warn("cannot adopt a server, so connections to it keep their direct path", "server", p.Server, "why", p.Why)
+			s.cfg.Log.Warn("cannot adopt a server, so connections to it keep their direct path",
+				"server", p.Server, "why", p.Why)
 		}
 		v.isNew = v.isNew || (s.ctx != nil && v.plan.Server != p.Server)
 		v.plan = p
@@ -150,7 +151,8 @@ func (s *Site) Wake() {
 	}
 }
 
-// Reconnect moves the devices on the direct path back into the tunnel, as soon as the tunnel is up. The site may be nil.
+// Reconnect moves the devices on the direct path back into the tunnel, as soon as the tunnel is up.
+// The site may be nil.
 func (s *Site) Reconnect() {
 	if s == nil {
 		return
@@ -274,7 +276,8 @@ func (s *Site) decide(now time.Duration, v *server, link *Link) (deadline time.D
 	wasTunnel := v.selector.tunnel
 	d := v.selector.step(now, s.observe(v, link))
 	if wasTunnel && !v.selector.tunnel {
-		s.cfg.Log.Warn("adopted server now uses the direct path", "server", v.address, "why", s.why(v), "hold_down", v.selector.holdDown)
+		s.cfg.Log.Warn("adopted server now uses the direct path",
+			"server", v.address, "why", s.why(v), "hold_down", v.selector.holdDown)
 	}
 	if v.races != nil && v.selector.tunnel {
 		races := s.stepRaces(v)
@@ -294,8 +297,8 @@ func (s *Site) link() Link {
 	return link
 }
 
-// withAnswer updates link.Heard with the time of the last answer to a ping. Such an answer is not a frame, but it also shows
-// that the hub is alive.
+// withAnswer updates link.Heard with the time of the last answer to a ping. Such an answer is not a frame,
+// but it also shows that the hub is alive.
 func (s *Site) withAnswer(link pathrace.Link) pathrace.Link {
 	link.Heard = max(link.Heard, time.Duration(s.answered.Load()))
 	return link
@@ -333,7 +336,8 @@ func (s *Site) observe(v *server, link *Link) observation {
 		}
 	}
 	if foreign := v.observe(&o); foreign.IsValid() {
-		v.hostFault = fmt.Sprintf("a NAT rule changes the devices' address to %v, which the hub does not accept", foreign)
+		v.hostFault = fmt.Sprintf("a NAT rule changes the devices' address to %v, which the hub does not accept",
+			foreign)
 	}
 	if s.terminates(v) { // The races deal with the tunnel's failures, so the rules stay.
 		s.checkResources(v)
@@ -365,7 +369,8 @@ func (s *Site) countDirect(now time.Duration, v *server) (deadline time.Duration
 	return v.countAt
 }
 
-// expire forgets a server that was given back at least retirement ago. Otherwise it returns when that time will have passed.
+// expire forgets a server that was given back at least retirement ago. Otherwise it returns
+// when that time will have passed.
 func (s *Site) expire(now time.Duration, v *server) (deadline time.Duration) {
 	if at := v.retired + retirement; now < at {
 		return at

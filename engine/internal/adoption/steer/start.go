@@ -11,8 +11,8 @@ import (
 //
 // The previous run has reset its devices, which are about to connect again. If they took the direct path, they would be
 // reset a second time. The server therefore enters the tunnel before the tunnel is up, and the races wait for the hub.
-// However, entering also resets the devices that are already connected directly. If there are any, the server enters only
-// once the tunnel works.
+// However, entering also resets the devices that are already connected directly. If there are any,
+// the server enters only once the tunnel works.
 func (s *Site) start(now time.Duration, v *server) {
 	if len(v.plan.Sources) == 0 {
 		return
@@ -35,8 +35,8 @@ func (s *Site) wouldSelect(v *server, c hostconns.Conn) bool {
 	return contains(v.plan.Sources, c.Client.Addr()) || s.cfg.IsOwn(c.Client.Addr())
 }
 
-// mayHaveSteered reports whether a connection may have used the plan's rules. A connection with NAT is a direct one, and
-// so is one from the host's address on another interface.
+// mayHaveSteered reports whether a connection may have used the plan's rules. A connection with NAT is a direct one,
+// and so is one from the host's address on another interface.
 func (p *Plan) mayHaveSteered(c hostconns.Conn) bool {
 	return !c.Translated.IsValid() && contains(p.Sources, c.Client.Addr())
 }

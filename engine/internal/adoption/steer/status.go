@@ -68,7 +68,8 @@ func lockedOut(races *pathrace.Server) (all []status.LockedOutDevice) {
 	return all
 }
 
-// addRaces adds to a server's status the paths of the connections that end in the gateway. The site's clock began at start.
+// addRaces adds to a server's status the paths of the connections that end in the gateway.
+// The site's clock began at start.
 func addRaces(t *status.Steering, races pathrace.Status, start time.Time) {
 	why := races.Cause.String()
 	directWhy := races.DirectWhy

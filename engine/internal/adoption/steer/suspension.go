@@ -15,8 +15,8 @@ const (
 	// keepaliveTimeout to answer.
 	maxKeepalives    = 16
 	keepaliveTimeout = 1500 * time.Millisecond
-	// If no connection answers, the subnet is suspended for minSuspension. That time doubles with each suspension, up to
-	// maxSuspension, because each new try resets the devices.
+	// If no connection answers, the subnet is suspended for minSuspension. That time doubles with each suspension,
+	// up to maxSuspension, because each new try resets the devices.
 	minSuspension, maxSuspension = time.Hour, 24 * time.Hour
 )
 

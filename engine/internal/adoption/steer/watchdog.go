@@ -135,8 +135,9 @@ func (s *Site) whyStuck() error {
 	return errStuck
 }
 
-// finishRecovery lets the servers enter the tunnel again once the gateway works and all servers have left the tunnel. The
-// devices have connected directly meanwhile, and only the phase of entering resets those connections. The caller holds mu.
+// finishRecovery lets the servers enter the tunnel again once the gateway works and all servers have left the tunnel.
+// The devices have connected directly meanwhile, and only the phase of entering resets those connections.
+// The caller holds mu.
 func (s *Site) finishRecovery() {
 	for _, v := range *s.servers.Load() {
 		if v.phase != phaseDirect {

@@ -8,8 +8,8 @@ import (
 	"sheaf/internal/base/clientcert"
 )
 
-// A clientCA holds the CA that has issued the devices' certificates, and reloads it from its files. The zero value has no
-// CA. A clientCA is safe for concurrent use.
+// A clientCA holds the CA that has issued the devices' certificates, and reloads it from its files.
+// The zero value has no CA. A clientCA is safe for concurrent use.
 type clientCA struct {
 	mu    sync.Mutex
 	files brokercert.Files
@@ -19,8 +19,8 @@ type clientCA struct {
 	reads     readFaults
 }
 
-// setFiles replaces the paths of the CA's files, which are zero if there is no CA. If the paths have changed, it forgets
-// the previous CA and reports true.
+// setFiles replaces the paths of the CA's files, which are zero if there is no CA. If the paths have changed,
+// it forgets the previous CA and reports true.
 func (c *clientCA) setFiles(files brokercert.Files) (isNew bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -81,8 +81,8 @@ func (c *clientCA) status() (isCopy bool, fault error) {
 
 // readFaults tracks the failures to read a certificate and its key.
 type readFaults struct {
-	// lasting is the error if reading has failed twice in a row, or once before any pair was read. last is the result of the
-	// last attempt.
+	// lasting is the error if reading has failed twice in a row, or once before any pair was read.
+	// last is the result of the last attempt.
 	lasting, last error
 }
 

@@ -14,9 +14,9 @@ import (
 // This file has the methods of deviceConn for a broker that asks for client certificates.
 //
 //  1. The hub's handshake pauses at the broker's CertificateRequest, and the device gets the same request.
-//  2. The hub learns the device's certificate in one of two ways. If the hub terminates the device's TLS, that handshake
-//     proves that the device has the key. If the site terminates it, the site reports the certificate, and the hub
-//     accepts the report only if the key was proved earlier.
+//  2. The hub learns the device's certificate in one of two ways. If the hub terminates the device's TLS,
+//     that handshake proves that the device has the key. If the site terminates it, the site reports the certificate,
+//     and the hub accepts the report only if the key was proved earlier.
 //  3. The hub's handshake continues with a copy of the certificate, or with no certificate if the device has presented
 //     none.
 
@@ -44,14 +44,18 @@ func (r request) addTo(profile keyless.Profile) keyless.Profile {
 // A presentation is what the hub knows of a device's certificate after the device's handshake.
 type presentation struct {
 	keyless.Report
-	// chain is set if the hub has terminated the device's TLS. isResumed is set if the device has resumed a session, and so
-	// has not used its key.
+	// chain is set if the hub has terminated the device's TLS. isResumed is set if the device has resumed a
+	// session, and so has not used its key.
 	chain     [][]byte
 	isResumed bool
 }
 
 func presentationOf(state *tls.ConnectionState) *presentation {
-	return &presentation{Report: keyless.ReportOf(state.PeerCertificates), chain: clientcert.DER(state.PeerCertificates), isResumed: state.DidResume}
+	return &presentation{
+		Report:    keyless.ReportOf(state.PeerCertificates),
+		chain:     clientcert.DER(state.PeerCertificates),
+		isResumed: state.DidResume,
+	}
 }
 
 func (c *deviceConn) client() proofs.Client {
@@ -63,8 +67,8 @@ func (c *deviceConn) noteRequest(info *tls.CertificateRequestInfo) {
 	c.request = request{isMade: true, authorities: keyless.AuthoritiesOf(info)}
 }
 
-// expectedRequest returns the certificate request that the broker has made, or is expected to make, for an offer. Before
-// the broker's first answer, the hub expects a request only if it has a client CA.
+// expectedRequest returns the certificate request that the broker has made, or is expected to make, for an offer.
+// Before the broker's first answer, the hub expects a request only if it has a client CA.
 func (c *deviceConn) expectedRequest(o *keyless.Offer) request {
 	if c.certificate != nil {
 		return c.request
@@ -75,8 +79,8 @@ func (c *deviceConn) expectedRequest(o *keyless.Offer) request {
 	return request{isMade: c.authority != nil}
 }
 
-// checkRequest returns why the hub, and not the site, must ask the device for its certificate. It returns nil if the site
-// may ask.
+// checkRequest returns why the hub, and not the site, must ask the device for its certificate.
+// It returns nil if the site may ask.
 func (c *deviceConn) checkRequest(q *keyless.Question) error {
 	switch {
 	case !c.expectedRequest(&q.Offer).isMade:
@@ -89,8 +93,8 @@ func (c *deviceConn) checkRequest(q *keyless.Question) error {
 	return nil
 }
 
-// needsProof reports whether the hub has a client CA, and the device is likely to present a certificate whose key the hub
-// has not yet seen proved.
+// needsProof reports whether the hub has a client CA, and the device is likely to present a certificate whose key
+// the hub has not yet seen proved.
 func (c *deviceConn) needsProof() bool {
 	return c.ca.current() != nil && !c.device.Proofs.Expects(c.client())
 }
@@ -103,8 +107,8 @@ func (c *deviceConn) triesWithoutCertificate() bool {
 	return c.request.isMade && c.authority == nil && !last.isMade
 }
 
-// mayResume reports whether a device may resume a session with the hub. All sites share the hub's ticket keys, and a site
-// knows the secrets of its own sessions, so a ticket does not prove that the device has the certificate's key.
+// mayResume reports whether a device may resume a session with the hub. All sites share the hub's ticket keys, and
+// a site knows the secrets of its own sessions, so a ticket does not prove that the device has the certificate's key.
 func (c *deviceConn) mayResume(id clientcert.ID) bool {
 	return id == clientcert.ID{} || c.device.Proofs.Find(id) != nil
 }
@@ -118,11 +122,13 @@ func (c *deviceConn) certificateForBroker() (*tls.Certificate, error) {
 	copied, err := c.copyPresented()
 	switch {
 	case err == nil:
-		c.blamesCopy = len(copied.Certificate) > 0 && time.Since(c.answeredAt) < maxHold // The broker may have stopped waiting.
+		// The broker may have stopped waiting.
+		c.blamesCopy = len(copied.Certificate) > 0 && time.Since(c.answeredAt) < maxHold
 	case errors.Is(err, errNoProof):
 		c.device.Proofs.Await(c.client(), c.presentation.Chain)
 		c.watcher.Conclude(ways.Unserved)
-		c.log.Debug("a device's next connection will prove its new certificate", "server", c.server, "client", c.device.Address)
+		c.log.Debug("a device's next connection will prove its new certificate",
+			"server", c.server, "client", c.device.Address)
 	default:
 		c.device.Proofs.Dismiss(c.presentation.Chain)
 		c.rejectCertificate(err)
@@ -162,8 +168,8 @@ func (c *deviceConn) copyPresented() (*tls.Certificate, error) {
 	return copied, site.Prove(c.client(), chain)
 }
 
-// rejectCertificate records that the hub cannot copy the device's certificate, so that the device's next connections stay
-// encrypted.
+// rejectCertificate records that the hub cannot copy the device's certificate, so that the device's
+// next connections stay encrypted.
 func (c *deviceConn) rejectCertificate(why error) {
 	outcome := ways.Unfit
 	if errors.Is(why, clientcert.ErrNotValid) { // A clock may be wrong, or a renewal near.
@@ -171,6 +177,7 @@ func (c *deviceConn) rejectCertificate(why error) {
 	}
 	c.watcher.Conclude(outcome)
 	c.warn.Do(func() {
-		c.log.Warn("cannot copy a device's certificate, so its TLS stays encrypted", "server", c.server, "client", c.device.Address, "why", why)
+		c.log.Warn("cannot copy a device's certificate, so its TLS stays encrypted",
+			"server", c.server, "client", c.device.Address, "why", why)
 	})
 }

@@ -33,8 +33,8 @@ type detour struct {
 	// recheck is nil unless the reason is a certificate whose key the hub lacks.
 	recheck *recheck
 
-	// testedAt is when isOver last reported false, and isForced is set if the operator has said that the broker has changed.
-	// The lock of detours guards both.
+	// testedAt is when isOver last reported false, and isForced is set if the operator has said that the broker
+	// has changed. The lock of detours guards both.
 	testedAt time.Time
 	isForced bool
 }

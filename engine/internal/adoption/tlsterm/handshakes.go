@@ -37,15 +37,20 @@ type handshakes struct {
 	warn   rate.Sometimes
 	mu     sync.Mutex
 	failed map[string]uint64 // failed counts handshakes by reason. It is guarded by mu.
-	// lastFailure is the last failed handshake, and openedBefore counts the successful ones before it. Both are guarded by
-	// mu.
+	// lastFailure is the last failed handshake, and openedBefore counts the successful ones before it.
+	// Both are guarded by mu.
 	lastFailure  status.HandshakeFailure
 	openedBefore uint64
 }
 
 // newHandshakes returns counters whose stats function the caller must set.
 func newHandshakes(server string, log *slog.Logger) *handshakes {
-	return &handshakes{server: server, log: log, failed: make(map[string]uint64), warn: rate.Sometimes{First: 1, Interval: warnInterval}}
+	return &handshakes{
+		server: server,
+		log:    log,
+		failed: make(map[string]uint64),
+		warn:   rate.Sometimes{First: 1, Interval: warnInterval},
+	}
 }
 
 // newFront starts a TLS server whose handshakes s counts. It sets cfg.Failed.
@@ -65,7 +70,12 @@ func (s *handshakes) countFailure(client netip.AddrPort, err error) {
 	s.mu.Lock()
 	s.failed[why]++
 	if !isPortCheck {
-		s.lastFailure = status.HandshakeFailure{At: time.Now(), Client: client.Addr(), Reason: why, Error: fmt.Sprintf("%.*s", maxErrorText, err)}
+		s.lastFailure = status.HandshakeFailure{
+			At:     time.Now(),
+			Client: client.Addr(),
+			Reason: why,
+			Error:  fmt.Sprintf("%.*s", maxErrorText, err),
+		}
 		s.openedBefore = s.stats().Opened
 	}
 	s.mu.Unlock()
@@ -112,7 +122,8 @@ func failure(err error) string {
 		return "no TLS"
 	case errors.As(err, &remote) && remote.Op == "remote error": // The client sent an alert.
 		return "client refused"
-	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, system.ECONNRESET), errors.Is(err, system.EPIPE):
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF),
+		errors.Is(err, system.ECONNRESET), errors.Is(err, system.EPIPE):
 		return failedClosed
 	}
 	for _, s := range failures {

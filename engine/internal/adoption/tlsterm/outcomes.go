@@ -8,14 +8,15 @@ import (
 	"sheaf/engine/status"
 )
 
-// maxReasons limits the reasons that are counted separately, because some reasons quote the certificate. Further reasons
-// are counted as otherReason.
+// maxReasons limits the reasons that are counted separately, because some reasons quote the certificate.
+// Further reasons are counted as otherReason.
 const (
 	maxReasons  = 32
 	otherReason = "of another cause"
 )
 
-// outcomes counts the connections to an adopted server by where their TLS was terminated. It is safe for concurrent use.
+// outcomes counts the connections to an adopted server by where their TLS was terminated.
+// It is safe for concurrent use.
 type outcomes struct {
 	mu               sync.Mutex
 	atSites          uint64

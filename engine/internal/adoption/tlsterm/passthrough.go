@@ -66,9 +66,9 @@ func (u *upstream) countDialFailure(err error) {
 	}
 }
 
-// checkServerName keeps a client from reaching other servers at the provider's address. A client that sends no server
-// name gets the provider's default server, as it would without the tunnel. The hello is nil if the client has not started
-// with a ClientHello.
+// checkServerName keeps a client from reaching other servers at the provider's address.
+// A client that sends no server name gets the provider's default server, as it would without the tunnel.
+// The hello is nil if the client has not started with a ClientHello.
 func checkServerName(client netip.Addr, hello *tls.ClientHelloInfo, name string) error {
 	const maxName = 253 // RFC 1035 section 2.3.4.
 	switch {

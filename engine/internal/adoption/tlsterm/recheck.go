@@ -28,10 +28,12 @@ type recheck struct {
 	dial    func(context.Context) (net.Conn, error)
 }
 
-// Recheck repeats the hub's handshake with the broker, if an unknown key keeps an open connection encrypted and the pause
-// has passed. The handshake runs in the group, and ends with ctx.
+// Recheck repeats the hub's handshake with the broker, if an unknown key keeps an open connection encrypted and
+// the pause has passed. The handshake runs in the group, and ends with ctx.
 func (s *StandIn) Recheck(ctx context.Context, group *sync.WaitGroup) {
-	r := s.detours.findRecheck(func(r *recheck) bool { return s.findKey(r.unknown) == nil && s.profiles.takeRecheck(r) })
+	r := s.detours.findRecheck(func(r *recheck) bool {
+		return s.findKey(r.unknown) == nil && s.profiles.takeRecheck(r)
+	})
 	if r == nil {
 		return
 	}

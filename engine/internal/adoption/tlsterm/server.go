@@ -54,12 +54,18 @@ func (s *server) atSite() bool { return s.remote.IsValid() }
 
 func (s *server) logReload(err error) {
 	if err != nil {
-		s.log.Error("cannot reload the TLS certificate files; the previous ones remain in use", "server", s.addrs[0], "err", err)
+		s.log.Error("cannot reload the TLS certificate files; the previous ones remain in use",
+			"server", s.addrs[0], "err", err)
 		return
 	}
 	s.log.Info("reloaded the TLS certificate files", "server", s.addrs[0], "certificate_until", s.credentials.Until())
 }
 
 func (s *server) status() status.TLSServer {
-	return s.report(status.TLSServer{Servers: addressStrings(s.addrs), To: s.backend, Until: s.credentials.Until(), Fault: s.credentials.Fault()})
+	return s.report(status.TLSServer{
+		Servers: addressStrings(s.addrs),
+		To:      s.backend,
+		Until:   s.credentials.Until(),
+		Fault:   s.credentials.Fault(),
+	})
 }

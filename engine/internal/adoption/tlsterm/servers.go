@@ -87,7 +87,9 @@ func Open(cfg *config.Config, g Gateway) (Servers, error) {
 	}
 	if g.Network != nil {
 		for _, u := range all.upstreams {
-			u.relay.Dial = func(ctx context.Context, address string) (net.Conn, error) { return g.Network.DialTCP(ctx, address, 0) }
+			u.relay.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+				return g.Network.DialTCP(ctx, address, 0)
+			}
 		}
 	}
 	relays := all.TerminateConfig().Upstreams
@@ -119,7 +121,12 @@ func (all Servers) EachAtSite(f func(server netip.AddrPort, t SiteTermination)) 
 	for _, s := range all.servers {
 		for _, a := range s.addrs {
 			if s.atSite() {
-				f(a, SiteTermination{Front: s.front, To: s.remote, Passthrough: s.passthrough, Rejected: s.countRejection})
+				f(a, SiteTermination{
+					Front:       s.front,
+					To:          s.remote,
+					Passthrough: s.passthrough,
+					Rejected:    s.countRejection,
+				})
 			}
 		}
 	}
@@ -131,7 +138,9 @@ func (all Servers) Empty() bool { return len(all.upstreams) == 0 }
 // TerminateConfig returns settings with which a stack serves the addresses. It sets no prefixes.
 func (all Servers) TerminateConfig() netstack.TerminateConfig {
 	cfg := netstack.TerminateConfig{
-		TLS: make(map[netip.AddrPort]*netstack.TLSFront), Upstreams: make(map[netip.AddrPort]*netstack.Upstream), Owner: all.owner,
+		TLS:       make(map[netip.AddrPort]*netstack.TLSFront),
+		Upstreams: make(map[netip.AddrPort]*netstack.Upstream),
+		Owner:     all.owner,
 	}
 	for _, s := range all.servers {
 		for _, a := range s.addrs {

@@ -29,8 +29,8 @@ type siteClient struct {
 	upstream *upstream
 	address  netip.AddrPort
 	origin   Origin
-	// choice is nil until the broker has asked for a certificate. If the hub must fetch the server's greeting, the broker
-	// can ask before the client's own handshake.
+	// choice is nil until the broker has asked for a certificate. If the hub must fetch the server's greeting,
+	// the broker can ask before the client's own handshake.
 	choice     atomic.Pointer[siteidentity.Choice]
 	mayBeProbe atomic.Bool
 }
@@ -64,8 +64,8 @@ func (c *siteClient) selectIdentity(presented siteidentity.Fingerprint) (*tls.Ce
 	return cmp.Or(choice.Certificate, new(tls.Certificate)), nil
 }
 
-// report implements [netstack.Upstream.Report]. A broker with optional certificates completes the handshake without one,
-// and rejects the client later. Its error does not mention the missing identity, so report adds that cause.
+// report implements [netstack.Upstream.Report]. A broker with optional certificates completes the handshake without
+// one, and rejects the client later. Its error does not mention the missing identity, so report adds that cause.
 func (c *siteClient) report(err error) {
 	choice := c.choice.Load()
 	isTurnedAway := err != nil && slices.Contains([]string{failedClosed, failedRejected}, upstreamFailure(err))

@@ -28,9 +28,9 @@ const faultTime = 6 * time.Hour
 // maxPairs limits the keys that the hub keeps. A broker that has not been reloaded still uses an earlier key.
 const maxPairs = 5
 
-// A StandIn terminates TLS with an adopted broker's own key, or signs for a site that does, and connects to that broker's
-// TLS listener. The clients could also reach the broker directly. If the StandIn cannot serve a client as the broker
-// would, it therefore leaves the connection encrypted instead of failing it.
+// A StandIn terminates TLS with an adopted broker's own key, or signs for a site that does,
+// and connects to that broker's TLS listener. The clients could also reach the broker directly. If the StandIn cannot
+// serve a client as the broker would, it therefore leaves the connection encrypted instead of failing it.
 type StandIn struct {
 	*handshakes
 	front    *netstack.TLSFront
@@ -46,12 +46,12 @@ type StandIn struct {
 	files   brokercert.Files
 	pair    *brokercert.Pair   // pair is nil until the files have been read.
 	pairs   []*brokercert.Pair // pairs holds pair and its predecessors.
-	// config presents the chain that the broker has presented last, or the chain of a pair that was read since. It is nil if
-	// pair is.
+	// config presents the chain that the broker has presented last, or the chain of a pair that was
+	// read since. It is nil if pair is.
 	config *tls.Config
 	reads  readFaults
-	// renewedAt is when the certificate or the configuration last changed. The devices' failures before that time no longer
-	// count.
+	// renewedAt is when the certificate or the configuration last changed. The devices' failures
+	// before that time no longer count.
 	renewedAt time.Time
 }
 
@@ -60,7 +60,12 @@ type StandIn struct {
 func NewStandIn(server string, files brokercert.Files, keyLog io.Writer, log *slog.Logger) *StandIn {
 	s := &StandIn{files: files}
 	s.host, _, _ = net.SplitHostPort(server)
-	s.base = &tls.Config{MinVersion: tls.VersionTLS12, CipherSuites: credentials.Suites, KeyLogWriter: keyLog, DynamicRecordSizingDisabled: true}
+	s.base = &tls.Config{
+		MinVersion:                  tls.VersionTLS12,
+		CipherSuites:                credentials.Suites,
+		KeyLogWriter:                keyLog,
+		DynamicRecordSizingDisabled: true,
+	}
 	s.handshakes = newHandshakes(server, log)
 	s.front = s.newFront(netstack.TLSFrontConfig{Config: s.current})
 	s.Poll()
@@ -137,7 +142,8 @@ func (s *StandIn) pollClientCA() {
 // EndDetours resets some of the connections whose devices could now take a cheaper way.
 func (s *StandIn) EndDetours() {
 	if n := s.detours.resetSome(s.lastRenewal()); n > 0 {
-		s.log.Info("resetting connections to an adopted server, so that they try a cheaper way", "server", s.server, "connections", n)
+		s.log.Info("resetting connections to an adopted server, so that they try a cheaper way",
+			"server", s.server, "connections", n)
 	}
 }
 
@@ -148,7 +154,8 @@ func (s *StandIn) use(pair *brokercert.Pair) {
 	s.present(pair.Certificate)
 	s.renew()
 	s.profiles.shortenPause()
-	s.log.Info("read the certificate of an adopted server", "server", s.server, "certificate_until", pair.Leaf.NotAfter, "copy", pair.IsCopy)
+	s.log.Info("read the certificate of an adopted server",
+		"server", s.server, "certificate_until", pair.Leaf.NotAfter, "copy", pair.IsCopy)
 }
 
 // present makes new settings for a certificate. The caller holds filesMu.
@@ -202,15 +209,16 @@ func (s *StandIn) servesName(name string, dialled netip.Addr) bool {
 		return true
 	}
 	leaf := s.presented().Leaf
-	return name == "" || strings.EqualFold(name, s.host) || strings.EqualFold(name, leaf.Subject.CommonName) || leaf.VerifyHostname(name) == nil
+	return name == "" || strings.EqualFold(name, s.host) ||
+		strings.EqualFold(name, leaf.Subject.CommonName) || leaf.VerifyHostname(name) == nil
 }
 
 // Report adds to a status how many connections were terminated at the sites, were terminated at the hub, or stayed
 // encrypted.
 func (s *StandIn) Report(out *status.AdoptedServer) { s.outcomes.report(out) }
 
-// Status returns the counters, and reports whether the certificate or the client CA was read from the stored copy of its
-// files.
+// Status returns the counters, and reports whether the certificate or the client CA was read
+// from the stored copy of its files.
 func (s *StandIn) Status() (_ status.TLSServer, isCopy bool) {
 	s.filesMu.Lock()
 	defer s.filesMu.Unlock()
@@ -230,7 +238,8 @@ func (s *StandIn) Status() (_ status.TLSServer, isCopy bool) {
 func (s *StandIn) encryptedBecause() error {
 	switch last := s.profiles.lastObstacle(); {
 	case s.pair != nil && time.Now().After(s.pair.Leaf.NotAfter):
-		return fmt.Errorf("connections stay encrypted, because the hub's certificate expired on %s", s.pair.Leaf.NotAfter.UTC().Format(time.DateTime))
+		return fmt.Errorf("connections stay encrypted, because the hub's certificate expired on %s",
+			s.pair.Leaf.NotAfter.UTC().Format(time.DateTime))
 	case time.Since(last.at) >= faultTime:
 		return nil
 	case last.unknownLeaf() != nil:

@@ -24,9 +24,9 @@ import (
 // clientFirstPorts are the ports of MQTT and AMQP, in which the client sends first.
 var clientFirstPorts = []uint16{1883, 8883, 5672, 5671}
 
-// clientFirstDelay is how long the hub waits for the handshake of a site's client on one of clientFirstPorts. It then
-// assumes that the client is waiting for the server's greeting, and may open an extra connection to fetch that greeting.
-// NATS clients give up after 2 s.
+// clientFirstDelay is how long the hub waits for the handshake of a site's client on one of clientFirstPorts.
+// It then assumes that the client is waiting for the server's greeting, and may open an extra connection to fetch
+// that greeting. NATS clients give up after 2 s.
 const clientFirstDelay = time.Second
 
 // upstream is the server of an [[upstream]] table, or the unencrypted backend of a [[tls]] table.
@@ -37,8 +37,9 @@ type upstream struct {
 	log    *slog.Logger
 	warn   rate.Sometimes
 
-	originOf   func(client, server netip.AddrPort) Origin // originOf may be nil.
-	identities siteidentity.Store                         // identities is empty unless the upstream gets the sites' identities.
+	originOf func(client, server netip.AddrPort) Origin // originOf may be nil.
+	// identities is empty unless the upstream gets the sites' identities.
+	identities siteidentity.Store
 
 	mu    sync.Mutex
 	state status.Upstream
@@ -46,7 +47,12 @@ type upstream struct {
 
 func newUpstream(addrs []netip.AddrPort, to string, client *credentials.Client, log *slog.Logger) *upstream {
 	u := &upstream{addrs: addrs, client: client, log: log, warn: rate.Sometimes{First: 1, Interval: warnInterval}}
-	u.state = status.Upstream{Servers: addressStrings(addrs), To: to, TLS: client != nil, Failed: make(map[string]uint64)}
+	u.state = status.Upstream{
+		Servers: addressStrings(addrs),
+		To:      to,
+		TLS:     client != nil,
+		Failed:  make(map[string]uint64),
+	}
 	u.relay = netstack.Upstream{Address: to, Report: u.count}
 	if client != nil {
 		u.relay.TLS = u.tlsConfig

@@ -9,20 +9,20 @@ import (
 // CountTime is how long a device without an open connection is still counted on the way that last worked for it.
 const CountTime = 15 * time.Minute
 
-// A Census counts the devices of one site by place. A place is a way together with the reason for taking that way. Each open
-// connection counts as one device. An address without an open connection also counts as one if it had a connection recently.
-// The zero value is ready for use.
+// A Census counts the devices of one site by place. A place is a way together with the reason for taking that way.
+// Each open connection counts as one device. An address without an open connection also counts as one if it had
+// a connection recently. The zero value is ready for use.
 type Census[Place comparable] struct {
 	open      map[Place]int
 	addresses map[netip.Addr]*addressEntry[Place]
 }
 
-// An addressEntry describes an address that has open or recent connections. An entry without open connections is kept only
-// while the census has at most MaxDevices entries.
+// An addressEntry describes an address that has open or recent connections. An entry without open connections is
+// kept only while the census has at most MaxDevices entries.
 type addressEntry[Place comparable] struct {
 	open int
-	// place is the place of the address's most recently ended connection. leftAt is when that connection ended, or zero if
-	// the address is to be counted only while it has open connections.
+	// place is the place of the address's most recently ended connection. leftAt is when that connection ended,
+	// or zero if the address is to be counted only while it has open connections.
 	place  Place
 	leftAt time.Duration
 }
@@ -44,8 +44,8 @@ func (c *Census[Place]) Enter(client netip.Addr, place Place) {
 	c.open[place]++
 }
 
-// Leave stops counting a connection that Enter has counted. If mayReturn is set, the device is likely to connect again, so
-// its address is counted for another CountTime.
+// Leave stops counting a connection that Enter has counted. If mayReturn is set, the device is likely to connect again,
+// so its address is counted for another CountTime.
 func (c *Census[Place]) Leave(now time.Duration, client netip.Addr, place Place, mayReturn bool) {
 	c.open[place]--
 	if c.open[place] == 0 {
@@ -66,8 +66,8 @@ func (c *Census[Place]) Leave(now time.Duration, client netip.Addr, place Place,
 	}
 }
 
-// Drop stops counting a device that has no open connection. It is called when the device's latest attempt has failed to pass
-// through the tunnel.
+// Drop stops counting a device that has no open connection. It is called when the device's latest attempt has
+// failed to pass through the tunnel.
 func (c *Census[Place]) Drop(client netip.Addr) {
 	if v := c.addresses[client]; v != nil && v.open == 0 {
 		delete(c.addresses, client)
@@ -75,7 +75,9 @@ func (c *Census[Place]) Drop(client netip.Addr) {
 }
 
 func (c *Census[Place]) prune(now time.Duration) {
-	maps.DeleteFunc(c.addresses, func(_ netip.Addr, v *addressEntry[Place]) bool { return v.open == 0 && !v.isRecent(now) })
+	maps.DeleteFunc(c.addresses, func(_ netip.Addr, v *addressEntry[Place]) bool {
+		return v.open == 0 && !v.isRecent(now)
+	})
 }
 
 // Count returns the number of devices in each place.

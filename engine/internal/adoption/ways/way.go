@@ -25,10 +25,11 @@ const (
 	// Unused means that the client has left right after its TLS handshake. A check of the port does that, and so does a
 	// device that rejects the certificate.
 	Unused
-	// NoLogin means that the server has refused or ignored the login, or that the device has disconnected during the login.
+	// NoLogin means that the server has refused or ignored the login, or that the device
+	// has disconnected during the login.
 	NoLogin
-	// Refused means that the login with the copy of the device's certificate has failed, or that the certificate is out of
-	// date.
+	// Refused means that the login with the copy of the device's certificate has failed,
+	// or that the certificate is out of date.
 	Refused
 	// Unfit means that the hub will never copy the device's certificate.
 	Unfit
@@ -52,19 +53,21 @@ func (o Outcome) isCertain() bool { return o == Refused || o == Unfit }
 // A Policy has the two ways between which one gateway chooses, and the limits of its breakers.
 type Policy struct {
 	Cheap, Fallback Way
-	// Limit is the number of failures in a row after which a device leaves a way. TrialLimit replaces it during a trial.
+	// Limit is the number of failures in a row after which a device leaves a way.
+	// TrialLimit replaces it during a trial.
 	Limit, TrialLimit int
-	// SharesExcuses is set if the fallback gets some of the time for which a fault is excused. A broken program would otherwise
-	// use up every attempt on the fallback, and keep out a program that looks the same and fails alike only on the cheap way.
+	// SharesExcuses is set if the fallback gets some of the time for which a fault is excused.
+	// A broken program would otherwise use up every attempt on the fallback, and keep out a program that looks the
+	// same and fails alike only on the cheap way.
 	SharesExcuses bool
 }
 
 // These are the policies.
 var (
-	// Hub chooses whether the TLS is decrypted, so AtSite stands for AtHub too. It allows two failures, because the link may
-	// cause a single one.
+	// Hub chooses whether the TLS is decrypted, so AtSite stands for AtHub too. It allows two failures,
+	// because the link may cause a single one.
 	Hub = Policy{Cheap: AtSite, Fallback: Encrypted, Limit: 2, TrialLimit: 1, SharesExcuses: true}
-	// Site chooses the path. It does not see which way the hub takes, so Encrypted stands for the whole tunnel. Its limits
-	// leave room for one attempt on the hub's fallback, also if a restart has made the hub forget the device.
+	// Site chooses the path. It does not see which way the hub takes, so Encrypted stands for the whole tunnel. Its
+	// limits leave room for one attempt on the hub's fallback, also if a restart has made the hub forget the device.
 	Site = Policy{Cheap: Encrypted, Fallback: Direct, Limit: Hub.Limit + 1, TrialLimit: Hub.Limit + 1}
 )

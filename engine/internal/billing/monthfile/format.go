@@ -57,7 +57,8 @@ func parseSlot(b []byte) (Record, error) {
 		return Record{}, nil
 	}
 	if header.Version > formatVersion {
-		return Record{}, fmt.Errorf("format version %d needs a newer sheaf; this one reads up to version %d", header.Version, formatVersion)
+		return Record{}, fmt.Errorf("format version %d needs a newer sheaf; this one reads up to version %d",
+			header.Version, formatVersion)
 	}
 	var r Record
 	if json.Unmarshal(text, &r) != nil {

@@ -70,8 +70,8 @@ func (q *Queue) SetMaxAge(age time.Duration) {
 	q.maxAge = max(q.minAge, age)
 }
 
-// DropStale drops the packets that are not TCP, and have waited for more than twice the maximum age. The queue otherwise
-// judges a packet only when its flow is next used, by which time the maximum age may have risen.
+// DropStale drops the packets that are not TCP, and have waited for more than twice the maximum age.
+// The queue otherwise judges a packet only when its flow is next used, by which time the maximum age may have risen.
 func (q *Queue) DropStale(now time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -68,7 +68,8 @@ type socketStream struct {
 	closed func()
 }
 
-// streamOf takes ownership of a socket, which is reset if the terminator is closed first. It calls closed after its Close.
+// streamOf takes ownership of a socket, which is reset if the terminator is closed first.
+// It calls closed after its Close.
 func (t *Terminator) streamOf(s *Socket, closed func()) *socketStream {
 	stop := context.AfterFunc(t.ctx, s.Reset)
 	return &socketStream{Stream: t.sockets.Stream(s.end), State: s, socket: s, closed: sync.OnceFunc(func() {

@@ -17,7 +17,8 @@ const acceptPause = 50 * time.Millisecond
 // ErrNotBehindPeer means that the tunnel does not lead to the server of a redirected client.
 var ErrNotBehindPeer = errors.New("its server is not behind a peer")
 
-var errOwnClient = errors.New("it is the gateway's own; the redirect rule in the output hook must leave out the source ports 12000 to 14999")
+var errOwnClient = errors.New(
+	"it is the gateway's own; the redirect rule in the output hook must leave out the source ports 12000 to 14999")
 
 // ListenRedirected opens the port to which a firewall rule redirects clients, on all addresses.
 func ListenRedirected(port uint16) (*net.TCPListener, error) {

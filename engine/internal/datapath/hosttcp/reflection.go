@@ -53,7 +53,10 @@ func NewReflection(own tunnel.Fingerprint, write func(packets [][]byte), log *sl
 			return listener.Listen(context.Background(), "tcp", at.String())
 		},
 		Dial: func(ctx context.Context, from netip.Addr, to netip.AddrPort) (net.Conn, error) {
-			dialer := net.Dialer{LocalAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(from, 0)), KeepAliveConfig: dialKeepalive}
+			dialer := net.Dialer{
+				LocalAddr:       net.TCPAddrFromAddrPort(netip.AddrPortFrom(from, 0)),
+				KeepAliveConfig: dialKeepalive,
+			}
 			return dialer.DialContext(ctx, "tcp", to.String())
 		},
 	})

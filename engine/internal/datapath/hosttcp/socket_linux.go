@@ -22,7 +22,8 @@ func originalDestination(c *net.TCPConn, is4 bool) (server netip.AddrPort, err e
 		if is4 {
 			var m *unix.IPv6Mreq
 			if m, err = unix.GetsockoptIPv6Mreq(int(fd), unix.SOL_IP, unix.SO_ORIGINAL_DST); err == nil {
-				server = netip.AddrPortFrom(netip.AddrFrom4([4]byte(m.Multiaddr[4:8])), binary.BigEndian.Uint16(m.Multiaddr[2:]))
+				server = netip.AddrPortFrom(netip.AddrFrom4([4]byte(m.Multiaddr[4:8])),
+					binary.BigEndian.Uint16(m.Multiaddr[2:]))
 			}
 			return
 		}
@@ -59,7 +60,9 @@ func (s *Socket) hasPeerEnded() bool {
 	if info == nil {
 		return true
 	}
-	return info.State != unix.BPF_TCP_ESTABLISHED && info.State != unix.BPF_TCP_FIN_WAIT1 && info.State != unix.BPF_TCP_FIN_WAIT2
+	return info.State != unix.BPF_TCP_ESTABLISHED &&
+		info.State != unix.BPF_TCP_FIN_WAIT1 &&
+		info.State != unix.BPF_TCP_FIN_WAIT2
 }
 
 // SegmentsReceived implements [State].

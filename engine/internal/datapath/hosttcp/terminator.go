@@ -21,8 +21,8 @@ const (
 	// It is almost zero, because the stack would ignore a new SYN between the same ports meanwhile.
 	// Old packets cannot linger on the local network, and the other host answers a repeated FIN with a reset.
 	timeWait = time.Millisecond
-	// spareMemory is what the stack must have left for a further connection to be ended in it. It covers the connections
-	// whose handshakes are under way, and their second stack in packet mode.
+	// spareMemory is what the stack must have left for a further connection to be ended in it.
+	// It covers the connections whose handshakes are under way, and their second stack in packet mode.
 	spareMemory = 512 << 10
 )
 
@@ -131,12 +131,20 @@ func (t *Terminator) open() (err error) {
 }
 
 func (t *Terminator) openStack() (err error) {
-	t.stack, err = netstack.NewStack(netstack.StackConfig{MTU: t.MTU(), Memory: t.cfg.Memory, Pool: t.cfg.Pool, TimeWait: timeWait})
+	t.stack, err = netstack.NewStack(netstack.StackConfig{
+		MTU:      t.MTU(),
+		Memory:   t.cfg.Memory,
+		Pool:     t.cfg.Pool,
+		TimeWait: timeWait,
+	})
 	if err != nil {
 		return err
 	}
 	t.tcp = t.stack
-	everything := []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 0), netip.PrefixFrom(netip.IPv6Unspecified(), 0)}
+	everything := []netip.Prefix{
+		netip.PrefixFrom(netip.IPv4Unspecified(), 0),
+		netip.PrefixFrom(netip.IPv6Unspecified(), 0),
+	}
 	_, err = t.stack.Listen(netstack.ListenConfig{Prefixes: everything, Serve: t.serve})
 	return err
 }

@@ -45,7 +45,8 @@ func (l *Limiter) Allow(now time.Duration, h *ip.Header, reserve *limit.Bucket) 
 	// The same holds for a bare ACK, with which a server may answer a repeated SYN.
 	flags := layer4.TCPFlags(h)
 	tcp := header.TCP(h.Payload())
-	if flags.Contains(header.TCPFlagSyn|header.TCPFlagAck) || (flags == header.TCPFlagAck && len(tcp) == int(tcp.DataOffset())) {
+	if flags.Contains(header.TCPFlagSyn|header.TCPFlagAck) ||
+		(flags == header.TCPFlagAck && len(tcp) == int(tcp.DataOffset())) {
 		return false
 	}
 	flow := &l.flows[l.hash(h)%replyFlows]
@@ -53,7 +54,8 @@ func (l *Limiter) Allow(now time.Duration, h *ip.Header, reserve *limit.Bucket) 
 	if !flow.Take(now, replyEvery, FlowBurst) {
 		return false
 	}
-	if l.all.Take(now, allReplyEvery, allReplyBurst) || (reserve != nil && reserve.Take(now, reserveEvery, reserveBurst)) {
+	if l.all.Take(now, allReplyEvery, allReplyBurst) ||
+		(reserve != nil && reserve.Take(now, reserveEvery, reserveBurst)) {
 		return true
 	}
 	*flow = before // Otherwise an unanswered flood would empty the buckets of all flows.

@@ -67,7 +67,13 @@ func (e *epoch) appendEchoes(dst []byte, now time.Duration) []byte {
 	if s.owed || stepped {
 		s.owed = false
 		s.origin = origin
-		dst = wire.AppendEcho(dst, wire.Echo{Reply: true, ID: s.theirs, Clock: wall.UnixMilli(), MTU: uint16(self.MTU), Program: self.Program})
+		dst = wire.AppendEcho(dst, wire.Echo{
+			Reply:   true,
+			ID:      s.theirs,
+			Clock:   wall.UnixMilli(),
+			MTU:     uint16(self.MTU),
+			Program: self.Program,
+		})
 	}
 	return dst
 }

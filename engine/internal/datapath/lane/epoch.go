@@ -60,9 +60,15 @@ type epoch struct {
 // newEpoch returns an epoch that runs a codec over a stream, and over datagrams unless they are nil.
 func newEpoch(l *Lane, s Stream, d datagrams, cfg aggregate.Config, version uint8) (*epoch, error) {
 	e := &epoch{
-		lane: l, stream: s, datagrams: d, observer: newObserver(l, &cfg), tally: l.counters.NewFrameCounter(s.Overhead()),
-		woken: make(chan struct{}, 1), expanding: make(chan struct{}, 1),
-		maxTopics: sentTopicsFor(cfg.Limits), inherited: l.retiredMemory(),
+		lane:      l,
+		stream:    s,
+		datagrams: d,
+		observer:  newObserver(l, &cfg),
+		tally:     l.counters.NewFrameCounter(s.Overhead()),
+		woken:     make(chan struct{}, 1),
+		expanding: make(chan struct{}, 1),
+		maxTopics: sentTopicsFor(cfg.Limits),
+		inherited: l.retiredMemory(),
 	}
 
 	carrier := tunnel.QUIC
@@ -84,10 +90,21 @@ func newEpoch(l *Lane, s Stream, d datagrams, cfg aggregate.Config, version uint
 		maxAge = l.Queue.MinAge()
 	}
 	e.core = lanecore.New(lanecore.Config{
-		Codec: e.codec, Queue: &coreQueue{queue: l.Queue, onSend: l.OnSend}, Class: l.Class, Path: s.Path(), Stall: l.Stall,
-		Datagrams: d != nil, StreamOnly: l.StreamOnly, Padded: cfg.Pad != 0, Reliable: e.overTCP,
-		Repeats: version >= repeatVersion, MaxAge: maxAge, Began: l.Clock(), Suspended: l.Suspended,
-		OnFrame: e.countSent, Stopwatch: l.Clock,
+		Codec:      e.codec,
+		Queue:      &coreQueue{queue: l.Queue, onSend: l.OnSend},
+		Class:      l.Class,
+		Path:       s.Path(),
+		Stall:      l.Stall,
+		Datagrams:  d != nil,
+		StreamOnly: l.StreamOnly,
+		Padded:     cfg.Pad != 0,
+		Reliable:   e.overTCP,
+		Repeats:    version >= repeatVersion,
+		MaxAge:     maxAge,
+		Began:      l.Clock(),
+		Suspended:  l.Suspended,
+		OnFrame:    e.countSent,
+		Stopwatch:  l.Clock,
 	})
 	return e, nil
 }

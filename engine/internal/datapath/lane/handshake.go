@@ -30,7 +30,13 @@ func Handshake(l *tunnel.Lane) error {
 // NewHello returns the Hello of this program. The instance identifies the process, and ends
 // says whether TCP connections end with it.
 func NewHello(instance [8]byte, ends bool) wire.Hello {
-	return wire.Hello{Min: wire.MinVersion, Max: wire.Version, Limits: wire.DefaultLimits, Instance: instance, Ends: ends}
+	return wire.Hello{
+		Min:      wire.MinVersion,
+		Max:      wire.Version,
+		Limits:   wire.DefaultLimits,
+		Instance: instance,
+		Ends:     ends,
+	}
 }
 
 // handshake exchanges Hellos and returns the peer's, with the agreed limits. An error wraps
@@ -97,7 +103,8 @@ func noHello(own wire.Hello, err error) error {
 	if ok && reset.Remote {
 		switch reset.Reason {
 		case tunnel.ReasonCorrupt:
-			return fmt.Errorf("%w: %w", tunnel.ReasonVersion, &wire.VersionError{Here: own.Versions(), There: wire.Versions{Min: 1, Max: 1}})
+			return fmt.Errorf("%w: %w",
+				tunnel.ReasonVersion, &wire.VersionError{Here: own.Versions(), There: wire.Versions{Min: 1, Max: 1}})
 		case tunnel.ReasonVersion, tunnel.ReasonProtocol, tunnel.ReasonLimit:
 			return fmt.Errorf("%w: %w", wire.ErrHello, err)
 		case tunnel.ReasonUnknown:

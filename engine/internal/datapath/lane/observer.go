@@ -24,7 +24,12 @@ type observer struct {
 }
 
 func newObserver(l *Lane, cfg *aggregate.Config) *observer {
-	o := &observer{scanner: topics.NewScanner(&l.counters.Topics, cfg.Registry, cfg.TLS), advisor: l.Advisor, finder: l.PortFinder, logins: l.Logins}
+	o := &observer{
+		scanner: topics.NewScanner(&l.counters.Topics, cfg.Registry, cfg.TLS),
+		advisor: l.Advisor,
+		finder:  l.PortFinder,
+		logins:  l.Logins,
+	}
 	o.scanner.OnSpans = o.receivedSpans
 	return o
 }
@@ -35,7 +40,12 @@ func (o *observer) receivedSpans(a *codec.Arrival, payload []byte, spans []parse
 	}
 	if o.logins != nil {
 		o.logins.Observe(&logins.Packet{
-			Direction: tunnel.Received, Segment: &a.Segment, Payload: payload, Spans: spans, Decrypted: a.Group.Opened, More: more,
+			Direction: tunnel.Received,
+			Segment:   &a.Segment,
+			Payload:   payload,
+			Spans:     spans,
+			Decrypted: a.Group.Opened,
+			More:      more,
 		})
 	}
 }
@@ -49,11 +59,19 @@ func (o *observer) Sending(seg *parsers.Segment, payload []byte, spans []parsers
 // SendingCopy is Sending for a packet that costs next to nothing, because another in its frame has the same payload.
 func (o *observer) SendingCopy(seg *parsers.Segment, payload []byte, spans []parsers.Span, decrypted bool) {
 	if o.logins != nil {
-		o.logins.Observe(&logins.Packet{Direction: tunnel.Sent, Segment: seg, Payload: payload, Spans: spans, Decrypted: decrypted})
+		o.logins.Observe(&logins.Packet{
+			Direction: tunnel.Sent,
+			Segment:   seg,
+			Payload:   payload,
+			Spans:     spans,
+			Decrypted: decrypted,
+		})
 	}
 }
 
-func (o *observer) observe(d tunnel.Direction, seg *parsers.Segment, payload []byte, spans []parsers.Span, decrypted bool) {
+func (o *observer) observe(
+	d tunnel.Direction, seg *parsers.Segment, payload []byte, spans []parsers.Span, decrypted bool,
+) {
 	if o.advisor != nil {
 		o.advisor.Rules().Add(&o.frames[d], seg, payload, spans, decrypted)
 	}

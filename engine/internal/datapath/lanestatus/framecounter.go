@@ -72,7 +72,11 @@ func (t *FrameCounter) count(d tunnel.Direction, f lanecore.Frame) {
 func (t *FrameCounter) Totals(sent *aggregate.Stats, datagrams thin.Stats) *Totals {
 	all := &Totals{Received: t.received, Link: t.link}
 	all.Sent.Accumulate(sent)
-	all.Link.Datagrams = status.Datagrams{Sent: datagrams.Datagrams, Repeated: datagrams.Repeated, Losses: datagrams.Losses}
+	all.Link.Datagrams = status.Datagrams{
+		Sent:     datagrams.Datagrams,
+		Repeated: datagrams.Repeated,
+		Losses:   datagrams.Losses,
+	}
 	all.Link.Bytes[tunnel.Sent].Repeated = datagrams.BytesRepeated
 	all.Link.Bytes[tunnel.Received].Repeated = datagrams.BytesTwice
 	return all

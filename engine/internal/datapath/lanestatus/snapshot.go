@@ -74,15 +74,25 @@ func (l Source) events(all map[aggregate.EventKey]*aggregate.EventStats) (list [
 	for key, e := range all {
 		kind := l.messageKind(key)
 		list = append(list, status.Event{
-			Protocol: kind.Protocol, Encrypted: l.Registry.Encrypted(key.Protocol), Message: kind.Message, Event: eventText(key.Event), Rest: key.Rest,
-			Messages: e.Messages, BytesIn: e.BytesIn, BytesOut: e.BytesOut, LinkPackets: e.LinkPackets,
+			Protocol:    kind.Protocol,
+			Encrypted:   l.Registry.Encrypted(key.Protocol),
+			Message:     kind.Message,
+			Event:       eventText(key.Event),
+			Rest:        key.Rest,
+			Messages:    e.Messages,
+			BytesIn:     e.BytesIn,
+			BytesOut:    e.BytesOut,
+			LinkPackets: e.LinkPackets,
 		})
 	}
 	return status.TopEvents(list)
 }
 
 func (l Source) messageKind(key aggregate.EventKey) status.MessageKind {
-	return status.MessageKind{Protocol: l.Registry.Name(key.Protocol), Message: l.Registry.MessageName(key.Protocol, key.Name)}
+	return status.MessageKind{
+		Protocol: l.Registry.Name(key.Protocol),
+		Message:  l.Registry.MessageName(key.Protocol, key.Name),
+	}
 }
 
 // counterStatus converts the encoder's counters, apart from those of messages.

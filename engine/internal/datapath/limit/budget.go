@@ -24,7 +24,8 @@ const (
 var (
 	// ErrMemory matches the error of an epoch that was ended to free memory.
 	ErrMemory = fmt.Errorf("memory: %w", tunnel.ReasonLimit)
-	// ErrReclaimed ends an epoch whose tables make room for other peers or connections. Unlike ErrMemory, it is routine.
+	// ErrReclaimed ends an epoch whose tables make room for other peers or connections.
+	// Unlike ErrMemory, it is routine.
 	ErrReclaimed = fmt.Errorf("the tables were freed to make room: %w", tunnel.ReasonClosed)
 
 	errBudget    = fmt.Errorf("%w: the peer exceeded its budget", ErrMemory)
@@ -35,8 +36,24 @@ var (
 
 // defaultLimits are the lanes' limits under the default budget.
 var defaultLimits = [tunnel.NumClasses]wire.Limits{
-	tunnel.ClassMessages: {Flows: 1 << 14, Templates: 1 << 12, Bodies: 3 << 20, Packets: 1 << 11, Bytes: 1 << 20, Model: defaultModel, History: defaultHistory},
-	tunnel.ClassBulk:     {Flows: 1 << 11, Templates: 1 << 10, Bodies: 1 << 20, Packets: 1 << 10, Bytes: 1 << 19, Model: defaultModel / 4, History: defaultHistory},
+	tunnel.ClassMessages: {
+		Flows:     1 << 14,
+		Templates: 1 << 12,
+		Bodies:    3 << 20,
+		Packets:   1 << 11,
+		Bytes:     1 << 20,
+		Model:     defaultModel,
+		History:   defaultHistory,
+	},
+	tunnel.ClassBulk: {
+		Flows:     1 << 11,
+		Templates: 1 << 10,
+		Bodies:    1 << 20,
+		Packets:   1 << 10,
+		Bytes:     1 << 19,
+		Model:     defaultModel / 4,
+		History:   defaultHistory,
+	},
 }
 
 // Limits returns the table sizes to propose for a lane, given the peer's budget in
@@ -49,10 +66,14 @@ func Limits(budget int64, class tunnel.Class) wire.Limits {
 	l := defaultLimits[class]
 	wide := wire.DefaultLimits
 	return wire.Limits{
-		Flows: scale(l.Flows, wire.MaxFlows), Templates: scale(l.Templates, wire.MaxTemplates), Bodies: scale(l.Bodies, maxBodies),
-		Packets: scale(l.Packets, wide.Packets), Bytes: scale(l.Bytes, wide.Bytes),
+		Flows:     scale(l.Flows, wire.MaxFlows),
+		Templates: scale(l.Templates, wire.MaxTemplates),
+		Bodies:    scale(l.Bodies, maxBodies),
+		Packets:   scale(l.Packets, wide.Packets),
+		Bytes:     scale(l.Bytes, wide.Bytes),
 		// A larger budget is for more flows, so these two only shrink with it.
-		Model: wire.FloorSize(int64(scale(l.Model, l.Model))), History: wire.FloorSize(int64(scale(l.History, l.History))),
+		Model:   wire.FloorSize(int64(scale(l.Model, l.Model))),
+		History: wire.FloorSize(int64(scale(l.History, l.History))),
 	}
 }
 

@@ -28,7 +28,8 @@ type ProcessBudget struct {
 	refused     uint64 // refused counts the calls of Admit that have failed.
 
 	now time.Duration // now is the time of the last call of Expire.
-	// incurable is the shortage for which no peer was reclaimable. It keeps each frame from searching a full hub in vain.
+	// incurable is the shortage for which no peer was reclaimable. It keeps each frame
+	// from searching a full hub in vain.
 	incurable   shortage
 	reportUntil time.Duration // reportUntil is when the status stops saying that tables are freed.
 	reprieved   *Budget       // reprieved is the one peer that does not count against maxHeld, or nil.
@@ -70,8 +71,15 @@ func (l *ProcessBudget) Status() status.Memory {
 	staysFull := l.isFull() && l.nextToReclaim(l.shortage()) == nil
 	refusesPeers := l.admitted < l.configured && (staysFull || l.probation.refusesNewcomers)
 	return status.Memory{
-		Held: l.held, Peak: l.peak, Limit: l.limit, Peers: l.admitted, Used: l.tracked() + l.untracked(), Connections: l.connections.Used(),
-		Refused: l.refused, RefusesPeers: refusesPeers, FreesTables: l.now < l.reportUntil,
+		Held:         l.held,
+		Peak:         l.peak,
+		Limit:        l.limit,
+		Peers:        l.admitted,
+		Used:         l.tracked() + l.untracked(),
+		Connections:  l.connections.Used(),
+		Refused:      l.refused,
+		RefusesPeers: refusesPeers,
+		FreesTables:  l.now < l.reportUntil,
 	}
 }
 

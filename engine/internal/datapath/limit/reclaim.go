@@ -95,7 +95,8 @@ func (h *tableHistory) exemptUntil() time.Duration {
 	return h.changedAt + backoff(minExemption, h.shrinks-maxShrinks)
 }
 
-// noteFreed records that tables of the given size were freed. They shrink if they were refilled soon, or with mustShrink.
+// noteFreed records that tables of the given size were freed. They shrink if they were
+// refilled soon, or with mustShrink.
 func (h *tableHistory) noteFreed(now time.Duration, held int64, mustShrink bool) {
 	wasRefilled := h.wanted > 0 && now < h.exemptUntil()+refillTime
 	switch {
@@ -135,7 +136,8 @@ func (l *ProcessBudget) shortage() shortage {
 	return provenShortage
 }
 
-// reclaim frees the tables of heavy peers until the shortage is over, or until no such peer is left. The caller holds mu.
+// reclaim frees the tables of heavy peers until the shortage is over, or until no such peer is left.
+// The caller holds mu.
 func (l *ProcessBudget) reclaim() {
 	for s := l.shortage(); s > l.incurable; s = l.shortage() {
 		b := l.nextToReclaim(s)
@@ -187,7 +189,8 @@ func (b *Budget) isReclaimable(s shortage) bool {
 	return s == provenShortage || b.suspicions < maxSuspicions
 }
 
-// hasRoomToGrow reports whether the peer's full tables are likely to fit, beside the bytes that were promised to others.
+// hasRoomToGrow reports whether the peer's full tables are likely to fit, beside the
+// bytes that were promised to others.
 func (b *Budget) hasRoomToGrow(promised int64) bool {
 	l := b.process
 	if !b.admitted {

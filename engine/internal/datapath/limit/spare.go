@@ -25,8 +25,9 @@ func (b *Budget) Spare() int {
 	if l.tracked() > limit/2 {
 		return 0
 	}
-	// The pool leaves every configured peer a reservation, and as many connections as the present peers have on average.
-	// Otherwise the first peers to connect after a restart could borrow the memory that the last ones need to be admitted.
+	// The pool leaves every configured peer a reservation, and as many connections as the present peers
+	// have on average. Otherwise the first peers to connect after a restart could borrow the memory that
+	// the last ones need to be admitted.
 	peers := max(l.admitted, int64(len(l.running)), 1)
 	each := reservedBytes + l.connections.Used()/peers
 	pool := min(limit/poolShare, admissible(limit)-l.configured*each)

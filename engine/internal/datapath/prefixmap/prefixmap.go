@@ -190,7 +190,8 @@ func isError(h *ip.Header) bool {
 		return h.Proto == ip.ICMPv6 && header.ICMPv6Type(message[0]).IsErrorType()
 	}
 	kind := header.ICMPv4Type(message[0])
-	return h.Proto == ip.ICMP && (kind == header.ICMPv4DstUnreachable || kind == header.ICMPv4TimeExceeded || kind == header.ICMPv4ParamProblem)
+	return h.Proto == ip.ICMP &&
+		(kind == header.ICMPv4DstUnreachable || kind == header.ICMPv4TimeExceeded || kind == header.ICMPv4ParamProblem)
 }
 
 // setPrefix replaces the leading bits of an address.

@@ -6,8 +6,9 @@ import (
 	"sheaf/netstack"
 )
 
-// The kernel completes a client's handshake even if the gateway has no file descriptor to accept it with, and the
-// client would then wait in vain. Packet mode needs no descriptor, so the reflector takes no client while they are short.
+// The kernel completes a client's handshake even if the gateway has no file descriptor to accept it with,
+// and the client would then wait in vain. Packet mode needs no descriptor, so the reflector takes
+// no client while they are short.
 
 const (
 	// spareDescriptors leaves room for the clients that are already connecting, and for the rest of the gateway.
@@ -30,7 +31,8 @@ func (r *Reflector) hasDescriptors() bool {
 func (r *Reflector) setStarved(isStarved bool) {
 	switch {
 	case isStarved && !r.isStarved:
-		r.cfg.Log.Warn("new clients use packet mode, because the gateway has too many open files", "fix", "raise its limit of file descriptors")
+		r.cfg.Log.Warn("new clients use packet mode, because the gateway has too many open files",
+			"fix", "raise its limit of file descriptors")
 	case r.isStarved && !isStarved:
 		r.cfg.Log.Info("the gateway has enough file descriptors again")
 	}

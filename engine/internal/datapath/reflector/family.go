@@ -40,7 +40,12 @@ type family struct {
 
 // Open starts to listen for one IP version. The host must route the neighbour address into the interface.
 func (r *Reflector) Open(e Endpoint) error {
-	f := &family{Endpoint: e, port: netip.AddrPortFrom(e.Own, r.cfg.Port), doubts: make(chan struct{}, 1), verdicts: make(chan bool, 1)}
+	f := &family{
+		Endpoint: e,
+		port:     netip.AddrPortFrom(e.Own, r.cfg.Port),
+		doubts:   make(chan struct{}, 1),
+		verdicts: make(chan bool, 1),
+	}
 	var err error
 	if f.listener, err = r.cfg.Listen(f.port); err != nil {
 		return fmt.Errorf("listening on %v: %w", f.port, err)
@@ -142,7 +147,8 @@ func (r *Reflector) watch(f *family) {
 		}
 		switch wasBlocked := f.isBlocked.Swap(isBlocked); {
 		case isBlocked && !wasBlocked:
-			r.cfg.Log.Warn("clients use packet mode, because the firewall blocks this port from the tunnel's interface", "port", f.port, "fix", "sudo sheaf doctor")
+			r.cfg.Log.Warn("clients use packet mode, because the firewall blocks this port from the tunnel's interface",
+				"port", f.port, "fix", "sudo sheaf doctor")
 		case wasBlocked && !isBlocked:
 			r.cfg.Log.Info("the firewall now accepts this port from the tunnel's interface", "port", f.port)
 		}
@@ -178,7 +184,12 @@ func (r *Reflector) test(f *family, tries int) bool {
 	ignoresRejection := tries > 1
 	for range tries {
 		r.cfg.Write([][]byte{tcpsegment.Append(nil, addressOf(t.aliasEnd()), addressOf(t.socket), &header.TCPFields{
-			SrcPort: t.alias, DstPort: t.socket.Port(), SeqNum: t.isn, DataOffset: header.TCPMinimumSize, Flags: header.TCPFlagSyn, WindowSize: 1 << 10,
+			SrcPort:    t.alias,
+			DstPort:    t.socket.Port(),
+			SeqNum:     t.isn,
+			DataOffset: header.TCPMinimumSize,
+			Flags:      header.TCPFlagSyn,
+			WindowSize: 1 << 10,
 		})})
 		select {
 		case isAnswered := <-f.verdicts:

@@ -188,7 +188,9 @@ func (r *Reflector) Take(h *ip.Header) *Side {
 }
 
 // turnOutward is Take without the answer to a packet that has no flow. The segment is nil for an ICMP error.
-func (r *Reflector) turnOutward(h *ip.Header, socket netip.AddrPort, alias uint16, segment header.TCP) (_ *Side, isStray bool) {
+func (r *Reflector) turnOutward(
+	h *ip.Header, socket netip.AddrPort, alias uint16, segment header.TCP,
+) (_ *Side, isStray bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	f := r.byAlias[alias]

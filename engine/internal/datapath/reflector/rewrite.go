@@ -63,7 +63,8 @@ func readdressError(h *ip.Header, from, to netip.AddrPort) {
 	}
 	var sum uint16
 	if h.Proto == ip.ICMPv6 {
-		sum = header.PseudoHeaderChecksum(header.ICMPv6ProtocolNumber, addressOf(from), addressOf(to), uint16(len(message)))
+		sum = header.PseudoHeaderChecksum(header.ICMPv6ProtocolNumber,
+			addressOf(from), addressOf(to), uint16(len(message)))
 	}
 	binary.BigEndian.PutUint16(message[checksumOffset:], 0)
 	binary.BigEndian.PutUint16(message[checksumOffset:], ^checksum.Checksum(message, sum))

@@ -26,7 +26,8 @@ func (x *Proxy) Serve(r hosttcp.Request) {
 		r.Refuse(system.EHOSTUNREACH)
 		return
 	}
-	if netstack.HasStack && termination.Passthrough { // The server cannot be asked yet, because the ClientHello decides which stream to open.
+	if netstack.HasStack && termination.Passthrough {
+		// The server cannot be asked yet, because the ClientHello decides which stream to open.
 		x.terminateClient(r, termination, func() *conn { return p.clients.open(client, server, true) })
 		return
 	}

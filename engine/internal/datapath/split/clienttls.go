@@ -41,7 +41,9 @@ func (c *conn) wasRejected() bool {
 
 // Opener returns the peer for whose stream the proxy is dialling from client to server, or nil. If that peer
 // terminates the client's TLS, awaitTLS is [netstack.Upstream.AwaitTLS] for the connection.
-func (x *Proxy) Opener(client, server netip.AddrPort) (p *Peer, awaitTLS func(context.Context) (netstack.UpstreamClient, error)) {
+func (x *Proxy) Opener(
+	client, server netip.AddrPort,
+) (p *Peer, awaitTLS func(context.Context) (netstack.UpstreamClient, error)) {
 	dialling, ok := x.dialling.Load(stream.Key{Local: server, Remote: client})
 	if !ok {
 		return nil, nil

@@ -54,8 +54,8 @@ func (l Leg) Ask(question []byte) (answer []byte, err error) {
 	}
 }
 
-// ReportHandshake takes ownership of the message that follows an approval, which may be nil. It sends the message unless
-// the stream's bytes or its end have gone first.
+// ReportHandshake takes ownership of the message that follows an approval, which may be nil.
+// It sends the message unless the stream's bytes or its end have gone first.
 func (l Leg) ReportHandshake(report []byte) {
 	now := l.lock()
 	defer l.unlock()
@@ -76,7 +76,8 @@ func (r *Request) NextQuestion(ctx context.Context) ([]byte, error) {
 	for ctx.Err() == nil {
 		question, ok := c.stream.Take()
 		switch {
-		case ok && (c.stream.HasReceived() || c.stream.Complete()): // A report precedes the bytes, and may arrive with them.
+		case ok && (c.stream.HasReceived() || c.stream.Complete()):
+			// A report precedes the bytes, and may arrive with them.
 			return question, nil
 		case c.stream.HasReceived():
 			return nil, nil

@@ -47,7 +47,8 @@ func (p *Peer) Dial(ctx context.Context, client, server netip.AddrPort, isOptimi
 	return Leg{c}, nil
 }
 
-// TryRead implements [netstack.Stream]. If the stream has not reached the server, the error is like that of [Peer.Dial].
+// TryRead implements [netstack.Stream]. If the stream has not reached the server,
+// the error is like that of [Peer.Dial].
 func (l Leg) TryRead(b []byte) (int, error) {
 	n, err := l.conn.TryRead(b)
 	if err == nil || err == netstack.ErrWouldBlock {
@@ -86,8 +87,8 @@ func (l Leg) Unacknowledged() int {
 // Attach makes the stream follow its client's connection.
 func (l Leg) Attach(client hosttcp.Conn) { l.attach(client) }
 
-// UploadPause reports whether a connection that a client has closed still has bytes for a server, and for how long those
-// have not moved. The peer may be nil.
+// UploadPause reports whether a connection that a client has closed still has bytes for a server,
+// and for how long those have not moved. The peer may be nil.
 func (p *Peer) UploadPause(client netip.Addr, server netip.AddrPort) (pause time.Duration, hasUpload bool) {
 	if p == nil {
 		return 0, false
@@ -105,6 +106,8 @@ func (p *Peer) DiscardReset(client netip.Addr, server netip.AddrPort) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.link.Session.DiscardReset(func(key stream.Key) bool { return key.Local.Addr() == client && p.remoteOf(key) == server })
+	p.link.Session.DiscardReset(func(key stream.Key) bool {
+		return key.Local.Addr() == client && p.remoteOf(key) == server
+	})
 	p.update(p.now())
 }

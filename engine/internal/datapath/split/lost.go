@@ -99,8 +99,8 @@ func (l *lostConns) startReset(from, host netip.AddrPort) {
 // resetPredecessors resets the lost connections from a client's address to a server that has just accepted
 // a new one. A broker then publishes their wills before it reads the new CONNECT.
 //
-// The background resets cannot ensure that order. They may still be queued, and after a failover the hosts' answers go to
-// the old hub until the routes have converged. The new connection's handshake proves that the routes have converged.
+// The background resets cannot ensure that order. They may still be queued, and after a failover the hosts' answers go
+// to the old hub until the routes have converged. The new connection's handshake proves that the routes have converged.
 func (l *lostConns) resetPredecessors(client netip.Addr, server netip.AddrPort) {
 	x := l.proxy
 	path := servers.Path{Client: client, Server: server}

@@ -70,5 +70,7 @@ func (p *Peer) Covers(local, remote netip.AddrPort, site Site) bool {
 func (x *Proxy) IsBrokerPort(port uint16) bool {
 	ports := &x.options.Load().Ports
 	hasPort := func(server netip.AddrPort) bool { return server.Port() == port }
-	return slices.Contains(ports.All, port) || slices.ContainsFunc(ports.AdoptedByHub, hasPort) || slices.ContainsFunc(ports.AdoptedHere, hasPort)
+	return slices.Contains(ports.All, port) ||
+		slices.ContainsFunc(ports.AdoptedByHub, hasPort) ||
+		slices.ContainsFunc(ports.AdoptedHere, hasPort)
 }

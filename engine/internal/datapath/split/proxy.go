@@ -87,7 +87,8 @@ type Proxy struct {
 	resets *resetter
 	dials  dialQueue
 	timers *timerwheel.Wheel
-	// dialling maps the stream.Key of each dial in progress, with the addresses that this end's hosts see, to its *conn.
+	// dialling maps the stream.Key of each dial in progress, with the addresses that this
+	// end's hosts see, to its *conn.
 	dialling sync.Map
 	// consulting has the stream.Key of each SYN that waits for its answer, with the addresses in that SYN.
 	consulting sync.Map
@@ -147,7 +148,8 @@ func (x *Proxy) Divert(now time.Duration, h *ip.Header, p *Peer) Verdict {
 		return Taken
 	case x.resets.input(stream.Key{Local: client, Remote: server}, h):
 		return Taken
-	case h.Proto != ip.TCP || layer4.TCPFlags(h)&(header.TCPFlagSyn|header.TCPFlagAck|header.TCPFlagRst) != header.TCPFlagSyn:
+	case h.Proto != ip.TCP ||
+		layer4.TCPFlags(h)&(header.TCPFlagSyn|header.TCPFlagAck|header.TCPFlagRst) != header.TCPFlagSyn:
 		return Pass
 	}
 	verdict := x.judgeSYN(now, client, server, p)
@@ -160,7 +162,9 @@ func (x *Proxy) Divert(now time.Duration, h *ip.Header, p *Peer) Verdict {
 // IsSecondAnswer reports whether a peer's packet is a server's SYN-ACK for a client that the proxy answers itself. An
 // earlier SYN of that client has then crossed in packet mode, as it can just before the gateway restarts.
 func (x *Proxy) IsSecondAnswer(h *ip.Header) bool {
-	if !layer4.TCPFlags(h).Contains(header.TCPFlagSyn|header.TCPFlagAck) || !x.hosts.HasStarted() || !x.hosts.TakesPackets() {
+	if !layer4.TCPFlags(h).Contains(header.TCPFlagSyn|header.TCPFlagAck) ||
+		!x.hosts.HasStarted() ||
+		!x.hosts.TakesPackets() {
 		return false
 	}
 	server, client, _ := layer4.ConnectionOf(h)

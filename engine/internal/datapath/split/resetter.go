@@ -102,7 +102,9 @@ func (r *resetter) resetNow(ctx context.Context, keys []stream.Key, inUse func(s
 			waiting = append(waiting, a)
 		}
 		for ; rounds > 0; rounds-- {
-			waiting = slices.DeleteFunc(waiting, func(a *resetAttempt) bool { return isClosed(a.answered) || inUse(a.key) })
+			waiting = slices.DeleteFunc(waiting, func(a *resetAttempt) bool {
+				return isClosed(a.answered) || inUse(a.key)
+			})
 			answered := r.runRound(ctx, waiting)
 			if answered {
 				break
@@ -178,7 +180,8 @@ func (r *resetter) release(a *resetAttempt) {
 	}
 }
 
-// input consumes a host's packet if it answers an attempt's segment, and reports whether it did. The packet is borrowed.
+// input consumes a host's packet if it answers an attempt's segment, and reports whether it did.
+// The packet is borrowed.
 func (r *resetter) input(key stream.Key, h *ip.Header) bool {
 	if r.users.Load() == 0 {
 		return false

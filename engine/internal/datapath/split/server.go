@@ -140,7 +140,8 @@ func (c *conn) displacePredecessors() {
 	}
 }
 
-// claimPorts records that c is dialling. It fails while the previous connection between these ports is closing or dialling.
+// claimPorts records that c is dialling. It fails while the previous connection between
+// these ports is closing or dialling.
 func (x *Proxy) claimPorts(key stream.Key, c *conn) bool {
 	if x.hosts.HasConnection(key.Remote, key.Local) {
 		return false

@@ -29,8 +29,8 @@ var errNotCovered = errors.New("[split] does not cover the server")
 // Reaches implements [hosttcp.Carrier].
 func (x *Proxy) Reaches(server netip.AddrPort) bool { return x.cfg.Router.PeerOf(server) != nil }
 
-// ServeRedirected implements [hosttcp.Carrier]. It relays a client as a stream if it can, and otherwise through a second
-// socket, whose packets the host routes like any others.
+// ServeRedirected implements [hosttcp.Carrier]. It relays a client as a stream if it can, and otherwise through
+// a second socket, whose packets the host routes like any others.
 func (x *Proxy) ServeRedirected(client, server netip.AddrPort, host *hosttcp.Socket) error {
 	if stream := x.awaitStream(client, server); stream != nil {
 		x.relaySocket(stream, host)
@@ -75,7 +75,8 @@ func (x *Proxy) dialInPacketMode(client netip.Addr, server netip.AddrPort) (far 
 
 // awaitStream opens a stream for a redirected client. It returns nil if the client must use packet mode.
 func (x *Proxy) awaitStream(client, server netip.AddrPort) *conn {
-	for end := x.cfg.Clock() + agreementTimeout; x.covers(server) && x.cfg.Clock() < end && x.hosts.Context().Err() == nil; x.pause() {
+	for end := x.cfg.Clock() + agreementTimeout; x.covers(server) &&
+		x.cfg.Clock() < end && x.hosts.Context().Err() == nil; x.pause() {
 		p := x.cfg.Router.PeerOf(server)
 		if p == nil {
 			return nil

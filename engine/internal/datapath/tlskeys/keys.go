@@ -102,7 +102,9 @@ func (s *Keys) SetAdopted(servers []netip.AddrPort) {
 
 // HasAdopted reports whether one of those servers has an address.
 func (s *Keys) HasAdopted(a netip.Addr) bool {
-	return slices.ContainsFunc(*s.adopted.Load(), func(server netip.AddrPort) bool { return server.Addr() == a.Unmap() })
+	return slices.ContainsFunc(*s.adopted.Load(), func(server netip.AddrPort) bool {
+		return server.Addr() == a.Unmap()
+	})
 }
 
 // HasServers reports whether any server is decrypted.

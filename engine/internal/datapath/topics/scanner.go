@@ -109,7 +109,12 @@ func (s *Scanner) scan(a *codec.Arrival) {
 		s.scanRange(a, f, spans, 0, len(a.Payload))
 	case len(s.tls.Data()) == 0: // The packet holds a handshake, an alert or a retransmission.
 		protocol, _ := s.registry.Lookup("tls")
-		*spans = append((*spans)[:0], parsers.Span{Len: len(a.Payload), At: 1, Protocol: protocol, Key: parsers.MessageKey(protocol, 0, nil, 0)})
+		*spans = append((*spans)[:0], parsers.Span{
+			Len:      len(a.Payload),
+			At:       1,
+			Protocol: protocol,
+			Key:      parsers.MessageKey(protocol, 0, nil, 0),
+		})
 		s.count(a, *spans, 0, len(a.Payload))
 	default:
 		extents := s.tls.Data()
@@ -148,7 +153,8 @@ func (s *Scanner) scanRange(a *codec.Arrival, f *flow, spans *[]parsers.Span, fr
 			*spans = append((*spans)[:0], parsers.OpaqueSpan(len(b)))
 		case f == &s.shared && stream.Protocol() != parsers.Opaque:
 			*spans = stream.RescanInner(b, (*spans)[:0])
-			for i := range *spans { // These bytes are new, and the flows that share a parser have no other source of names.
+			// These bytes are new, and the flows that share a parser have no other source of names.
+			for i := range *spans {
 				(*spans)[i].Rescanned = false
 			}
 		case a.Group.Opened:

@@ -39,7 +39,8 @@ func (o *opener) open(p *config.VMPort) (backend, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := o.router.Plug(p.Name, l, firsthop.PortConfig{MAC: p.HardwareAddr(), Addresses: p.Addresses()}); err != nil {
+	if err := o.router.Plug(p.Name, l,
+		firsthop.PortConfig{MAC: p.HardwareAddr(), Addresses: p.Addresses()}); err != nil {
 		return nil, err
 	}
 	return &nicBackend{p.Name, o.router, l}, nil

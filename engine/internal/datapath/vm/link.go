@@ -15,7 +15,13 @@ func Supported() error { return nil }
 func (o *opener) link(p *config.VMPort) (link.Link, error) {
 	switch p.Kind() {
 	case config.KindVhostUser:
-		return vhostuser.OpenNIC(vhostuser.NICConfig{Path: p.Path(), Dial: p.Dial, MAC: p.HardwareAddr(), MTU: o.mtu, Log: o.Log})
+		return vhostuser.OpenNIC(vhostuser.NICConfig{
+			Path: p.Path(),
+			Dial: p.Dial,
+			MAC:  p.HardwareAddr(),
+			MTU:  o.mtu,
+			Log:  o.Log,
+		})
 	case config.KindStream:
 		return link.OpenStream(link.Config{Path: p.Path(), Dial: p.Dial})
 	case config.KindDgram:

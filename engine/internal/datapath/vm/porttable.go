@@ -125,7 +125,8 @@ func (t *portTable) tryGrant(p *config.VMPort) {
 		return
 	}
 	if err := grantAccess(p); err != nil {
-		t.opener.Log.Warn("the hypervisor's user cannot connect to a VM port", "port", p.Name, "user", p.User, "err", err)
+		t.opener.Log.Warn("the hypervisor's user cannot connect to a VM port",
+			"port", p.Name, "user", p.User, "err", err)
 	}
 }
 

@@ -37,7 +37,9 @@ func (al allocator) assign(e *Entry, req *request) (a Assignment, err error) {
 		}
 		p, ok := al.choose(a.Name, pool, pool.Addr().BitLen(), func(match func(tenure) bool) []netip.Prefix {
 			// A peer's prefix that covers the whole pool is a route, and the pool is more specific.
-			return append(slices.DeleteFunc(al.leaseLog.overlapping(pool, match), func(p netip.Prefix) bool { return cidr.Covers(p, pool) }), avoid...)
+			return append(slices.DeleteFunc(al.leaseLog.overlapping(pool, match), func(p netip.Prefix) bool {
+				return cidr.Covers(p, pool)
+			}), avoid...)
 		})
 		if !ok {
 			return a, refusef("no tunnel address is left in the pool %v%s", pool, al.explainQuarantine(pool))
@@ -75,11 +77,15 @@ func (al allocator) place(name string, within netip.Prefix, bits int) (netip.Pre
 // choose returns the lowest prefix of a length in a range that was never used. Failing that, it
 // returns one whose quarantine has ended, or that an earlier site of the same name had. The
 // function taken lists the prefixes whose tenure matches, and any that are reserved.
-func (al allocator) choose(name string, within netip.Prefix, bits int, taken func(match func(tenure) bool) []netip.Prefix) (netip.Prefix, bool) {
+func (al allocator) choose(
+	name string, within netip.Prefix, bits int, taken func(match func(tenure) bool) []netip.Prefix,
+) (netip.Prefix, bool) {
 	if p, ok := firstFree(within, bits, taken(func(tenure) bool { return true })); ok {
 		return p, true
 	}
-	return firstFree(within, bits, taken(func(t tenure) bool { return t.held() || (t.Peer != name && al.inQuarantine(t)) }))
+	return firstFree(within, bits, taken(func(t tenure) bool {
+		return t.held() || (t.Peer != name && al.inQuarantine(t))
+	}))
 }
 
 func (al allocator) inQuarantine(t tenure) bool {
@@ -111,13 +117,15 @@ func (al allocator) name(e *Entry, suffix string) (string, error) {
 		}
 	}
 	if tabledir.CheckName(name) != nil {
-		return "", refusef("the site's name is too long, or has characters other than letters, digits, '.', '_' and '-'")
+		return "",
+			refusef("the site's name is too long, or has characters other than letters, digits, '.', '_' and '-'")
 	}
 	if al.roster.HasName(name) {
 		return "", refusef("another peer has the name %s", name)
 	}
 	if al.leaseLog.hasFile(name) {
-		return "", refusef("the hub has a file for a peer %s that is not in effect; run there: sheaf peer remove %[1]s", name)
+		return "",
+			refusef("the hub has a file for a peer %s that is not in effect; run there: sheaf peer remove %[1]s", name)
 	}
 	return name, nil
 }
@@ -126,7 +134,9 @@ func (al allocator) name(e *Entry, suffix string) (string, error) {
 // this and other hubs. Hubs have the pool's first host addresses, one each, unless the routes
 // name them.
 func (al allocator) reserved(pool netip.Prefix) []netip.Prefix {
-	all := slices.DeleteFunc(config.List(al.cfg.Enrol.Routes), func(route netip.Prefix) bool { return cidr.Covers(route, pool) })
+	all := slices.DeleteFunc(config.List(al.cfg.Enrol.Routes), func(route netip.Prefix) bool {
+		return cidr.Covers(route, pool)
+	})
 	all = append(all, hostPrefix(pool.Addr()), hostPrefix(cidr.Last(pool)))
 	if hubs := len(al.cfg.Enrol.Hubs); hubs > 0 {
 		for a, n := pool.Addr().Next(), 0; n <= hubs && pool.Contains(a); a, n = a.Next(), n+1 {

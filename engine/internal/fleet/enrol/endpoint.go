@@ -30,13 +30,17 @@ func checkOwnEndpoint(cfg *config.Config, own tunnel.Fingerprint) error {
 			other = &hub
 		}
 	}
-	if this == nil && other != nil && other.Name != e.HubName() { // Under the same name, only the key has been replaced.
-		return fmt.Errorf("this hub's key is not in the list of hubs in [sites], and its tokens would lead to the hub %q at %s: invite the site there",
+	if this == nil && other != nil && other.Name != e.HubName() {
+		// Under the same name, only the key has been replaced.
+		return fmt.Errorf(
+			"this hub's key is not in the list of hubs in [sites], and its tokens would lead to the hub %q at %s: invite the site there",
 			other.Name, other.Endpoint)
 	}
 	if this == nil || other == nil {
 		return nil
 	}
-	return fmt.Errorf("this is the hub %q, but its [enrol] table belongs to the hub %q at %s: invite the site there and copy its peer file here, "+
-		"or give this hub its own name, endpoint and pool in [enrol], as in examples/hubs/hub.toml", this.Name, other.Name, other.Endpoint)
+	return fmt.Errorf("this is the hub %q, but its [enrol] table belongs to the hub %q at %s: "+
+		"invite the site there and copy its peer file here, "+
+		"or give this hub its own name, endpoint and pool in [enrol], as in examples/hubs/hub.toml",
+		this.Name, other.Name, other.Endpoint)
 }

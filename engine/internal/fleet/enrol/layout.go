@@ -27,7 +27,8 @@ type layout struct {
 func layoutOf(file string) (l layout) {
 	text, err := usertext.ReadFile(file, config.MaxFileSize)
 	if err != nil {
-		return chooseLayout(controlpath.Canonical(file), controlpath.Canonical(controlpath.ServiceFile), config.DefaultControlPath())
+		return chooseLayout(controlpath.Canonical(file),
+			controlpath.Canonical(controlpath.ServiceFile), config.DefaultControlPath())
 	}
 	if filepath.Base(siblings.KeyOf(file)) == prefixOf(file)+keyName {
 		l.prefix = prefixOf(file)
@@ -91,10 +92,13 @@ func (l layout) key() string { return l.prefix + keyName }
 func (l layout) renderPaths() string {
 	text := fmt.Sprintf("key = %q\n", l.key())
 	if l.control != "" {
-		text += fmt.Sprintf("# This host has another gateway, so commands need -c to reach this one.\ncontrol = %q\n", l.control)
+		text += fmt.Sprintf("# This host has another gateway, so commands need -c to reach this one.\ncontrol = %q\n",
+			l.control)
 	}
 	if l.monthFile != "" {
-		text += fmt.Sprintf("# This gateway keeps its state beside this file, apart from that of other gateways.\nmonth_file = %q\n", l.monthFile)
+		text += fmt.Sprintf(
+			"# This gateway keeps its state beside this file, apart from that of other gateways.\nmonth_file = %q\n",
+			l.monthFile)
 	}
 	return text
 }

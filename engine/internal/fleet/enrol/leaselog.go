@@ -148,8 +148,12 @@ func (l *leaseLog) refresh(now time.Time, peers reading, inEffect iter.Seq2[neti
 	}
 	// A peer keeps what it had while its file is invalid, or while the whole directory is away.
 	undecided := func(name string) bool { return missing || files[name].guessed }
-	l.unsaved = follow(l.assigned.Names, names, now, func(name string, _ tenure) bool { return undecided(name) }) || l.unsaved
-	l.unsaved = follow(l.assigned.Prefixes, prefixes, now, func(_ netip.Prefix, t tenure) bool { return undecided(t.Peer) }) || l.unsaved
+	l.unsaved = follow(l.assigned.Names, names, now, func(name string, _ tenure) bool { return undecided(name) }) ||
+		l.unsaved
+	l.unsaved = follow(l.assigned.Prefixes, prefixes, now, func(_ netip.Prefix, t tenure) bool {
+		return undecided(t.Peer)
+	}) ||
+		l.unsaved
 	return unknown
 }
 

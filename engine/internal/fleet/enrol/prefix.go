@@ -38,7 +38,9 @@ func checkDisjoint(prefixes, taken []netip.Prefix, owner string) error {
 // checkNoLoop returns an error if a site would route a hub's own address into the tunnel.
 func checkNoLoop(routes []netip.Prefix, endpoint string) error {
 	if a, err := netip.ParseAddrPort(endpoint); err == nil && contains(routes, a.Addr()) {
-		return fmt.Errorf("the hub's endpoint %v is inside its routes %v, which would make a routing loop: use another endpoint or narrower routes", a, routes)
+		return fmt.Errorf(
+			"the hub's endpoint %v is inside its routes %v, which would make a routing loop: use another endpoint or narrower routes",
+			a, routes)
 	}
 	return nil
 }

@@ -119,7 +119,8 @@ type Assignment struct {
 // errCopiedKey is the refusal for a site that asks for another name than its key already has. That
 // happens when devices are made from an image that holds a key.
 func errCopiedKey(name string) error {
-	return refusef("this key has already joined as %s, not with this --suffix; if this host is a copy of another, delete its key file and any configuration beside it, and repeat the command", name)
+	return refusef("this key has already joined as %s, not with this --suffix; if this host is a copy of another, "+
+		"delete its key file and any configuration beside it, and repeat the command", name)
 }
 
 // A Grant is all that a hub can tell a site. It has no way to name a file or a command.
@@ -188,11 +189,14 @@ func (g *Grant) check() error {
 		return errors.New("it has no address or no route")
 	case slices.ContainsFunc(g.Addresses, func(a netip.Addr) bool { return a.Zone() != "" }):
 		return errors.New("an address has a zone")
-	case len(g.Mapped) > 0 && !slices.EqualFunc(g.Mapped, g.Subnets, func(a, b netip.Prefix) bool { return a.Addr().Is6() == b.Addr().Is6() }):
+	case len(g.Mapped) > 0 && !slices.EqualFunc(g.Mapped, g.Subnets, func(a, b netip.Prefix) bool {
+		return a.Addr().Is6() == b.Addr().Is6()
+	}):
 		return errors.New("its mapped prefixes do not match its subnets")
 	case slices.Contains(g.Ports, 0):
 		return errors.New("a broker's port is 0")
-	case max(len(g.Brokers), len(g.Managed), len(g.Ports)) > config.MaxEnrolPrefixes || len(g.OtherHubs) > config.MaxEnrolHubs:
+	case max(len(g.Brokers), len(g.Managed), len(g.Ports)) > config.MaxEnrolPrefixes ||
+		len(g.OtherHubs) > config.MaxEnrolHubs:
 		return errors.New("it has too many brokers or hubs")
 	}
 	for _, t := range g.Transports {

@@ -25,7 +25,8 @@ const previousSuffix = ".previous"
 type siteConfig struct {
 	text  string
 	facts configedit.JoinFacts
-	// repeated means that it was written for the same token, or that there is no token. Otherwise the site is joining again.
+	// repeated means that it was written for the same token, or that there is no token.
+	// Otherwise the site is joining again.
 	repeated bool
 	// cfg is nil if Join cannot edit the file. That is acceptable only for a repeated join.
 	cfg *config.Config
@@ -56,7 +57,9 @@ func (o *JoinOptions) readEarlier() (*siteConfig, error) {
 	case c.repeated && o.Endpoint == "" && !o.TLS:
 		c.cfg = nil
 	default:
-		return nil, fmt.Errorf("%s exists and is never overwritten, and %w: move it away, or choose another file with -c; the token was not used", o.Config, err)
+		return nil, fmt.Errorf(
+			"%s exists and is never overwritten, and %w: move it away, or choose another file with -c; the token was not used",
+			o.Config, err)
 	}
 	return c, nil
 }
@@ -181,7 +184,8 @@ func (c *siteConfig) addresses() (all []netip.Addr) {
 func (c *siteConfig) renumbered(g *Grant) bool {
 	have := c.addresses()
 	return slices.ContainsFunc(g.Addresses, func(a netip.Addr) bool {
-		return !slices.Contains(have, a) && slices.ContainsFunc(have, func(own netip.Addr) bool { return own.Is4() == a.Is4() })
+		return !slices.Contains(have, a) &&
+			slices.ContainsFunc(have, func(own netip.Addr) bool { return own.Is4() == a.Is4() })
 	})
 }
 
@@ -211,7 +215,9 @@ func (c *siteConfig) edit(o *JoinOptions, g *Grant, key tunnel.Key) siteEdit {
 	for i, p := range c.cfg.Peers {
 		if i == c.hub || (p.Group != "" && p.Group == hub.Group) {
 			had := config.List(p.Allowed)
-			missing := slices.DeleteFunc(slices.Clone(g.Routes), func(r netip.Prefix) bool { return slices.Contains(had, r) })
+			missing := slices.DeleteFunc(slices.Clone(g.Routes), func(r netip.Prefix) bool {
+				return slices.Contains(had, r)
+			})
 			e.add(configedit.PeerTable(i), "allowed", texts(missing))
 		}
 	}
@@ -264,7 +270,8 @@ func (o *JoinOptions) update(g *Grant, key tunnel.Key) error {
 // proven. That happens when a hub is restored from a backup that was made before a rotation.
 func (o *JoinOptions) forgetOtherKeys() error {
 	cfg, err := config.Load(o.Config)
-	if err != nil || cfg.SettingsFrom == "" || slices.ContainsFunc(currentHubs(o.Config), func(p config.Peer) bool { return pins(&p, o.Token) }) {
+	if err != nil || cfg.SettingsFrom == "" ||
+		slices.ContainsFunc(currentHubs(o.Config), func(p config.Peer) bool { return pins(&p, o.Token) }) {
 		return err
 	}
 	return settings.Forget(cfg)
@@ -281,7 +288,8 @@ type siteEdit struct {
 func (e *siteEdit) set(in configedit.Table, key string, old []string, values ...string) {
 	if e.err == nil && !slices.Equal(old, values) {
 		text, ok := configedit.SetStrings(e.text, in, key, values...)
-		e.record(text, ok, key, fmt.Sprintf("%s is now %s instead of %s", key, strings.Join(values, ", "), strings.Join(old, ", ")))
+		e.record(text, ok, key, fmt.Sprintf("%s is now %s instead of %s",
+			key, strings.Join(values, ", "), strings.Join(old, ", ")))
 	}
 }
 

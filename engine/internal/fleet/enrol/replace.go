@@ -15,7 +15,8 @@ import (
 	"sheaf/tunnel"
 )
 
-var errOldHardware = refusef("this host has the key that the token is to revoke: use the token on the new hardware, or delete this host's key file first; the token was not used")
+var errOldHardware = refusef("this host has the key that the token is to revoke: " +
+	"use the token on the new hardware, or delete this host's key file first; the token was not used")
 
 func (inv *Invitation) isReplacement() bool { return len(inv.Replaces) > 0 }
 
@@ -36,13 +37,24 @@ func InviteReplacement(cfg *config.Config, peers []config.Peer, name string, exp
 	path := tabledir.Path(cfg.PeersDir, name)
 	switch info, _ := tabledir.Stat(path); {
 	case slices.ContainsFunc(cfg.Peers, named):
-		return Token{}, advice.Errorf(`%s is a [[peer]] table, which the gateway cannot edit: move its keys to %s and run "%s", or change its fingerprint by hand`, name, path, advice.Here("sheaf reload"))
+		return Token{}, advice.Errorf(
+			`%s is a [[peer]] table, which the gateway cannot edit: move its keys to %s and run "%s", or change its fingerprint by hand`,
+			name, path, advice.Here("sheaf reload"))
 	case i < 0 && info != nil:
-		return Token{}, advice.Errorf(`%s is not in effect: correct what "%s" reports`, path, advice.Here("sheaf up --check"))
+		return Token{}, advice.Errorf(`%s is not in effect: correct what "%s" reports`,
+			path, advice.Here("sheaf up --check"))
 	case i < 0:
-		return Token{}, advice.Errorf(`there is no peer %s: see "%s", or invite a new or removed site without --replace`, name, advice.Here("sheaf peer list"))
+		return Token{}, advice.Errorf(
+			`there is no peer %s: see "%s", or invite a new or removed site without --replace`,
+			name, advice.Here("sheaf peer list"))
 	}
-	inv := Invitation{Name: name, Uses: 1, Expires: expires, Routes: config.List(cfg.Enrol.Routes), Replaces: peers[i].Fingerprint}
+	inv := Invitation{
+		Name:     name,
+		Uses:     1,
+		Expires:  expires,
+		Routes:   config.List(cfg.Enrol.Routes),
+		Replaces: peers[i].Fingerprint,
+	}
 	_, err := inv.grantOf(cfg, &peers[i])
 	if err = cmp.Or(err, checkNoLoop(inv.Routes, cfg.Enrol.Endpoint)); err != nil {
 		return Token{}, err
@@ -75,7 +87,9 @@ func (inv Invitation) grantOf(cfg *config.Config, p *config.Peer) (*Grant, error
 		a.Mapped = nil
 	}
 	if len(a.Addresses) == 0 {
-		return nil, fmt.Errorf("the peer %s has no tunnel address: on the hub, add a free address of %v to its allowed list", p.Name, pool[0])
+		return nil, fmt.Errorf(
+			"the peer %s has no tunnel address: on the hub, add a free address of %v to its allowed list",
+			p.Name, pool[0])
 	}
 	g := newGrant(cfg, &inv, a)
 	if err := g.check(); err != nil {
@@ -98,9 +112,13 @@ func (s *Server) takeover(inv *Invitation) (*config.Peer, *Grant, error) {
 	switch {
 	case err != nil:
 		s.log.Warn("cannot replace a peer whose file is not in effect", "peer", inv.Name, "err", err)
-		return nil, nil, refusef("the hub's file for the peer %s is not in effect; see the hub's log, then repeat the command", inv.Name)
+		return nil, nil, refusef(
+			"the hub's file for the peer %s is not in effect; see the hub's log, then repeat the command",
+			inv.Name)
 	case p == nil:
-		return nil, nil, refusef("the peer %s was removed from the hub's peer directory after this token was issued; ask for a new one", inv.Name)
+		return nil, nil, refusef(
+			"the peer %s was removed from the hub's peer directory after this token was issued; ask for a new one",
+			inv.Name)
 	}
 	g, err := inv.grantOf(s.cfg, p)
 	if err != nil {
@@ -120,8 +138,12 @@ func (s *Server) replace(id string, inv *Invitation, key tunnel.Fingerprint, req
 	}
 	// One key in common is enough, because the peer may be in the middle of a key rotation.
 	invited, _ := inv.Replaces.Parse() // The store has validated them.
-	if !slices.ContainsFunc(config.TunnelPeer(p).Fingerprints, func(k tunnel.Fingerprint) bool { return slices.Contains(invited, k) }) {
-		return Assignment{}, refusef("the peer %s has been replaced or given another key since this token was issued; ask for a new one", p.Name)
+	if !slices.ContainsFunc(config.TunnelPeer(p).Fingerprints, func(k tunnel.Fingerprint) bool {
+		return slices.Contains(invited, k)
+	}) {
+		return Assignment{}, refusef(
+			"the peer %s has been replaced or given another key since this token was issued; ask for a new one",
+			p.Name)
 	}
 	a := g.Assignment
 	if err := req.fit(g); err != nil {

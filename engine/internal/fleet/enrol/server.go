@@ -96,7 +96,8 @@ func (s *Server) Configure(cfg *config.Config) {
 		s.leaseLog = nil
 	}
 	all, err := s.store().List()
-	err = errors.Join(err, s.store().confirmSaved(all, func(key tunnel.Fingerprint) bool { return s.roster.NameOf(key) != "" }))
+	err = errors.Join(err,
+		s.store().confirmSaved(all, func(key tunnel.Fingerprint) bool { return s.roster.NameOf(key) != "" }))
 	if err != nil {
 		s.log.Warn("some invitations cannot be used", "err", err)
 	}
@@ -172,7 +173,8 @@ func (s *Server) Watch(ctx context.Context) {
 	}
 }
 
-// readPeers checks every peer file, because an edit in place does not show in the directory. It holds no lock meanwhile.
+// readPeers checks every peer file, because an edit in place does not show in the directory.
+// It holds no lock meanwhile.
 func (s *Server) readPeers() reading {
 	s.mu.Lock()
 	directory := s.cfg.PeersDir
@@ -357,7 +359,8 @@ func (s *Server) redeem(key tunnel.Fingerprint, req request) (*Grant, error) {
 	case state == unclaimed && inv.isReplacement() && peer == inv.Name:
 		err = errOldHardware
 	case state == unclaimed, !s.stands(&inv, a, peer):
-		err = refusef("this key already belongs to the peer %s; if this host is a copy of that site, delete its key file and any configuration beside it, "+
+		err = refusef("this key already belongs to the peer %s; "+
+			"if this host is a copy of that site, delete its key file and any configuration beside it, "+
 			"and repeat the command; remove that peer only if this host is that site", peer)
 	case state == pending:
 		err = s.confirm(id, key)
@@ -390,9 +393,12 @@ func (s *Server) stands(inv *Invitation, a Assignment, peer string) bool {
 }
 
 // redeemUnknown answers a site whose key no peer in effect has. The caller holds mu.
-func (s *Server) redeemUnknown(id string, inv Invitation, key tunnel.Fingerprint, state claimState, req *request) (a Assignment, err error) {
+func (s *Server) redeemUnknown(
+	id string, inv Invitation, key tunnel.Fingerprint, state claimState, req *request,
+) (a Assignment, err error) {
 	if name := s.leaseLog.fileWithKey(key); name != "" {
-		return a, refusef("this key belongs to the peer %s, whose file on the hub is not in effect; see the hub's log", name)
+		return a,
+			refusef("this key belongs to the peer %s, whose file on the hub is not in effect; see the hub's log", name)
 	}
 	switch state {
 	case joined:
@@ -426,7 +432,8 @@ func (s *Server) admit(id string, inv Invitation, key tunnel.Fingerprint, req *r
 	case stateUsed:
 		return a, errUsed
 	case stateExpired:
-		return a, refusef("the token expired at %s, and the hub's clock shows %s; ask for a new one", inv.Expires.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
+		return a, refusef("the token expired at %s, and the hub's clock shows %s; ask for a new one",
+			inv.Expires.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	}
 	if inv.isReplacement() {
 		return s.replace(id, &inv, key, req)
@@ -438,7 +445,8 @@ func (s *Server) admit(id string, inv Invitation, key tunnel.Fingerprint, req *r
 		return a, refuseUnused(err)
 	}
 	p := inv.peer(key, a)
-	p.StrictIdentities = req.TLS != nil // Only a new site gets this, because an existing one may have devices without TLS.
+	// Only a new site gets this, because an existing one may have devices without TLS.
+	p.StrictIdentities = req.TLS != nil
 	return a, s.commit(id, &inv, key, a, func() error { return s.roster.AddPeer(p) })
 }
 
@@ -484,11 +492,15 @@ func newGrant(cfg *config.Config, inv *Invitation, a Assignment) *Grant {
 	})
 	g.Brokers = g.Brokers[:min(len(g.Brokers), config.MaxEnrolPrefixes)]
 	for _, b := range g.Brokers {
-		if slices.ContainsFunc(cfg.Upstreams, func(u config.Upstream) bool { return !u.Plaintext && slices.Contains(u.Addresses(), b) }) {
+		if slices.ContainsFunc(cfg.Upstreams, func(u config.Upstream) bool {
+			return !u.Plaintext && slices.Contains(u.Addresses(), b)
+		}) {
 			g.Managed = append(g.Managed, b)
 		}
 	}
-	g.NamedBroker = namedBroker(cfg, func(a netip.AddrPort) bool { return contains(g.Routes, a.Addr()) && permits(cfg, &reach, a) })
+	g.NamedBroker = namedBroker(cfg, func(a netip.AddrPort) bool {
+		return contains(g.Routes, a.Addr()) && permits(cfg, &reach, a)
+	})
 	transports, _ := config.Transports(cfg)
 	for _, t := range transports {
 		g.Transports = append(g.Transports, t.String())

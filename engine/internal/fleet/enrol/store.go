@@ -253,7 +253,9 @@ func (s Store) List() (all []Entry, err error) {
 			errs = append(errs, err)
 		}
 	}
-	slices.SortFunc(all, func(a, b Entry) int { return cmp.Or(cmp.Compare(a.Name, b.Name), a.Expires.Compare(b.Expires)) })
+	slices.SortFunc(all, func(a, b Entry) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), a.Expires.Compare(b.Expires))
+	})
 	return all, errors.Join(errs...)
 }
 
@@ -296,7 +298,8 @@ func (s Store) Revoke(nameOrID string) (ids []string, err error) {
 		}
 	}
 	if len(ids) == 0 {
-		return nil, cmp.Or(listErr, advice.Errorf(`no invitation has the name or ID %q; see "%s"`, nameOrID, advice.Here("sheaf invite --list")))
+		return nil, cmp.Or(listErr, advice.Errorf(`no invitation has the name or ID %q; see "%s"`,
+			nameOrID, advice.Here("sheaf invite --list")))
 	}
 	return ids, nil
 }
@@ -314,7 +317,8 @@ func claimFile(key tunnel.Fingerprint, state claimState) string { return key.Str
 // claimOf returns what an invitation has assigned to a key.
 func (s Store) claimOf(id string, key tunnel.Fingerprint) (Assignment, claimState, error) {
 	for _, state := range []claimState{joined, pending} {
-		if a, err := readRecord[Assignment](s.path(id, claimFile(key, state)), maxRecordSize); !errors.Is(err, fs.ErrNotExist) {
+		if a, err := readRecord[Assignment](s.path(id, claimFile(key, state)), maxRecordSize); !errors.Is(err,
+			fs.ErrNotExist) {
 			return a, state, err
 		}
 	}
@@ -327,7 +331,8 @@ func (s Store) assignments() iter.Seq[Assignment] {
 	return func(yield func(Assignment) bool) {
 		names, _ := fs.Glob(os.DirFS(string(s)), "*/*"+string(joined)) // The pattern is valid.
 		for _, name := range names {
-			if a, err := readRecord[Assignment](filepath.Join(string(s), name), maxRecordSize); err == nil && !yield(a) {
+			if a, err := readRecord[Assignment](filepath.Join(string(s), name), maxRecordSize); err == nil &&
+				!yield(a) {
 				return
 			}
 		}

@@ -21,15 +21,28 @@ type SiteSubnet struct {
 
 // AssignSubnet returns the prefix under which the hub will see a subnet. It applies the rules of an
 // invitation with the same terms, and saves nothing.
-func AssignSubnet(cfg *config.Config, peers []config.Peer, attached []netip.Prefix, s SiteSubnet) (netip.Prefix, error) {
+func AssignSubnet(
+	cfg *config.Config, peers []config.Peer, attached []netip.Prefix, s SiteSubnet,
+) (netip.Prefix, error) {
 	if cfg.Enrol == nil {
-		return netip.Prefix{}, advice.Errorf(`%w; without it, use "%s" with --save FILE`, ErrNotConfigured, advice.Here("sheaf route add"))
+		return netip.Prefix{}, advice.Errorf(`%w; without it, use "%s" with --save FILE`,
+			ErrNotConfigured, advice.Here("sheaf route add"))
 	}
-	terms := Invitation{Name: s.Site, Uses: 1, Subnets: []netip.Prefix{s.Subnet}, Routes: setkeys.AccessOf(cfg, nil).Routes()}
+	terms := Invitation{
+		Name:    s.Site,
+		Uses:    1,
+		Subnets: []netip.Prefix{s.Subnet},
+		Routes:  setkeys.AccessOf(cfg, nil).Routes(),
+	}
 	if s.Map.IsValid() {
 		terms.Map = []netip.Prefix{s.Map}
 	}
-	err := cmp.Or(config.CheckEnrolPrefixes("subnet", terms.Subnets), terms.check(), terms.checkHub(cfg, attached), terms.checkUnclaimed(cfg, peers))
+	err := cmp.Or(
+		config.CheckEnrolPrefixes("subnet", terms.Subnets),
+		terms.check(),
+		terms.checkHub(cfg, attached),
+		terms.checkUnclaimed(cfg, peers),
+	)
 	if err != nil {
 		return netip.Prefix{}, err
 	}

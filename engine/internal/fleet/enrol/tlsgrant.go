@@ -42,13 +42,16 @@ var mqttProtocols = []string{"x-amzn-mqtt-ca", "mqtt"}
 // returns nil.
 func namedBroker(cfg *config.Config, reaches func(netip.AddrPort) bool) *NamedBroker {
 	for _, u := range cfg.Upstreams {
-		if u.Plaintext || u.Passthrough { // A device that uses TLS does not expect its bytes to leave the hub unencrypted.
+		if u.Plaintext || u.Passthrough {
+			// A device that uses TLS does not expect its bytes to leave the hub unencrypted.
 			continue
 		}
 		b := new(NamedBroker)
 		b.Name, b.Port = nameAndPort(&u)
 		for _, a := range u.Addresses() {
-			hasFamily := slices.ContainsFunc(b.Backends, func(other netip.AddrPort) bool { return other.Addr().Is4() == a.Addr().Is4() })
+			hasFamily := slices.ContainsFunc(b.Backends, func(other netip.AddrPort) bool {
+				return other.Addr().Is4() == a.Addr().Is4()
+			})
 			if reaches(a) && !hasFamily && tlsTableOf(cfg, a) == nil {
 				b.Backends = append(b.Backends, a)
 			}
@@ -76,7 +79,9 @@ func (b *NamedBroker) passthroughIn(cfg *config.Config, reaches func(netip.AddrP
 			continue
 		}
 		for _, a := range u.Addresses() {
-			isBeside := slices.ContainsFunc(b.Backends, func(backend netip.AddrPort) bool { return backend.Addr() == a.Addr() })
+			isBeside := slices.ContainsFunc(b.Backends, func(backend netip.AddrPort) bool {
+				return backend.Addr() == a.Addr()
+			})
 			if isBeside && reaches(a) && len(all) < config.MaxEnrolPrefixes {
 				all = append(all, a)
 			}
@@ -87,7 +92,9 @@ func (b *NamedBroker) passthroughIn(cfg *config.Config, reaches func(netip.AddrP
 
 // isPassthrough reports whether an upstream with passthrough lists a server.
 func isPassthrough(cfg *config.Config, server netip.AddrPort) bool {
-	return slices.ContainsFunc(cfg.Upstreams, func(u config.Upstream) bool { return u.Passthrough && slices.Contains(u.Addresses(), server) })
+	return slices.ContainsFunc(cfg.Upstreams, func(u config.Upstream) bool {
+		return u.Passthrough && slices.Contains(u.Addresses(), server)
+	})
 }
 
 // permits reports whether a site's reach includes a server at the hub's end of the tunnel.
@@ -157,7 +164,8 @@ func (g *Grant) siteServers(backend netip.AddrPort) (all []siteServer) {
 	return all
 }
 
-// protocols returns the ALPN names that a site answers on a shared port. It leaves out those that a file could not hold.
+// protocols returns the ALPN names that a site answers on a shared port.
+// It leaves out those that a file could not hold.
 func (b *NamedBroker) protocols() []string {
 	const (
 		maxProtocols = 16
@@ -188,18 +196,23 @@ func (g *Grant) TLSServers() (all []netip.AddrPort) {
 
 // hasMainServer reports whether the site answers on the standard port or on the broker's own.
 func (g *Grant) hasMainServer() bool {
-	return slices.ContainsFunc(g.TLSServers(), func(a netip.AddrPort) bool { return a.Port() != httpsPort || g.NamedBroker.Port == httpsPort })
+	return slices.ContainsFunc(g.TLSServers(), func(a netip.AddrPort) bool {
+		return a.Port() != httpsPort || g.NamedBroker.Port == httpsPort
+	})
 }
 
 // checkTLS returns the reason why a site with this grant cannot terminate TLS, or nil.
 func (g *Grant) checkTLS() error {
 	switch {
 	case g.NamedBroker == nil:
-		return errors.New("--tls needs a TLS broker with a host name, and the hub offers none to this site (see sheaf init --broker mqtts://NAME)")
+		return errors.New(
+			"--tls needs a TLS broker with a host name, and the hub offers none to this site (see sheaf init --broker mqtts://NAME)")
 	case !g.Split:
-		return advice.Errorf("--tls needs split mode; run on the hub: %s", advice.On("the hub", "sudo sheaf set split.enabled=true"))
+		return advice.Errorf("--tls needs split mode; run on the hub: %s",
+			advice.On("the hub", "sudo sheaf set split.enabled=true"))
 	case !g.hasMainServer():
-		return fmt.Errorf("--tls has no address for %s, because the hub offers another service on its TLS port", g.NamedBroker.Name)
+		return fmt.Errorf("--tls has no address for %s, because the hub offers another service on its TLS port",
+			g.NamedBroker.Name)
 	}
 	return nil
 }

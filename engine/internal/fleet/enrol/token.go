@@ -74,9 +74,12 @@ func ParseToken(text string) (Token, error) {
 	case text == "":
 		return Token{}, errors.New("the token is empty")
 	case !named || err != nil:
-		return Token{}, fmt.Errorf(`this is not a token: expected what "sheaf invite" printed, which starts with %s%d_`, tokenName, tokenVersion)
+		return Token{}, fmt.Errorf(`this is not a token: expected what "sheaf invite" printed, which starts with %s%d_`,
+			tokenName, tokenVersion)
 	case version != tokenVersion:
-		return Token{}, fmt.Errorf("the token has version %d, and this program reads version %d: upgrade sheaf on this host", version, tokenVersion)
+		return Token{}, fmt.Errorf(
+			"the token has version %d, and this program reads version %d: upgrade sheaf on this host",
+			version, tokenVersion)
 	}
 	b, err := decodeToken(body)
 	if err != nil {

@@ -12,7 +12,8 @@ import (
 )
 
 // ErrNone reports that a configuration has no peer directory.
-var ErrNone = errors.New(`peers_dir is not set: add peers_dir = "peers" above the first table of the configuration, and restart the gateway`)
+var ErrNone = errors.New(
+	`peers_dir is not set: add peers_dir = "peers" above the first table of the configuration, and restart the gateway`)
 
 // Create writes the file of a new peer and calls apply, which puts the named peer's file into
 // effect. If that fails, Create deletes the file and calls apply again.

@@ -227,8 +227,10 @@ func statDirectory(path string) (fs.FileInfo, error) {
 		return nil, fmt.Errorf("%s is not a directory", path)
 	}
 	// Kubernetes mounts a ConfigMap with mode 0777, but read-only.
-	if _, _, hasOwner := system.Owner(info); hasOwner && info.Mode()&0o002 != 0 && system.Access(path, system.Write) == nil {
-		return nil, fmt.Errorf("any user may add peers to %s, mode %04o: remove that permission with: chmod o-w %s", path, info.Mode().Perm(), usertext.ShellQuote(path))
+	if _, _, hasOwner := system.Owner(info); hasOwner &&
+		info.Mode()&0o002 != 0 && system.Access(path, system.Write) == nil {
+		return nil, fmt.Errorf("any user may add peers to %s, mode %04o: remove that permission with: chmod o-w %s",
+			path, info.Mode().Perm(), usertext.ShellQuote(path))
 	}
 	return info, nil
 }

@@ -190,7 +190,8 @@ func (g *Guard) Remove(p netip.Prefix) {
 	g.applyWithin(p)
 	g.wake()
 	if s.refused {
-		g.log.Info(`packets for a removed subnet are refused, so that they do not leave unencrypted; see "sheaf route refused"`, "prefix", p, "peer", s.peer)
+		g.log.Info(`packets for a removed subnet are refused, so that they do not leave unencrypted; see "sheaf route refused"`,
+			"prefix", p, "peer", s.peer)
 	}
 }
 
@@ -217,11 +218,13 @@ func (g *Guard) release(p netip.Prefix) error {
 	case !ok:
 		return notRefused(p)
 	case s.routed:
-		return advice.Errorf(`%v is routed into the tunnel: first remove it with "%s"`, p, advice.Here("sheaf route remove"))
+		return advice.Errorf(`%v is routed into the tunnel: first remove it with "%s"`,
+			p, advice.Here("sheaf route remove"))
 	case s.pool:
 		return fmt.Errorf("%v is the enrolment pool: first remove it from [enrol] and reload", p)
 	case g.invitations.ranges[p] != "":
-		return advice.Errorf("%v is a --map range: first run: %s", p, advice.Here("sheaf invite --revoke", g.invitations.ranges[p]))
+		return advice.Errorf("%v is a --map range: first run: %s",
+			p, advice.Here("sheaf invite --revoke", g.invitations.ranges[p]))
 	default:
 		return g.forget(s)
 	}
@@ -247,7 +250,12 @@ func (g *Guard) List() []status.RefusedSubnet {
 		case s.mapRange:
 			all = append(all, status.RefusedSubnet{Prefix: p, Reason: status.RefusedMap})
 		default:
-			all = append(all, status.RefusedSubnet{Prefix: p, Reason: status.RefusedRemoved, Peer: s.peer, Until: s.until})
+			all = append(all, status.RefusedSubnet{
+				Prefix: p,
+				Reason: status.RefusedRemoved,
+				Peer:   s.peer,
+				Until:  s.until,
+			})
 		}
 	}
 	return all

@@ -20,7 +20,9 @@ const (
 
 // normalizeAdopted sorts copies of the lists of adopted servers and their clients' subnets, and bounds them.
 func normalizeAdopted(s *config.Sites) {
-	servers := slices.SortedStableFunc(slices.Values(s.Adopted), func(a, b config.AdoptedServer) int { return a.Server.Compare(b.Server) })
+	servers := slices.SortedStableFunc(slices.Values(s.Adopted), func(a, b config.AdoptedServer) int {
+		return a.Server.Compare(b.Server)
+	})
 	servers = slices.CompactFunc(servers, func(a, b config.AdoptedServer) bool { return a.Server == b.Server })
 	from := slices.Compact(slices.SortedFunc(slices.Values(s.AdoptedFrom), netip.Prefix.Compare))
 	if len(servers) == 0 {
@@ -62,9 +64,9 @@ func (m *merged) mergeAdopted(s *config.Sites) {
 	}
 }
 
-// steered returns the configuration in effect, without the adopted servers and subnets that only settings on trial have.
-// Steering those would reset working connections while the tunnel is down, and again if the trial fails. A server that the
-// applied settings lack is given back before they are confirmed, because the hub no longer serves it.
+// steered returns the configuration in effect, without the adopted servers and subnets that only settings on
+// trial have. Steering those would reset working connections while the tunnel is down, and again if the trial fails.
+// A server that the applied settings lack is given back before they are confirmed, because the hub no longer serves it.
 func (s *Site) steered() *config.Config {
 	if s.applied.ID() == s.machine.good.ID() {
 		return s.effect.Config
@@ -72,7 +74,9 @@ func (s *Site) steered() *config.Config {
 	confirmed, _ := s.machine.good.decode()
 	cfg := new(*s.effect.Config)
 	cfg.Adopted = slices.DeleteFunc(slices.Clone(cfg.Adopted), func(a config.AdoptedServer) bool {
-		return !slices.ContainsFunc(confirmed.Adopted, func(c config.AdoptedServer) bool { return c.Server == a.Server })
+		return !slices.ContainsFunc(confirmed.Adopted, func(c config.AdoptedServer) bool {
+			return c.Server == a.Server
+		})
 	})
 	cfg.AdoptedFrom = slices.DeleteFunc(slices.Clone(cfg.AdoptedFrom), func(subnet netip.Prefix) bool {
 		return !slices.ContainsFunc(confirmed.AdoptedFrom, subnet.Overlaps)

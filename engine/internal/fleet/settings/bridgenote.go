@@ -21,10 +21,12 @@ const (
 
 // bridgeConditions lists the conditions by their numbers on the wire.
 var bridgeConditions = []status.BridgeCondition{
-	"", status.BridgeStalled, status.BridgeDisconnected, status.BridgeSilent, status.BridgeDropping, status.BridgeBehind, status.BridgeRefused,
+	"", status.BridgeStalled, status.BridgeDisconnected, status.BridgeSilent,
+	status.BridgeDropping, status.BridgeBehind, status.BridgeRefused,
 }
 
-// A bridgeNote is what a hub learns of a bridge. Its limit is zero unless the central broker's is the cause of the condition.
+// A bridgeNote is what a hub learns of a bridge. Its limit is zero unless the central broker's
+// is the cause of the condition.
 type bridgeNote struct {
 	condition status.BridgeCondition
 	limit     status.BridgeInflight
@@ -72,7 +74,11 @@ func (b *bridgeNotes) receive(body []byte, version uint8) error {
 	case isKnown && len(body) == 1:
 		b.heard = bridgeNote{condition: known[body[0]]}
 	case isKnown && len(body) == limitNoteSize && known[body[0]] == status.BridgeBehind:
-		limit := status.BridgeInflight{Limit: binary.BigEndian.Uint16(body[1:]), IsCentral: true, Needed: binary.BigEndian.Uint16(body[3:])}
+		limit := status.BridgeInflight{
+			Limit:     binary.BigEndian.Uint16(body[1:]),
+			IsCentral: true,
+			Needed:    binary.BigEndian.Uint16(body[3:]),
+		}
 		b.heard = bridgeNote{status.BridgeBehind, limit}
 	default:
 		return fmt.Errorf("%w: invalid report on a bridge", wire.ErrFrame)

@@ -68,8 +68,8 @@ const documentVersion = 1
 var withdrawal = Encode(new(config.Sites), nil)
 
 // Encode returns the document for a site, from the fleet's table and the peer's, which must be valid.
-// The peer's table holds the adopted servers, if any. Either may be nil, and the result is nil if both are. Equal settings give the same document,
-// however they are spelled, and however their hubs and routes are ordered.
+// The peer's table holds the adopted servers, if any. Either may be nil, and the result is nil if both are.
+// Equal settings give the same document, however they are spelled, and however their hubs and routes are ordered.
 func Encode(fleet, peer *config.Sites) *Document {
 	if fleet == nil && peer == nil {
 		return nil
@@ -82,7 +82,9 @@ func Encode(fleet, peer *config.Sites) *Document {
 
 // normalize replaces the lists of a table by copies in their standard spelling and order.
 func normalize(s *config.Sites) {
-	s.Hubs = slices.SortedFunc(slices.Values(s.Hubs), func(a, b config.EnrolHub) int { return cmp.Compare(a.Name, b.Name) })
+	s.Hubs = slices.SortedFunc(slices.Values(s.Hubs), func(a, b config.EnrolHub) int {
+		return cmp.Compare(a.Name, b.Name)
+	})
 	for i := range s.Hubs {
 		s.Hubs[i].Fingerprint = canonical(s.Hubs[i].Fingerprint)
 	}
@@ -146,7 +148,8 @@ func (d *Document) decode() (*config.Sites, error) {
 	case !json.Valid(d.text) || !utf8.Valid(d.text):
 		return nil, errors.New("the settings are not valid JSON")
 	case v != documentVersion:
-		return nil, fmt.Errorf("the settings have format %d, and this release reads format %d: upgrade the site", v, documentVersion)
+		return nil, fmt.Errorf("the settings have format %d, and this release reads format %d: upgrade the site",
+			v, documentVersion)
 	}
 	var members map[string]json.RawMessage
 	_ = json.Unmarshal(d.text, &members) // Only an object has a version.

@@ -151,7 +151,11 @@ func (l *Link) Coverage() Coverage {
 	current := l.heard.id == d.id && l.heard.phase == phaseCurrent
 	hasPorts := current && l.offered != nil && !slices.Contains(unsupported, sitekeys.Protocols)
 	needsRule := l.heard.kept&sitekeys.KeptRedirect != 0
-	return Coverage{Clients: hasPorts, Servers: hasPorts && l.heard.kept&(sitekeys.KeptProtocols|sitekeys.KeptRedirect) == 0, Unsettled: !current || needsRule}
+	return Coverage{
+		Clients:   hasPorts,
+		Servers:   hasPorts && l.heard.kept&(sitekeys.KeptProtocols|sitekeys.KeptRedirect) == 0,
+		Unsettled: !current || needsRule,
+	}
 }
 
 // NeedsSplit reports whether the site has said that its clients cannot connect without split mode.

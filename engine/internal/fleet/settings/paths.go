@@ -46,7 +46,8 @@ func parsePaths(b []byte) (status.Paths, error) {
 	texts := b[pathsHeader:]
 	first := int(b[pathsHeader-1])
 	if first > min(len(texts), maxPathsText) || len(texts)-first > maxPathsText {
-		return status.Paths{}, fmt.Errorf("%w: a note on paths has %d bytes of text, and %d in its reason", wire.ErrFrame, len(texts), first)
+		return status.Paths{}, fmt.Errorf("%w: a note on paths has %d bytes of text, and %d in its reason",
+			wire.ErrFrame, len(texts), first)
 	}
 	p := status.Paths{Direct: int(binary.BigEndian.Uint16(b)), FirewallFault: printable(string(texts[first:]))}
 	if p.Direct > 0 {

@@ -56,7 +56,13 @@ func parseReport(b []byte, version uint8) (report, error) {
 		kept |= sitekeys.Kept((state&^needsSplitBit)>>phaseBits) << 8
 		state &= 1<<phaseBits - 1
 	}
-	return report{id: ID(b), phase: phase(state), kept: kept, needsSplit: needsSplit, why: printable(string(b[reportHeader:]))}, nil
+	return report{
+		id:         ID(b),
+		phase:      phase(state),
+		kept:       kept,
+		needsSplit: needsSplit,
+		why:        printable(string(b[reportHeader:])),
+	}, nil
 }
 
 func printable(text string) string {

@@ -147,7 +147,9 @@ func (s *Site) followHost() {
 	m := s.mergeValid(s.local, s.applied)
 	for _, route := range s.accepted {
 		if m.host.Hides(route) && !s.effect.host.Hides(route) {
-			s.log.Warn("a route of the hub stays in the tunnel, although it now lies inside one of this host's networks and hides the hosts there", "route", route)
+			s.log.Warn(
+				"a route of the hub stays in the tunnel, although it now lies inside one of this host's networks and hides the hosts there",
+				"route", route)
 		}
 	}
 	if reflect.DeepEqual(m.Peers, s.effect.Peers) {

@@ -76,7 +76,14 @@ type Site struct {
 // Open reads the stored settings of a site whose configuration has settings_from. The site can be used
 // even after an error, and then starts from its configuration alone.
 func Open(local *config.Config, host func() Host, log *slog.Logger) (*Site, error) {
-	s := &Site{host: host, log: log, path: recordPath(local), local: local, woken: make(chan struct{}, 1), held: map[string]ID{}}
+	s := &Site{
+		host:  host,
+		log:   log,
+		path:  recordPath(local),
+		local: local,
+		woken: make(chan struct{}, 1),
+		held:  map[string]ID{},
+	}
 	r, err := loadRecord(s.path)
 	s.machine = machine{good: documentOf(r.Good), next: documentOf(r.Next), source: r.Source}
 	if r.Next != "" { // Whatever ended the last run may have been caused by these settings.
@@ -236,7 +243,9 @@ func (s *Site) step(now time.Time) {
 		m.seen(hub.Endpoint, in.hash)
 		if in.document != nil && !m.offer(now, hub.Endpoint, in.document) {
 			s.held[hub.Name] = in.document.id
-			s.log.Warn("keeping the settings of another hub; give all hubs the same [sites] table, and raise its serial", "hub", hub.Name)
+			s.log.Warn(
+				"keeping the settings of another hub; give all hubs the same [sites] table, and raise its serial",
+				"hub", hub.Name)
 		}
 	})
 	s.apply(now)
@@ -462,7 +471,8 @@ func (s *Site) ownStatus() *status.Settings {
 	own := s.report().status()
 	if p := s.machine.phase; p == phaseFellBack || p == phaseRefused {
 		own.Retry = s.machine.retryAt()
-	} else if s.machine.source == "" && own.ID != withdrawal.id.String() { // No hub has been heard since the site's file was edited.
+	} else if s.machine.source == "" && own.ID != withdrawal.id.String() {
+		// No hub has been heard since the site's file was edited.
 		own.State = status.SettingsBehind
 	}
 	return own

@@ -78,7 +78,8 @@ func load(dir string) (*tls.Certificate, error) {
 }
 
 func errUnusable(path string, cause error) error {
-	return fmt.Errorf("%s cannot be used (%w): to start again with a new CA, move %s and %s away", path, cause, ChainFile, CAFile)
+	return fmt.Errorf("%s cannot be used (%w): to start again with a new CA, move %s and %s away",
+		path, cause, ChainFile, CAFile)
 }
 
 // create writes the key first, so that an interruption leaves no certificate without its key.

@@ -76,7 +76,10 @@ func (s *Site) Find(c hostconns.Conn) {
 // leavesOutside reports whether a connection leaves this host, and neither uses the tunnel's routes nor is the tunnel.
 func (s *Site) leavesOutside(c hostconns.Conn) bool {
 	staysInside := func(a netip.Addr) bool { return s.IsOwn(a) || s.IsTunnelled(a) }
-	return !staysInside(c.Server.Addr()) && !staysInside(c.Target.Addr()) && !s.IsTunnelled(c.Client.Addr()) && !slices.Contains(s.Hubs, c.Server)
+	return !staysInside(c.Server.Addr()) &&
+		!staysInside(c.Target.Addr()) &&
+		!s.IsTunnelled(c.Client.Addr()) &&
+		!slices.Contains(s.Hubs, c.Server)
 }
 
 // isRemote reports whether a connection crosses the link that the tunnel uses.
@@ -94,7 +97,8 @@ func (s *Site) isRemote(c hostconns.Conn) bool {
 		return isUplink && addrscope.IsPublic(server) && !isNeighbour
 	}
 	// A private address is in another network of the site, unless the hub has one too.
-	return addrscope.IsPublic(server) || slices.ContainsFunc(s.Hubs, func(hub netip.AddrPort) bool { return !addrscope.IsPublic(hub.Addr()) })
+	return addrscope.IsPublic(server) ||
+		slices.ContainsFunc(s.Hubs, func(hub netip.AddrPort) bool { return !addrscope.IsPublic(hub.Addr()) })
 }
 
 func (s *Site) isHub(a netip.Addr) bool {
@@ -125,7 +129,11 @@ func (s *Site) Evidence(gaps Gaps, obstacle verdict.Obstacle) *verdict.Bypass {
 			e.Paths = new(status.Paths)
 		}
 		for _, d := range a.LockedOut {
-			e.Lockouts = append(e.Lockouts, verdict.Lockout{Server: a.Server, Client: d.Address, IsInHandshake: d.IsInHandshake})
+			e.Lockouts = append(e.Lockouts, verdict.Lockout{
+				Server:        a.Server,
+				Client:        d.Address,
+				IsInHandshake: d.IsInHandshake,
+			})
 		}
 		e.Paths.Direct += a.Direct
 		e.Paths.DirectWhy = waycount.JoinReasons(e.Paths.DirectWhy, a.DirectWhy)
@@ -136,7 +144,9 @@ func (s *Site) Evidence(gaps Gaps, obstacle verdict.Obstacle) *verdict.Bypass {
 	case gaps.Forwarded != nil && s.Forwards:
 		e.Unchecked = fmt.Sprint("the connections that this host forwards were not checked: ", gaps.Forwarded)
 	case s.unheard.IsValid():
-		e.Unchecked = fmt.Sprintf("not enough traffic yet: a program here is connected to %v beside the tunnel, but has received nothing since the gateway started", s.unheard)
+		e.Unchecked = fmt.Sprintf("not enough traffic yet: "+
+			"a program here is connected to %v beside the tunnel, but has received nothing since the gateway started",
+			s.unheard)
 	}
 	return e
 }

@@ -44,7 +44,8 @@ func (e Access) atHub(line string, words ...string) advice.Command {
 	return hubCommand(e.Role == settings.RoleSite, line, words...)
 }
 
-// explain returns the cause and the fix of an attempt that a gateway's settings have stopped. It reports false for any other attempt.
+// explain returns the cause and the fix of an attempt that a gateway's settings have stopped.
+// It reports false for any other attempt.
 func (e Access) explain(a monitor.Attempt) (why string, fix remedy, ok bool) {
 	switch {
 	case a.Result == monitor.NotAllowed:
@@ -62,9 +63,11 @@ func (e Access) explain(a monitor.Attempt) (why string, fix remedy, ok bool) {
 func (e Access) admitClient(client netip.Addr) remedy {
 	switch e.Role {
 	case settings.RoleSite:
-		return fixf("if %v belongs to that site, run with the prefix of its LAN: %s", client, advice.Here("sudo sheaf peer add-subnet", e.Peer, "PREFIX"))
+		return fixf("if %v belongs to that site, run with the prefix of its LAN: %s",
+			client, advice.Here("sudo sheaf peer add-subnet", e.Peer, "PREFIX"))
 	case settings.RoleHub:
-		return fixf("if %v belongs to the hub's side, run on the hub with the prefix of its LAN: %s", client, e.atHub("sudo sheaf set routes+=PREFIX"))
+		return fixf("if %v belongs to the hub's side, run on the hub with the prefix of its LAN: %s",
+			client, e.atHub("sudo sheaf set routes+=PREFIX"))
 	}
 	return fixf("if %v belongs to that peer, add its subnet to the peer's allowed list, and reload", client)
 }
@@ -72,9 +75,11 @@ func (e Access) admitClient(client netip.Addr) remedy {
 func (e Access) routeServer(server netip.AddrPort) remedy {
 	switch {
 	case e.Role == settings.RoleSite:
-		return fixf("if it belongs to that site, run with the prefix of its LAN: %s", advice.Here("sudo sheaf peer add-subnet", e.Peer, "PREFIX"))
+		return fixf("if it belongs to that site, run with the prefix of its LAN: %s",
+			advice.Here("sudo sheaf peer add-subnet", e.Peer, "PREFIX"))
 	case e.Role == settings.RoleHub && e.IsBroker(server.Port()):
-		return fixf("if the clients still need it, run on the hub, with --site NAME for this site alone: %s", e.atHub("sudo sheaf set", "reach+="+server.String()))
+		return fixf("if the clients still need it, run on the hub, with --site NAME for this site alone: %s",
+			e.atHub("sudo sheaf set", "reach+="+server.String()))
 	}
 	return fixf("if the clients still need it, add its subnet to the peer's allowed list, and reload")
 }
@@ -88,14 +93,18 @@ func (e Access) permitServer(a monitor.Attempt) remedy {
 	case !isKnown && slices.Contains(e.Named, a.Server.Addr()):
 		return fixf(`if the client wants another service under the broker's name, such as HTTPS, see "Other services" in docs/cloud.md; otherwise leave the port closed`)
 	case !isKnown:
-		return fixf("no broker is known there, so find out why the client tries, and leave it closed unless that is intended; docs/reference/routing.md explains reach")
+		return fixf("no broker is known there, so find out why the client tries, " +
+			"and leave it closed unless that is intended; docs/reference/routing.md explains reach")
 	case a.Direction == tunnel.Sent:
 		return fixf(`run "sheaf doctor" on the peer, which shows how to permit it there`)
 	case e.IsBehindPeer(a.Server.Addr()) && !isSite:
 		return fixf(`the server is behind another peer; if the two should reach each other, add "peers" to the reach of both, and reload; see docs/reference/routing.md`)
 	case isDDS:
 		fix, command := permit.Fix(a.Server.Addr().String(), e.Peer, isSite)
-		return remedy{advice.Textf("this is DDS (RTPS), whose ports vary, so it needs every port of that address; %s", fix), command}
+		return remedy{
+			advice.Textf("this is DDS (RTPS), whose ports vary, so it needs every port of that address; %s", fix),
+			command,
+		}
 	}
 	fix, command := permit.Fix(a.Server.String(), e.Peer, isSite)
 	return remedy{fix, command}

@@ -14,10 +14,13 @@ import (
 
 // explainElsewhere returns a clause to add to a broker's failure, and a fix that replaces the usual one. It reports
 // false if they try nothing else. The clients are those that have failed, and none after a probe.
-func (e Reachability) explainElsewhere(server netip.AddrPort, clients []netip.Addr) (clause string, fix remedy, ok bool) {
+func (e Reachability) explainElsewhere(
+	server netip.AddrPort, clients []netip.Addr,
+) (clause string, fix remedy, ok bool) {
 	if e.hasDirectDevices(server) {
 		return fmt.Sprintf("; the site has %s on the direct path", count(e.Bypass.direct(), "device")),
-			fixf("check that the broker is running; if its log shows that those devices get in, it bans or limits the hub's address or their tunnel addresses: exempt those there, "+
+			fixf("check that the broker is running; if its log shows that those devices get in, "+
+				"it bans or limits the hub's address or their tunnel addresses: exempt those there, "+
 				"and then run on the hub: %s", e.Access.atHub("sudo sheaf set --reconnect")), true
 	}
 	successor := e.findSuccessor(server, clients)
@@ -28,9 +31,11 @@ func (e Reachability) explainElsewhere(server netip.AddrPort, clients []netip.Ad
 	switch {
 	case e.Access.isAdopted(server):
 		fix = fixf(`if the broker has moved, give its old entry back on the hub with "%s", and run there: %s`,
-			e.Access.atHub("sheaf set adopt-=ENTRY"), e.Access.atHub(fmt.Sprintf("sudo sheaf set 'adopt+=%v'", successor)))
+			e.Access.atHub("sheaf set adopt-=ENTRY"),
+			e.Access.atHub(fmt.Sprintf("sudo sheaf set 'adopt+=%v'", successor)))
 	case e.Access.Role != settings.RoleNone:
-		fix = fixf("if the broker has moved, run on the hub: %s", e.Access.atHub(fmt.Sprintf("sudo sheaf set 'reach-=%v' 'reach+=%v'", server, successor)))
+		fix = fixf("if the broker has moved, run on the hub: %s",
+			e.Access.atHub(fmt.Sprintf("sudo sheaf set 'reach-=%v' 'reach+=%v'", server, successor)))
 	}
 	return fmt.Sprintf("; its clients now try %v, so it seems to have moved", successor), fix, true
 }
@@ -61,9 +66,12 @@ func (e Reachability) findSuccessor(server netip.AddrPort, clients []netip.Addr)
 	}
 	for _, a := range e.Attempts {
 		isTurnedAway := a.Result == monitor.OutOfReach || a.Result == monitor.NoRoute
-		isLater := func(old monitor.Attempt) bool { return old.Client.IsValid() && old.Server == server && old.At > a.At }
+		isLater := func(old monitor.Attempt) bool {
+			return old.Client.IsValid() && old.Server == server && old.At > a.At
+		}
 		isItsClient := len(clients) == 0 || slices.Contains(clients, a.Client)
-		if isTurnedAway && a.Client.IsValid() && isOther(a.Server) && isItsClient && !slices.ContainsFunc(e.Attempts, isLater) {
+		if isTurnedAway && a.Client.IsValid() && isOther(a.Server) &&
+			isItsClient && !slices.ContainsFunc(e.Attempts, isLater) {
 			return a.Server
 		}
 	}
@@ -71,7 +79,8 @@ func (e Reachability) findSuccessor(server netip.AddrPort, clients []netip.Addr)
 		return netip.AddrPort{}
 	}
 	for _, b := range e.Bypass.Found {
-		hasItsClient := len(clients) == 0 || slices.ContainsFunc(b.Clients, func(c netip.Addr) bool { return slices.Contains(clients, c) })
+		hasItsClient := len(clients) == 0 ||
+			slices.ContainsFunc(b.Clients, func(c netip.Addr) bool { return slices.Contains(clients, c) })
 		if b.Cause == NotAdopted && isOther(b.Server) && hasItsClient {
 			return b.Server
 		}

@@ -8,7 +8,8 @@ import (
 	"sheaf/internal/waycount"
 )
 
-// A Lockout is a device whose attempts at an adopted server have lately failed on every way that this gateway chooses between.
+// A Lockout is a device whose attempts at an adopted server have lately failed on every way
+// that this gateway chooses between.
 type Lockout struct {
 	Server netip.AddrPort
 	Client netip.Addr
@@ -22,16 +23,21 @@ func (e Reachability) isLockedOut(client netip.Addr, server netip.AddrPort) bool
 
 // judgeLockouts reports the devices whose TLS fails with the broker itself, and those whose failed logins TLS hides.
 func (e Reachability) judgeLockouts(a *answers) {
-	e.reportLockouts(a, e.failsInHandshake, "the TLS handshakes of %s with %v keep failing, also if no gateway ends them",
-		plain("check that the broker's certificate has not expired, that the devices trust its issuer and dial one of its names, and that their clocks are right"))
-	e.reportLockouts(a, e.failsUnseen, "the connections of %s to %v keep ending soon after the TLS handshake, and TLS hides why", e.fixHangingUp())
+	e.reportLockouts(a, e.failsInHandshake,
+		"the TLS handshakes of %s with %v keep failing, also if no gateway ends them",
+		plain("check that the broker's certificate has not expired, "+
+			"that the devices trust its issuer and dial one of its names, and that their clocks are right"))
+	e.reportLockouts(a, e.failsUnseen,
+		"the connections of %s to %v keep ending soon after the TLS handshake, and TLS hides why", e.fixHangingUp())
 }
 
-// judgeTurnedAway reports the devices that fail on the direct path. They can stay there for hours, during which the tunnel
-// shows nothing of them.
+// judgeTurnedAway reports the devices that fail on the direct path. They can stay there for hours,
+// during which the tunnel shows nothing of them.
 func (e Reachability) judgeTurnedAway(a *answers) {
 	if e.Bypass.isTurnedAway() {
-		a.no(fixf("%s; then run on the hub: %s", waycount.Remedy(e.Bypass.Paths.DirectWhy), e.Access.atHub("sudo sheaf set --reconnect")), "%s", e.Bypass.describeDirect())
+		a.no(fixf("%s; then run on the hub: %s",
+			waycount.Remedy(e.Bypass.Paths.DirectWhy), e.Access.atHub("sudo sheaf set --reconnect")),
+			"%s", e.Bypass.describeDirect())
 	}
 }
 
@@ -48,7 +54,9 @@ func (e Reachability) failsUnseen(l Lockout) bool {
 }
 
 func (e Reachability) hasClient(l Lockout, matches func(logins.Client) bool) bool {
-	return slices.ContainsFunc(e.Logins.Clients, func(c logins.Client) bool { return c.Address == l.Client && c.Server == l.Server && matches(c) })
+	return slices.ContainsFunc(e.Logins.Clients, func(c logins.Client) bool {
+		return c.Address == l.Client && c.Server == l.Server && matches(c)
+	})
 }
 
 // reportLockouts adds a problem for each server whose port is open. The format takes the clients and the server.

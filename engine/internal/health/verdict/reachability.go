@@ -57,17 +57,23 @@ func (e Reachability) Judge() []status.Verdict {
 		a.no(remedy{}, "clients have had at least %s", count(more, "more failure"))
 	}
 	if host := e.Misleading; host.Own.IsValid() {
-		a.no(fixf(`make it announce %v as its external address, or give its LAN addresses that need no map; see "DDS and ROS 2" in docs/reference/routing.md`, host.Mapped),
-			"DDS (RTPS) at %v announces its own address %v, which the map does not translate inside messages, so no replies reach it", host.Mapped, host.Own)
+		a.no(fixf(`make it announce %v as its external address, or give its LAN addresses that need no map; see "DDS and ROS 2" in docs/reference/routing.md`,
+			host.Mapped),
+			"DDS (RTPS) at %v announces its own address %v, which the map does not translate inside messages, so no replies reach it",
+			host.Mapped, host.Own)
 	}
 	judgeBridge(&a, e.OwnBridge, "")
 	judgeBridge(&a, e.PeerBridge, e.Access.Peer)
 	if e.Dropped > 0 {
 		a.no(fixf(`send less; "%s" lists the busiest devices`, advice.Here("sheaf status --verbose")),
-			"the link is overloaded: the send queue has dropped over %s, the last from %v", count(e.Dropped, "packet"), e.DroppedFrom)
+			"the link is overloaded: the send queue has dropped over %s, the last from %v",
+			count(e.Dropped, "packet"), e.DroppedFrom)
 	}
-	if i := slices.IndexFunc(e.Attempts, func(a monitor.Attempt) bool { return a.Result == monitor.Inconclusive }); i >= 0 {
-		return a.otherwise(status.AnswerUnknown, "%v did not answer a probe, but it has served clients in spite of that before", e.Attempts[i].Server)
+	if i := slices.IndexFunc(e.Attempts, func(a monitor.Attempt) bool {
+		return a.Result == monitor.Inconclusive
+	}); i >= 0 {
+		return a.otherwise(status.AnswerUnknown,
+			"%v did not answer a probe, but it has served clients in spite of that before", e.Attempts[i].Server)
 	}
 	accepted := e.describeAccepted()
 	unseen := e.describeUnseen()
@@ -80,11 +86,14 @@ func (e Reachability) Judge() []status.Verdict {
 	case unseen != "":
 		return a.otherwise(status.AnswerUnknown, "%s", unseen)
 	case probed.Result != monitor.Connected:
-		return a.otherwise(status.AnswerUnknown, "not enough traffic yet: no client has connected in the last %s", duration(status.Recent))
+		return a.otherwise(status.AnswerUnknown, "not enough traffic yet: no client has connected in the last %s",
+			duration(status.Recent))
 	case e.Bypass.Any():
-		return a.otherwise(status.AnswerUnknown, "only a probe has reached %v through the tunnel, and clients pass beside it", probed.Server)
+		return a.otherwise(status.AnswerUnknown,
+			"only a probe has reached %v through the tunnel, and clients pass beside it", probed.Server)
 	}
-	return a.otherwise(status.AnswerUnknown, "only a probe has reached %v: no client has connected in the last %s", probed.Server, duration(status.Recent))
+	return a.otherwise(status.AnswerUnknown, "only a probe has reached %v: no client has connected in the last %s",
+		probed.Server, duration(status.Recent))
 }
 
 func (e Reachability) judgeFailures(a *answers, failures []failure) {
@@ -174,7 +183,8 @@ func (f *failure) explain(othersConnect bool) (why, fix string) {
 	serverIsHere := f.Direction == tunnel.Received
 	switch f.Result {
 	case monitor.RateLimited:
-		return "the peer exceeded its rate limit", "send less, or raise the peer's rate (in peers_dir or the configuration file) and reload"
+		return "the peer exceeded its rate limit",
+			"send less, or raise the peer's rate (in peers_dir or the configuration file) and reload"
 	case monitor.HungUp:
 		return "the connection was accepted, and then closed without a reply",
 			`run "sheaf doctor" on the peer, which tests any upstream, and check the client's ID and certificate at the broker`
@@ -194,7 +204,8 @@ func (f *failure) explain(othersConnect bool) (why, fix string) {
 	}
 	switch {
 	case len(f.clients) == 0 && f.Result == monitor.Silent:
-		fix = "check that the server is up at that address, and that its firewall and routes admit this gateway; if they admit only the clients, let one connect"
+		fix = "check that the server is up at that address, and that its firewall and routes admit this gateway; " +
+			"if they admit only the clients, let one connect"
 	case len(f.clients) > 0 && !serverIsHere:
 		fix += `; "sheaf doctor" on the peer shows whether the client is outside this gateway's subnets`
 	}

@@ -13,7 +13,13 @@ import (
 func (e Reachability) Reached() *status.Client {
 	for _, c := range e.Logins.Clients {
 		if c.Result == logins.Accepted && e.mayBeIn(c) {
-			return &status.Client{Address: c.Address, Server: c.Server, Login: status.LoginAccepted, Age: e.Now - c.At, Connected: c.IsConnected}
+			return &status.Client{
+				Address:   c.Address,
+				Server:    c.Server,
+				Login:     status.LoginAccepted,
+				Age:       e.Now - c.At,
+				Connected: c.IsConnected,
+			}
 		}
 	}
 	for _, c := range e.Logins.Clients {
@@ -22,7 +28,8 @@ func (e Reachability) Reached() *status.Client {
 		}
 	}
 	i := slices.IndexFunc(e.Attempts, func(a monitor.Attempt) bool {
-		return isClientSuccess(a) && !e.isFollowed(a) && !e.isLockedOut(a.Client, a.Server) && !e.hasFailedSince(a.Server, a.At)
+		return isClientSuccess(a) && !e.isFollowed(a) &&
+			!e.isLockedOut(a.Client, a.Server) && !e.hasFailedSince(a.Server, a.At)
 	})
 	if i < 0 {
 		return nil

@@ -11,7 +11,9 @@ import (
 
 // isShutOut reports whether clients have tried to use a broker, and none is known to get in on any path.
 func (e Reachability) isShutOut() bool {
-	hasFailed := len(e.Lockouts) > 0 || e.Bypass.isTurnedAway() || slices.ContainsFunc(e.Attempts, e.isFailureAtBroker) ||
+	hasFailed := len(e.Lockouts) > 0 ||
+		e.Bypass.isTurnedAway() ||
+		slices.ContainsFunc(e.Attempts, e.isFailureAtBroker) ||
 		slices.ContainsFunc(e.Logins.Clients, func(c logins.Client) bool { return c.Result.Failed() })
 	if !hasFailed || e.Logins.IsPartial || e.Bypass.mayHaveClients() {
 		return false
@@ -29,7 +31,8 @@ func (e Reachability) mayBeIn(c logins.Client) bool {
 	isLaterAttempt := func(o logins.Client) bool {
 		return o.Result == logins.Aborted && o.Address == c.Address && o.Server == c.Server && o.At > c.HeardAt
 	}
-	hasFailed := c.Result.Failed() || e.isLockedOut(c.Address, c.Server) || slices.ContainsFunc(e.Logins.Clients, isLaterAttempt)
+	hasFailed := c.Result.Failed() || e.isLockedOut(c.Address, c.Server) ||
+		slices.ContainsFunc(e.Logins.Clients, isLaterAttempt)
 	return c.IsConnected || (!hasFailed && !e.hasFailedSince(c.Server, c.HeardAt))
 }
 
@@ -42,7 +45,9 @@ func (e Reachability) isUnfollowedSuccess(a monitor.Attempt) bool {
 
 // isFollowed reports whether the logins have a record of an attempt's client and server.
 func (e Reachability) isFollowed(a monitor.Attempt) bool {
-	return slices.ContainsFunc(e.Logins.Clients, func(c logins.Client) bool { return c.Address == a.Client && c.Server == a.Server })
+	return slices.ContainsFunc(e.Logins.Clients, func(c logins.Client) bool {
+		return c.Address == a.Client && c.Server == a.Server
+	})
 }
 
 // hasFailedSince reports whether a server has been down after a success.
@@ -57,7 +62,8 @@ func (e Reachability) hasFailedSince(server netip.AddrPort, success time.Duratio
 func (e Reachability) isPortClosedSince(server netip.AddrPort, at time.Duration) bool {
 	at = max(at, e.lastSuccess(server).At)
 	return slices.ContainsFunc(e.Attempts, func(a monitor.Attempt) bool {
-		return a.Server == server && a.At > at && isDown(a.Result) && (a.Client.IsValid() || a.Result == monitor.Refused)
+		return a.Server == server && a.At > at && isDown(a.Result) &&
+			(a.Client.IsValid() || a.Result == monitor.Refused)
 	})
 }
 

@@ -43,8 +43,13 @@ func hubCommand(isHub bool, line string, words ...string) advice.Command {
 // no adds a problem, and returns it for the caller to complete.
 func (a *answers) no(fix remedy, format string, args ...any) *status.Verdict {
 	a.list = append(a.list, status.Verdict{
-		Question: a.question, Answer: status.AnswerNo, Text: fmt.Sprintf(format, args...), Fix: fix.Words, Command: fix.command.Line,
-		Commands: advice.ToStatus[status.Command](fix.Commands), Kind: fmt.Sprintf("%08x", crc32.ChecksumIEEE([]byte(fix.Kind))),
+		Question: a.question,
+		Answer:   status.AnswerNo,
+		Text:     fmt.Sprintf(format, args...),
+		Fix:      fix.Words,
+		Command:  fix.command.Line,
+		Commands: advice.ToStatus[status.Command](fix.Commands),
+		Kind:     fmt.Sprintf("%08x", crc32.ChecksumIEEE([]byte(fix.Kind))),
 	})
 	return &a.list[len(a.list)-1]
 }

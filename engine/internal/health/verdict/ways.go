@@ -20,7 +20,8 @@ func (e Savings) Judge() []status.Verdict {
 	for _, w := range e.Ways {
 		cure := advice.FromStatus(w.Cure, w.Commands)
 		// The question on connections beside the tunnel has the direct path.
-		if waycount.HasLostSaving(e.Ways) && waycount.IsDetour(w) && w.Way != status.WayDirect && len(a.list) < maxNamed {
+		if waycount.HasLostSaving(e.Ways) && waycount.IsDetour(w) &&
+			w.Way != status.WayDirect && len(a.list) < maxNamed {
 			a.no(remedy{Text: cure}, "%s", describeWay(w))
 			continue
 		}
@@ -37,7 +38,8 @@ func (e Savings) Judge() []status.Verdict {
 		v := &a.list[len(a.list)-1]
 		rest := advice.Join(others, "; ")
 		v.Text += "; " + rest.Words
-		v.Commands = advice.ToStatus[status.Command](append(rest.Commands, advice.FromStatus(v.Fix, v.Commands).Commands...))
+		v.Commands = advice.ToStatus[status.Command](append(rest.Commands,
+			advice.FromStatus(v.Fix, v.Commands).Commands...))
 	}
 	return a.list
 }

@@ -70,7 +70,8 @@ func readWatch(selector []byte) (used int64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	if len(replies) != 1 || len(replies[0]) <= policyDirection || binary.NativeEndian.Uint32(replies[0][policyPriority:]) != priorityOf(selector) {
+	if len(replies) != 1 || len(replies[0]) <= policyDirection ||
+		binary.NativeEndian.Uint32(replies[0][policyPriority:]) != priorityOf(selector) {
 		return 0, errForeignPolicy
 	}
 	return int64(binary.NativeEndian.Uint64(replies[0][policyUsed:])), nil

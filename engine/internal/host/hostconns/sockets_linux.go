@@ -85,7 +85,9 @@ func parseSocket(b []byte) (c Conn, ok bool) {
 		size = 4
 	}
 	c.Client, c.Server = addrPort(b[8:8+size], b[4:6]), addrPort(b[24:24+size], b[6:8])
-	milliseconds := func(b []byte) time.Duration { return time.Duration(binary.NativeEndian.Uint32(b)) * time.Millisecond }
+	milliseconds := func(b []byte) time.Duration {
+		return time.Duration(binary.NativeEndian.Uint32(b)) * time.Millisecond
+	}
 	if b[1] == unix.BPF_TCP_TIME_WAIT {
 		c.Closed = true
 		c.Idle = max(0, socketTimeWait-milliseconds(b[52:]))

@@ -59,7 +59,8 @@ func Origin(translated, server netip.AddrPort) netip.AddrPort {
 		return translated
 	}
 	// The kernel finds an entry by either direction, and only that of the replies has the translated address.
-	entries, err := newRequest(nl.IPCTNL_MSG_CT_GET, unix.NLM_F_ACK, Conn{Client: server, Server: translated}).Execute(unix.NETLINK_NETFILTER, 0)
+	entries, err := newRequest(nl.IPCTNL_MSG_CT_GET, unix.NLM_F_ACK, Conn{Client: server, Server: translated}).
+		Execute(unix.NETLINK_NETFILTER, 0)
 	if err != nil || len(entries) != 1 {
 		return translated
 	}
@@ -106,7 +107,8 @@ func (t timeouts) parseMessage(b []byte) (c Conn, ok bool) {
 	b = b[min(len(b), sizeofNfgenmsg):]
 	original := attribute(b, nl.CTA_TUPLE_ORIG)
 	reply := attribute(b, nl.CTA_TUPLE_REPLY)
-	if protocol := attribute(original, nl.CTA_TUPLE_PROTO, nl.CTA_PROTO_NUM); len(protocol) != 1 || protocol[0] != unix.IPPROTO_TCP {
+	if protocol := attribute(original, nl.CTA_TUPLE_PROTO, nl.CTA_PROTO_NUM); len(protocol) != 1 ||
+		protocol[0] != unix.IPPROTO_TCP {
 		return c, false
 	}
 	end := func(tuple []byte, v4, v6, port uint16) netip.AddrPort {

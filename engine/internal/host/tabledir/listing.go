@@ -14,7 +14,8 @@ const maxEntries = 250_000
 type Listing struct {
 	// info describes the directory just before its entries were read. It is nil in the zero Listing.
 	info fs.FileInfo
-	// inodes has the inode number of each entry, including "." and hidden ones. It is empty on systems other than Linux.
+	// inodes has the inode number of each entry, including "." and hidden ones.
+	// It is empty on systems other than Linux.
 	inodes map[string]uint64
 }
 

@@ -23,10 +23,13 @@ const maxPeerName = 200 // This leaves room for the suffix within a file name of
 func CheckName(name string) error {
 	valid := name != "" && len(name) <= maxPeerName && filepath.IsLocal(name)
 	for i, r := range name {
-		valid = valid && (unicode.IsLetter(r) || unicode.IsDigit(r) || (i > 0 && (unicode.IsMark(r) || strings.ContainsRune("._-", r))))
+		valid = valid && (unicode.IsLetter(r) || unicode.IsDigit(r) ||
+			(i > 0 && (unicode.IsMark(r) || strings.ContainsRune("._-", r))))
 	}
 	if !valid {
-		return fmt.Errorf(`name %q: expected a letter or digit, followed by letters, digits, ".", "_" and "-", in at most %d bytes`, name, maxPeerName)
+		return fmt.Errorf(
+			`name %q: expected a letter or digit, followed by letters, digits, ".", "_" and "-", in at most %d bytes`,
+			name, maxPeerName)
 	}
 	return nil
 }
@@ -83,5 +86,6 @@ func Stat(path string) (fs.FileInfo, error) {
 
 // Unchanged reports whether a and b describe the same version of a file. Either may be nil.
 func Unchanged(a, b fs.FileInfo) bool {
-	return a != nil && b != nil && os.SameFile(a, b) && a.ModTime().Equal(b.ModTime()) && a.Size() == b.Size() && a.Mode() == b.Mode()
+	return a != nil && b != nil && os.SameFile(a, b) &&
+		a.ModTime().Equal(b.ModTime()) && a.Size() == b.Size() && a.Mode() == b.Mode()
 }

@@ -21,7 +21,9 @@ func LANs() (lans []netip.Prefix, routers []netip.Addr) {
 	routes, _ := netlink.RouteList(nil, netlink.FAMILY_ALL) // An interrupted listing is followed by a new event.
 	links, _ := net.Interfaces()
 	return classify(routes, func(index int) bool {
-		return slices.ContainsFunc(links, func(l net.Interface) bool { return l.Index == index && l.Flags&net.FlagBroadcast == 0 })
+		return slices.ContainsFunc(links, func(l net.Interface) bool {
+			return l.Index == index && l.Flags&net.FlagBroadcast == 0
+		})
 	})
 }
 
@@ -36,8 +38,11 @@ func classify(routes []netlink.Route, isPointToPoint func(link int) bool) (lans 
 	}
 	for i := range routes {
 		r := &routes[i]
-		leadsUpstream := slices.ContainsFunc(routersOf(r), func(a netip.Addr) bool { return slices.Contains(upstream, a) })
-		if p := destination(r); p.Bits() >= minLANBits && r.Type == unix.RTN_UNICAST && !leadsUpstream && !isPointToPoint(r.LinkIndex) {
+		leadsUpstream := slices.ContainsFunc(routersOf(r), func(a netip.Addr) bool {
+			return slices.Contains(upstream, a)
+		})
+		if p := destination(r); p.Bits() >= minLANBits && r.Type == unix.RTN_UNICAST &&
+			!leadsUpstream && !isPointToPoint(r.LinkIndex) {
 			lans = append(lans, p)
 		}
 	}

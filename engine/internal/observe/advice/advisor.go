@@ -237,15 +237,19 @@ func (a *Advisor) estimate(from, to reading, threshold float64) (list []status.A
 	}{{windowAtPeer, "peer", "the peer"}, {windowHere, "here", "this gateway"}} {
 		// The window must also save markedly on what split mode alone would leave.
 		if base-cost(w.model) >= threshold*(whole-cost(present)+base) {
-			add("window", w.where, fmt.Sprintf("Using %sa longer window at %s", mode, w.name), (cost(present)-cost(w.model))/whole, 0,
-				fmt.Sprintf("Messages that nobody waits for, such as QoS 0, are then up to %v late. The estimate assumes that no topic is urgent.", Window))
+			add("window", w.where, fmt.Sprintf("Using %sa longer window at %s", mode, w.name),
+				(cost(present)-cost(w.model))/whole, 0,
+				fmt.Sprintf(
+					"Messages that nobody waits for, such as QoS 0, are then up to %v late. The estimate assumes that no topic is urgent.",
+					Window))
 		}
 	}
 	// Decryption also lets the copies of a fan-out share their packets.
 	least := float64(tagBytes*(to.records-from.records)) / whole
 	most := min(float64(to.encrypted-from.encrypted)*(1+float64(estimate.TCPHeaders)/linksize.FullBatch)/whole, 1)
 	if least < most && (least+most)/2 >= threshold {
-		add("tls", "both", "Decrypting TLS", least, most, "The saving depends on how well the messages compress. See docs/tls.md.")
+		add("tls", "both", "Decrypting TLS", least, most,
+			"The saving depends on how well the messages compress. See docs/tls.md.")
 	}
 	return list
 }

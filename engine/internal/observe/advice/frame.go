@@ -71,7 +71,8 @@ func (r *Rules) Add(f *Frame, seg *parsers.Segment, payload []byte, spans []pars
 			fallthrough
 		case decrypted: // Split mode does not look into TLS.
 			f.kind = max(f.kind, stream.Reply)
-		case s.Protocol == r.mqtt && !isSegment && s.Len == pingLen && (payload[0] == pingReq || payload[0] == pingResp):
+		case s.Protocol == r.mqtt && !isSegment && s.Len == pingLen &&
+			(payload[0] == pingReq || payload[0] == pingResp):
 		case f.kind != stream.Request:
 			f.kind = max(f.kind, r.policy.Kind(s, payload[:s.Len]))
 		}

@@ -69,7 +69,9 @@ func (c *confirmations) add(now time.Duration, d tunnel.Direction, r request) (c
 
 // add counts a frame of some size and kind. A one-way frame may wait for the window, and a frame of
 // kind 0 never asks for an acknowledgement.
-func (m *model) add(now time.Duration, d tunnel.Direction, size int, kind stream.Kind, window time.Duration, link *Link) {
+func (m *model) add(
+	now time.Duration, d tunnel.Direction, size int, kind stream.Kind, window time.Duration, link *Link,
+) {
 	packets := link.packets()
 	if idle := now - max(m.sentAt[0], m.sentAt[1]); idle > tunnel.DefaultKeepAlive {
 		m.bytes += 2 * int64(packets.Ack) * int64(idle/tunnel.DefaultKeepAlive)
@@ -97,7 +99,13 @@ func (m *model) add(now time.Duration, d tunnel.Direction, size int, kind stream
 	if d == tunnel.Sent {
 		rtt = link.RTT
 	}
-	ack := request{kind: kind, always: !link.Thin, sparse: stream.IsSparse(gap, window), waits: waits, hold: rtt + packets.AckDelay}
+	ack := request{
+		kind:   kind,
+		always: !link.Thin,
+		sparse: stream.IsSparse(gap, window),
+		waits:  waits,
+		hold:   rtt + packets.AckDelay,
+	}
 	m.bytes += int64(m.acks.add(now, d, ack) * packets.Ack)
 	if !link.Thin && kind != 0 {
 		report := request{kind: kind, always: !link.Reliable, hold: rtt + link.ReportDelay}

@@ -103,7 +103,14 @@ func (f *PortFinder) count(key *parsers.FlowKey, protocol parsers.ProtocolID, me
 		slices.SortStableFunc(f.sightings, func(a, b sighting) int { return cmp.Compare(b.messages, a.messages) })
 		f.sightings = f.sightings[:maxSightings-1]
 	}
-	f.sightings = append(f.sightings, sighting{port: port, protocol: protocol, messages: messages, first: now, last: now, link: f.linkBytes()})
+	f.sightings = append(f.sightings, sighting{
+		port:     port,
+		protocol: protocol,
+		messages: messages,
+		first:    now,
+		last:     now,
+		link:     f.linkBytes(),
+	})
 }
 
 // serverPort returns the port of a flow's server, or 0 if nothing shows which end that is. The caller holds mu.
@@ -148,7 +155,8 @@ func (f *PortFinder) Advice() (list []status.Advice) {
 		list = append(list, status.Advice{
 			Setting: "protocols", Value: parsers.Binding{Name: protocol.Name, Port: s.port}.String(), Where: "both",
 			BytesLink: link - min(s.link, link), Period: now - s.first,
-			Text: fmt.Sprintf("Port %d carries %s traffic, but is not known as a broker's port. Naming it %s.", s.port, protocol.Name, gain),
+			Text: fmt.Sprintf("Port %d carries %s traffic, but is not known as a broker's port. Naming it %s.",
+				s.port, protocol.Name, gain),
 		})
 	}
 	return list

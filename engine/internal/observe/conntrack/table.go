@@ -1,8 +1,8 @@
 // Package conntrack tracks the TCP connections that cross to a peer in packet mode.
 //
-// Split mode takes a connection only at its SYN, so one that was open before stays in packet mode for
-// as long as it lasts, which for MQTT may be months. A [Table] counts such connections, and a [Pacer]
-// resets them so that their clients connect again. The table has all ports, because any may be named as a broker's later.
+// Split mode takes a connection only at its SYN, so one that was open before stays in packet mode for as long as
+// it lasts, which for MQTT may be months. A [Table] counts such connections, and a [Pacer] resets them so that their
+// clients connect again. The table has all ports, because any may be named as a broker's later.
 //
 // The table looks at the segments that this end sends. Those give the next sequence number of both
 // directions, so one gateway can reset both hosts, whatever release the peer runs.
@@ -165,7 +165,8 @@ func (t *Table) Received(now time.Duration, h *ip.Header) {
 		t.splitEnds.add(now, key)
 	}
 	_, known := t.conns[key]
-	// After a restart, a FIN can be the first segment that the table sees. Its ACK must not count as an open connection.
+	// After a restart, a FIN can be the first segment that the table sees.
+	// Its ACK must not count as an open connection.
 	causesACK := b.Flags().Contains(header.TCPFlagFin) && !isSplit
 	isRecorded := known || (causesACK && t.makeRoom(now, false))
 	if isRecorded {

@@ -121,7 +121,8 @@ func (t *Table) readUnknown(now time.Duration, c *conn, m *piece, isEncrypted bo
 	}
 }
 
-// readConnack follows a CONNACK (section 3.2). Its pieces can be joined only if isBare says that nothing lies between them.
+// readConnack follows a CONNACK (section 3.2). Its pieces can be joined only if isBare says
+// that nothing lies between them.
 func (t *Table) readConnack(now time.Duration, c *conn, m *piece, isBare bool) {
 	if c.login == loginAccepted || (c.transport == TLS && isBare) {
 		return

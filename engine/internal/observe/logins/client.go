@@ -133,7 +133,10 @@ func (t *Table) attach(now time.Duration, c *conn, id string, hasID bool) {
 	if i < 0 {
 		t.makeRoomForClient(now)
 		i = len(t.clients)
-		t.clients = append(t.clients, &client{Login: Login{Address: from.Addr(), direction: c.direction, At: now}, hasID: hasID})
+		t.clients = append(t.clients, &client{
+			Login: Login{Address: from.Addr(), direction: c.direction, At: now},
+			hasID: hasID,
+		})
 	}
 	c.client = t.clients[i]
 	c.client.Session = Session{Server: server, ID: id}
@@ -235,7 +238,8 @@ func (t *Table) record(now time.Duration, c *conn, r Result, code uint8) {
 	}
 }
 
-// disproves reports whether cl's success has made another client's failed login obsolete. Before it, cl had the result was.
+// disproves reports whether cl's success has made another client's failed login obsolete.
+// Before it, cl had the result was.
 func (cl *client) disproves(other *client, was Result) bool {
 	isAccepted := cl.Result == Accepted
 	isSameServer := other.Server == cl.Server
@@ -252,7 +256,8 @@ func (cl *client) disproves(other *client, was Result) bool {
 	case Unanswered, Closed:
 		// Any accepted login shows that a broker no longer hangs. A broker that closes connections may dislike just
 		// one client, so its recovery shows only when it accepts a client whose connection it had closed too.
-		if isAccepted && isSameServer && other.Transport == cl.Transport && (other.Result == Unanswered || was == Closed) {
+		if isAccepted && isSameServer && other.Transport == cl.Transport &&
+			(other.Result == Unanswered || was == Closed) {
 			return true
 		}
 	}

@@ -94,7 +94,10 @@ type conn struct {
 
 // streamKey returns the connection's hosts as they appear on the link.
 func (c *conn) streamKey() stream.Key {
-	return stream.Key{Local: netip.AddrPortFrom(c.key.SrcAddr(), c.key.SrcPort), Remote: netip.AddrPortFrom(c.key.DstAddr(), c.key.DstPort)}
+	return stream.Key{
+		Local:  netip.AddrPortFrom(c.key.SrcAddr(), c.key.SrcPort),
+		Remote: netip.AddrPortFrom(c.key.DstAddr(), c.key.DstPort),
+	}
 }
 
 // endpoints returns the same hosts as streamKey, ordered by their roles.
@@ -317,7 +320,8 @@ func (t *Table) suspectDrop(now time.Duration, c *conn, code uint8) {
 	}
 }
 
-// confirmDrop follows a sign that the client is still there. A suspected drop counts if that sign comes soon after the close.
+// confirmDrop follows a sign that the client is still there. A suspected drop counts if that
+// sign comes soon after the close.
 func (t *Table) confirmDrop(now time.Duration, c *conn) {
 	if c.closing != dropSuspected {
 		return

@@ -2,7 +2,8 @@
 //
 //  1. The lanes pass each TCP packet to [Table.Observe], with the spans that the codec's parsers have found.
 //     The segments of split mode look like packets, and decrypted TLS and WebSocket frames have the same spans.
-//  2. A conn follows a connection's opening and its end (conn.go, handshake.go, states.go), and its MQTT messages (requests.go, answers.go).
+//  2. A conn follows a connection's opening and its end (conn.go, handshake.go, states.go),
+//     and its MQTT messages (requests.go, answers.go).
 //  3. Its results go to a client, which outlives the connection (client.go).
 //  4. [Table.Report] returns the evidence, which package verdict puts into words.
 //

@@ -71,7 +71,8 @@ func (t *Table) followHandshake(now time.Duration, c *conn, from host, b []byte)
 	}
 }
 
-// awaitsAcceptance reports whether the client has just done its part of the handshake, and the server has sent nothing since.
+// awaitsAcceptance reports whether the client has just done its part of the handshake,
+// and the server has sent nothing since.
 func (c *conn) awaitsAcceptance(now time.Duration) bool {
 	return c.login == loginHidden && c.handshake == handshakeAwaitsServer && now-c.askedAt < handshakeTime
 }

@@ -18,7 +18,8 @@ const (
 	maxID = 128
 	// maxConnect is how far into a CONNECT's body the identifier is looked for. It follows the properties.
 	maxConnect = 384
-	// maxAwaited limits the requests of a connection that await their acknowledgements. Further messages are only counted.
+	// maxAwaited limits the requests of a connection that await their acknowledgements.
+	// Further messages are only counted.
 	maxAwaited = 64
 	// maxFilters is how many bytes of a SUBSCRIBE tell it from others.
 	maxFilters = 256
@@ -75,7 +76,8 @@ func (t *Table) overdue(now time.Duration, c *conn) (n int, oldest time.Duration
 // A piece is the part of an MQTT message that one span covers.
 type piece struct {
 	*parsers.Span
-	bytes    []byte // bytes is borrowed from the packet. It may begin with a WebSocket header or with markers of decrypted TLS.
+	// bytes is borrowed from the packet. It may begin with a WebSocket header or with markers of decrypted TLS.
+	bytes    []byte
 	isMasked bool
 	isMarker bool // isMarker is set if it is not a part of a message, but what decryption has left of a record's end.
 }

@@ -24,8 +24,9 @@ const (
 	ExpectsTLS                     // The server has answered unencrypted bytes with TLS.
 	LacksTLS                       // The server has answered a TLS handshake with something else.
 	HandshakeRefused               // The server has answered a TLS handshake with an alert.
-	Aborted                        // The server has answered the end of an encrypted TLS handshake only with an alert or a close.
-	OtherProtocol                  // The server has answered a CONNECT or a WebSocket upgrade with something else.
+	// The server has answered the end of an encrypted TLS handshake only with an alert or a close.
+	Aborted
+	OtherProtocol // The server has answered a CONNECT or a WebSocket upgrade with something else.
 )
 
 // Failed reports whether the client was not let in.
@@ -141,7 +142,9 @@ func (t *Table) Report(now time.Duration) Report {
 			t.addConnection(now, row, c)
 		}
 	}
-	r.Clients = slices.DeleteFunc(r.Clients, func(c Client) bool { return !c.IsConnected && now-c.HeardAt >= status.Recent })
+	r.Clients = slices.DeleteFunc(r.Clients, func(c Client) bool {
+		return !c.IsConnected && now-c.HeardAt >= status.Recent
+	})
 	return r
 }
 
@@ -218,7 +221,8 @@ func (t *Table) isPattern(now time.Duration, cl *client) bool {
 	return count >= minDrops && now-last < calmTime(gap)
 }
 
-// Contested returns the sessions at this end's servers from which the peer's clients keep being dropped for no visible reason.
+// Contested returns the sessions at this end's servers from which the peer's clients keep being
+// dropped for no visible reason.
 func (t *Table) Contested(now time.Duration) (sessions []Session) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -1,6 +1,7 @@
 package logins
 
-// This file has the states of a conn. Each type describes one part of a connection's life, and starts at its zero value.
+// This file has the states of a conn. Each type describes one part of a connection's life,
+// and starts at its zero value.
 
 // A loginState is how far a connection's login has come.
 //
@@ -13,13 +14,14 @@ package logins
 type loginState uint8
 
 const (
-	loginSilent   loginState = iota // The client has sent nothing.
-	loginGreeted                    // The client has begun a TLS handshake or a WebSocket upgrade.
-	loginAsked                      // The client has begun its CONNECT.
-	loginHidden                     // The login cannot be read, or there is none. Messages in both directions prove its success.
-	loginMissed                     // This is like loginHidden, for a connection that was open before its first packet was seen.
-	loginFailed                     // The login has failed, unless a CONNACK still arrives.
-	loginAccepted                   // The broker has let the client in.
+	loginSilent  loginState = iota // The client has sent nothing.
+	loginGreeted                   // The client has begun a TLS handshake or a WebSocket upgrade.
+	loginAsked                     // The client has begun its CONNECT.
+	// The login cannot be read, or there is none. Messages in both directions prove its success.
+	loginHidden
+	loginMissed   // This is like loginHidden, for a connection that was open before its first packet was seen.
+	loginFailed   // The login has failed, unless a CONNACK still arrives.
+	loginAccepted // The broker has let the client in.
 )
 
 // awaitsServer reports whether the client has sent something that the server has yet to answer.
@@ -35,10 +37,11 @@ func (s loginState) isUnobserved() bool { return s == loginHidden || s == loginM
 type handshakeState uint8
 
 const (
-	handshakeNone         handshakeState = iota // The server has sent no hello, or has answered the client's second flight.
-	handshakeAwaitsClient                       // The server has begun its first flight.
-	handshakeAwaitsServer                       // The client has begun its second flight.
-	handshakeLeft                               // The client has sent an alert, so a close is not the server's doing.
+	// The server has sent no hello, or has answered the client's second flight.
+	handshakeNone         handshakeState = iota
+	handshakeAwaitsClient                // The server has begun its first flight.
+	handshakeAwaitsServer                // The client has begun its second flight.
+	handshakeLeft                        // The client has sent an alert, so a close is not the server's doing.
 )
 
 // A waitState says whether the answer to a login is late. It applies while the login awaits the server.
@@ -84,11 +87,12 @@ const (
 type closeState uint8
 
 const (
-	stillOpen      closeState = iota
-	clientLeaving             // The connection is open, but the client's last bytes were a DISCONNECT, or may have been one.
-	closedByClient            // The client has sent the first FIN or reset.
-	closedByServer            // The server has sent the first FIN or reset, or a DISCONNECT.
-	dropSuspected             // This is like closedByServer, and counts as a drop if the client turns out to be still there.
+	stillOpen closeState = iota
+	// The connection is open, but the client's last bytes were a DISCONNECT, or may have been one.
+	clientLeaving
+	closedByClient // The client has sent the first FIN or reset.
+	closedByServer // The server has sent the first FIN or reset, or a DISCONNECT.
+	dropSuspected  // This is like closedByServer, and counts as a drop if the client turns out to be still there.
 )
 
 func (s closeState) isOpen() bool { return s == stillOpen || s == clientLeaving }

@@ -32,7 +32,8 @@ const (
 	flagECE = 0x40
 	// flagCWR marks the questions and answers with which a site ends that TLS (SPEC.md, "Signed handshakes").
 	flagCWR = 0x80
-	// flagsEnd has the flags that end a direction. In split mode, both together name a connection of an earlier session.
+	// flagsEnd has the flags that end a direction. In split mode, both together name a
+	// connection of an earlier session.
 	flagsEnd = parsers.FlagFIN | parsers.FlagRST
 )
 
@@ -42,7 +43,8 @@ type Config struct {
 	Clock    func() time.Duration
 	// IsBroker reports whether a port is that of a pub-sub protocol.
 	IsBroker func(port uint16) bool
-	// HasStream reports whether split mode still has a connection. An idle one sends nothing, and a reset session ends it silently.
+	// HasStream reports whether split mode still has a connection. An idle one sends nothing,
+	// and a reset session ends it silently.
 	HasStream func(stream.Key) bool
 	// Translate returns the address under which this end's hosts know a host behind the peer.
 	Translate func(netip.Addr) netip.Addr
@@ -175,7 +177,8 @@ func (t *Table) open(now time.Duration, p *Packet) *conn {
 			return nil
 		}
 	case name == mqtt.CONNECT:
-	case name == 0, name == mqtt.CONNACK, len(t.conns) == maxConns, t.cfg.IsBroker(key.SrcPort) == t.cfg.IsBroker(key.DstPort):
+	case name == 0, name == mqtt.CONNACK, len(t.conns) == maxConns,
+		t.cfg.IsBroker(key.SrcPort) == t.cfg.IsBroker(key.DstPort):
 		return nil
 	default:
 		login = loginMissed
@@ -184,7 +187,13 @@ func (t *Table) open(now time.Duration, p *Packet) *conn {
 		}
 	}
 	t.makeRoom(now)
-	c := &conn{key: p.localKey(), direction: direction, isSplit: stream.IsSegment(p.Segment.Packet), login: login, askedAt: now}
+	c := &conn{
+		key:       p.localKey(),
+		direction: direction,
+		isSplit:   stream.IsSegment(p.Segment.Packet),
+		login:     login,
+		askedAt:   now,
+	}
 	if !p.has(parsers.FlagSYN) {
 		c.establish()
 	}
@@ -212,7 +221,8 @@ func (t *Table) makeRoom(now time.Duration) {
 	var least *conn
 	n := 0
 	for _, c := range t.conns {
-		if least == nil || cmp.Or(cmp.Compare(t.worth(now, c), t.worth(now, least)), cmp.Compare(c.heardAt, least.heardAt)) < 0 {
+		if least == nil ||
+			cmp.Or(cmp.Compare(t.worth(now, c), t.worth(now, least)), cmp.Compare(c.heardAt, least.heardAt)) < 0 {
 			least = c
 		}
 		n++
@@ -254,8 +264,9 @@ func (t *Table) remove(now time.Duration, c *conn) {
 	c.detach()
 }
 
-// Resume restarts the timers after an outage of the link, which explains the missing answers. It also takes back
-// the closes without a reason that preceded the outage, because a gateway that stops closes connections in the broker's name.
+// Resume restarts the timers after an outage of the link, which explains the missing answers.
+// It also takes back the closes without a reason that preceded the outage, because a gateway that stops closes
+// connections in the broker's name.
 func (t *Table) Resume(now time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -142,7 +142,8 @@ func (t *Attempts) record(now time.Duration, path Path, r Result) *Attempt {
 		a.tries = 0
 	case r == Silent && !path.Client.IsValid() && t.ignoresProbes(path.Server):
 		a.Result = Inconclusive
-	case r == Refused && was == OutOfReach && now-a.since < silentAfter+t.roundTrip: // A reset accompanies each rejection.
+	case r == Refused && was == OutOfReach && now-a.since < silentAfter+t.roundTrip:
+		// A reset accompanies each rejection.
 	case r.Failed():
 		a.Result = r
 		a.since = now

@@ -33,7 +33,13 @@ type deviceCounts struct {
 
 func (c *deviceCounts) status(address netip.Addr) status.Device {
 	sent, received := c.bytes[tunnel.Sent], c.bytes[tunnel.Received]
-	return status.Device{Address: address, Packets: c.packets, Bytes: sent + received, BytesSent: sent, BytesReceived: received}
+	return status.Device{
+		Address:       address,
+		Packets:       c.packets,
+		Bytes:         sent + received,
+		BytesSent:     sent,
+		BytesReceived: received,
+	}
 }
 
 func (c *deviceCounts) add(o deviceCounts) {

@@ -29,7 +29,12 @@ type Reading struct {
 
 func (r Reading) minus(o Reading) Reading {
 	grown := func(to, from uint64) uint64 { return to - min(from, to) }
-	return Reading{grown(r.Plain, o.Plain), grown(r.Link, o.Link), grown(r.Keepalives, o.Keepalives), grown(r.Encrypted, o.Encrypted)}
+	return Reading{
+		grown(r.Plain, o.Plain),
+		grown(r.Link, o.Link),
+		grown(r.Keepalives, o.Keepalives),
+		grown(r.Encrypted, o.Encrypted),
+	}
 }
 
 // A Period describes a peer's recent traffic.

@@ -42,9 +42,13 @@ func (p *Prober) IsSource(source netip.AddrPort) bool {
 
 // Run tests with connect whether a server accepts connections. If this gateway terminates the
 // server's TLS, the test goes to the backend, because only that is behind the peer.
-func (p *Prober) Run(ctx context.Context, cfg *config.Config, connect ConnectFunc, source netip.Addr, server netip.AddrPort) error {
+func (p *Prober) Run(
+	ctx context.Context, cfg *config.Config, connect ConnectFunc, source netip.Addr, server netip.AddrPort,
+) error {
 	server = backend(cfg, server)
-	return FromOwnPort(func(port uint16) error { return p.attempt(ctx, connect, netip.AddrPortFrom(source, port), server) })
+	return FromOwnPort(func(port uint16) error {
+		return p.attempt(ctx, connect, netip.AddrPortFrom(source, port), server)
+	})
 }
 
 // FromOwnPort calls connect with a source port that is reserved for the gateway's own connections, and

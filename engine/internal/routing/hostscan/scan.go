@@ -1,5 +1,5 @@
-// Package hostscan gives each peer its evidence on the connections that pass beside the tunnel. It describes the gateway
-// and its host to package bypass, which finds them.
+// Package hostscan gives each peer its evidence on the connections that pass beside the tunnel.
+// It describes the gateway and its host to package bypass, which finds them.
 package hostscan
 
 import (
@@ -37,7 +37,11 @@ type Gateway struct {
 func Run(g Gateway) (hasScanned bool) {
 	cfg := g.Config
 	host := &bypass.Host{
-		IsOwn: hostAddresses(), IsBroker: g.IsBroker, Uptime: g.Uptime, Sockets: hostconns.Sockets, Tracked: hostconns.Tracked,
+		IsOwn:    hostAddresses(),
+		IsBroker: g.IsBroker,
+		Uptime:   g.Uptime,
+		Sockets:  hostconns.Sockets,
+		Tracked:  hostconns.Tracked,
 	}
 	members := map[*peers.Peer]*bypass.Member{}
 	site, hub := g.asSite(host), g.asHub(host, members)
@@ -141,7 +145,8 @@ func (g Gateway) asHub(host *bypass.Host, members map[*peers.Peer]*bypass.Member
 		}
 		p := route.NextHop
 		reach := route.NextHop.Reach.Load()
-		inReach := reach == nil || slices.Contains(reach.Services, server) || g.Router.Locate(server.Addr()).Within(reach, server.Addr())
+		inReach := reach == nil || slices.Contains(reach.Services, server) ||
+			g.Router.Locate(server.Addr()).Within(reach, server.Addr())
 		return members[p], inReach || p.Adopted.Has(server) || !addrscope.IsPublic(server.Addr())
 	}
 	return hub

@@ -72,8 +72,15 @@ type Config struct {
 // NewFailover returns a Failover that knows no groups yet.
 func NewFailover(c Config) *Failover {
 	return &Failover{
-		tun: c.TUN, site: c.Site, peers: c.Peers, routes: c.Routes, changes: c.Changes, log: c.Log, onChange: c.OnChange,
-		groups: map[string]*hubGroup{}, bypasses: map[*peers.Peer]*bypass{},
+		tun:      c.TUN,
+		site:     c.Site,
+		peers:    c.Peers,
+		routes:   c.Routes,
+		changes:  c.Changes,
+		log:      c.Log,
+		onChange: c.OnChange,
+		groups:   map[string]*hubGroup{},
+		bypasses: map[*peers.Peer]*bypass{},
 	}
 }
 

@@ -22,7 +22,11 @@ type hubGroup struct {
 // newHubGroup takes ownership of hubs. It begins with a hub that is connected, if there is one.
 func newHubGroup(name string, hubs []*peers.Peer) *hubGroup {
 	first := max(0, slices.IndexFunc(hubs, func(p *peers.Peer) bool { return p.Tunnel.Status().Remote != nil }))
-	g := &hubGroup{Group: &peers.Group{Name: name, Hubs: hubs}, selected: hubs[first], selector: newSelector(time.Now(), len(hubs), first)}
+	g := &hubGroup{
+		Group:    &peers.Group{Name: name, Hubs: hubs},
+		selected: hubs[first],
+		selector: newSelector(time.Now(), len(hubs), first),
+	}
 	for _, p := range hubs {
 		p.Role.Group.Store(g.Group)
 	}
@@ -77,7 +81,8 @@ func (f *Failover) selectHub(g *hubGroup) {
 	previous := g.selected
 	g.selected = g.Hubs[d.Selected]
 	if g.selected != previous {
-		f.log.Info("moved to another hub", "group", g.Name, "from", previous.Name, "to", g.selected.Name, "why", previous.Tunnel.Status().LastError)
+		f.log.Info("moved to another hub",
+			"group", g.Name, "from", previous.Name, "to", g.selected.Name, "why", previous.Tunnel.Status().LastError)
 		g.selected.Split.TakeOver(previous.Split)
 		moveQueues(previous, g.selected)
 		defer moveQueues(previous, g.selected) // More may arrive until the routes have changed.

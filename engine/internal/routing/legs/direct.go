@@ -12,8 +12,8 @@ import (
 	"sheaf/netstack"
 )
 
-// directKeepalive replaces a device's own TCP keepalives, which end in the gateway. It keeps a NAT mapping open, and lets
-// the connection survive a link outage of 15 minutes.
+// directKeepalive replaces a device's own TCP keepalives, which end in the gateway. It keeps a NAT mapping open,
+// and lets the connection survive a link outage of 15 minutes.
 var directKeepalive = net.KeepAliveConfig{Enable: true, Idle: 2 * time.Minute, Interval: time.Minute, Count: 15}
 
 // A DirectPort is a port whose host lets the gateway itself connect to a steered server.
@@ -47,7 +47,7 @@ func (d Direct) connect(ctx context.Context, client, server netip.AddrPort) (net
 	if d.TUN == nil {
 		return d.Port.DialDirect(ctx, server)
 	}
-	// The host routes a packet before NAT changes its source address. A container's packets are masqueraded, so the route is
-	// looked up for the original address.
+	// The host routes a packet before NAT changes its source address. A container's packets are masqueraded,
+	// so the route is looked up for the original address.
 	return d.TUN.DialDirectFor(ctx, hostconns.Origin(client, server), server)
 }

@@ -16,7 +16,8 @@ import (
 
 var errNoHub = errors.New("the site has no hub")
 
-// Hubs lists the peers that a site's settings_from key names. It is safe for concurrent use, and the zero value is empty.
+// Hubs lists the peers that a site's settings_from key names. It is safe for concurrent use,
+// and the zero value is empty.
 type Hubs struct {
 	list atomic.Pointer[[]*peers.Peer]
 }

@@ -51,9 +51,9 @@ func (t Tunnel) SearchHub() {
 	}
 }
 
-// DiscardUnsent drops the bytes of a client's reset connections to a server that are still waiting for any hub. Those bytes
-// can be in the streams, in the lane's queue, and in the frames of the current epoch. The queue and the frames are dropped
-// as a whole, so the other connections retransmit the data that they had there.
+// DiscardUnsent drops the bytes of a client's reset connections to a server that are still waiting for any hub.
+// Those bytes can be in the streams, in the lane's queue, and in the frames of the current epoch.
+// The queue and the frames are dropped as a whole, so the other connections retransmit the data that they had there.
 func (t Tunnel) DiscardUnsent(client netip.Addr, server netip.AddrPort) {
 	for _, hub := range t.Hubs.all() {
 		messages := hub.Lanes[tunnel.ClassMessages]

@@ -32,7 +32,8 @@ func (s *Set) siteTable(cfg *config.Config, table *config.Peer, p *Peer, delay t
 	site.Adopted = adopted
 	site.AdoptedFrom = ownSubnets(table)
 	if len(site.AdoptedFrom) > settings.MaxAdoptedFrom {
-		s.log.Warn("the site has too many subnets; devices in the last ones keep their direct path", "peer", p.Name, "limit", settings.MaxAdoptedFrom)
+		s.log.Warn("the site has too many subnets; devices in the last ones keep their direct path",
+			"peer", p.Name, "limit", settings.MaxAdoptedFrom)
 	}
 	return &site
 }

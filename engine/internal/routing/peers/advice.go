@@ -37,9 +37,13 @@ func adviceCommands(a *status.Advice, name string, role settings.Role, inSplit b
 	case role == settings.RoleSite:
 		return append(commands, status.Command{Line: site + enable})
 	case role == settings.RoleHub:
-		return append(commands, status.Command{On: "the hub, with --site NAME for this site alone", Line: "sudo sheaf set" + enable})
+		return append(commands, status.Command{
+			On:   "the hub, with --site NAME for this site alone",
+			Line: "sudo sheaf set" + enable,
+		})
 	}
-	return append(commands, status.Command{On: peer, Line: local + " split.enabled=true"}, status.Command{Line: local + enable})
+	return append(commands, status.Command{On: peer, Line: local + " split.enabled=true"},
+		status.Command{Line: local + enable})
 }
 
 // protocolsCommands returns the commands that add a binding at both ends of the link to a peer.

@@ -65,7 +65,12 @@ func (p *Peer) HubObstacle() verdict.Obstacle {
 // Member describes a connected site with its outer address.
 func (s *Set) Member(p *Peer, outer netip.Addr) *bypass.Member {
 	allowed := s.Allowed(p)
-	m := &bypass.Member{Name: p.Name, Outer: outer, HasNoLAN: len(s.TunnelAddresses(allowed)) == len(allowed), Adopts: p.adopts}
+	m := &bypass.Member{
+		Name:     p.Name,
+		Outer:    outer,
+		HasNoLAN: len(s.TunnelAddresses(allowed)) == len(allowed),
+		Adopts:   p.adopts,
+	}
 	state := p.Settings.Status()
 	if state == nil {
 		state = &status.Settings{State: status.SettingsCurrent}

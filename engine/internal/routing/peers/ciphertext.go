@@ -20,7 +20,8 @@ func (p *Peer) tlsServer() verdict.TLSServer {
 	if t.Server.IsValid() {
 		t.Adopted, t.HasKeys = p.Adopted.Entry(t.Server)
 		t.IsRouted = p.isBehindPeer(t.Server.Addr())
-		t.IsPassthrough = slices.Contains(p.expectations().passthrough, t.Server.Addr()) && !p.Attempts.IsBroker(t.Server.Port())
+		t.IsPassthrough = slices.Contains(p.expectations().passthrough, t.Server.Addr()) &&
+			!p.Attempts.IsBroker(t.Server.Port())
 	}
 	return t
 }
@@ -37,7 +38,8 @@ func (p *Peer) crossingTLS() string {
 	return ""
 }
 
-// namedAddresses returns the addresses at which a hub or a site stands for a broker with TLS, and those with passthrough.
+// namedAddresses returns the addresses at which a hub or a site stands for a broker with TLS,
+// and those with passthrough.
 func namedAddresses(cfg *config.Config) (named, passthrough []netip.Addr) {
 	add := func(servers []netip.AddrPort, hasPassthrough bool) {
 		for _, server := range servers {

@@ -36,7 +36,8 @@ func (p *Peer) configureSplit(cfg *config.Config, table *config.Peer) error {
 		}
 		site.heartbeat = cmp.Or(t.Split.Heartbeat.Duration, site.heartbeat)
 		if t.Split.Servers != nil {
-			site.servers, _ = config.SplitServers(&config.Split{Servers: t.Split.Servers}) // This was validated earlier.
+			// This was validated earlier.
+			site.servers, _ = config.SplitServers(&config.Split{Servers: t.Split.Servers})
 		}
 	}
 	p.siteSplit.Store(site)
@@ -78,7 +79,8 @@ func (p *Peer) hadChance(local, remote netip.AddrPort) bool {
 // covers reports whether split mode would take a connection between two hosts.
 func (p *Peer) covers(local, remote netip.AddrPort) bool {
 	servers := cmp.Or(p.siteSplit.Load(), new(siteSplit)).servers
-	return p.Adopted.Has(local) || p.Split.Covers(local, remote, split.Site{Servers: servers, HasPorts: p.Settings.Coverage().Clients})
+	return p.Adopted.Has(local) ||
+		p.Split.Covers(local, remote, split.Site{Servers: servers, HasPorts: p.Settings.Coverage().Clients})
 }
 
 // countPacketMode returns how many connections would move to split mode if they were reset.

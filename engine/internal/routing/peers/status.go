@@ -40,8 +40,14 @@ func (p *Peer) Summary(allowed []netip.Prefix) status.PeerSummary {
 	var t status.Totals
 	p.addTotals(&t)
 	row := status.PeerSummary{
-		Name: s.Name, Fingerprint: s.Fingerprint, State: s.Condition(), Remote: s.Remote, Heard: s.Heard, Allowed: allowed,
-		Plain: t.Plain, Link: t.Link - min(t.Setup, t.Link),
+		Name:        s.Name,
+		Fingerprint: s.Fingerprint,
+		State:       s.Condition(),
+		Remote:      s.Remote,
+		Heard:       s.Heard,
+		Allowed:     allowed,
+		Plain:       t.Plain,
+		Link:        t.Link - min(t.Setup, t.Link),
 	}
 	row.Bill, row.PreviousBill = p.bills.BillsOf(&p.billMeter)
 	row.PreviousKey = s.PreviousKey
@@ -115,7 +121,10 @@ func chargeTopics(s *status.Peer, lanes [tunnel.NumClasses]*lanestatus.Snapshot)
 		perPacket[d] = max(overhead, 0) / max(packets, 1)
 	}
 	for i := range s.Lanes {
-		for d, events := range [...][]status.Event{tunnel.Sent: s.Lanes[i].Events, tunnel.Received: s.Lanes[i].ReceivedEvents} {
+		for d, events := range [...][]status.Event{
+			tunnel.Sent:     s.Lanes[i].Events,
+			tunnel.Received: s.Lanes[i].ReceivedEvents,
+		} {
 			for k := range events {
 				events[k].BytesLink = events[k].BytesOut + events[k].LinkPackets*perPacket[d]
 			}
@@ -132,7 +141,9 @@ func (p *Peer) LinkBytes() (n uint64) {
 }
 
 // reportTraffic adds the counters of the lanes and the transport to s.
-func reportTraffic(s *status.Peer, lanes [tunnel.NumClasses]*lanestatus.Snapshot, usage tunnel.Usage, plain estimate.Volume) {
+func reportTraffic(
+	s *status.Peer, lanes [tunnel.NumClasses]*lanestatus.Snapshot, usage tunnel.Usage, plain estimate.Volume,
+) {
 	var frames lanestatus.LinkUsage
 	for _, l := range lanes {
 		addLane(s, l)
@@ -203,7 +214,11 @@ func (p *Peer) addTotals(t *status.Totals) {
 		t.Link += volume.Bytes
 		t.Setup += volume.Kinds[tunnel.Handshakes]
 	}
-	p.bills.Count(&p.billMeter, status.Totals{Plain: t.Plain - before.Plain, Link: t.Link - before.Link, Setup: t.Setup - before.Setup})
+	p.bills.Count(&p.billMeter, status.Totals{
+		Plain: t.Plain - before.Plain,
+		Link:  t.Link - before.Link,
+		Setup: t.Setup - before.Setup,
+	})
 }
 
 func addLane(s *status.Peer, l *lanestatus.Snapshot) {

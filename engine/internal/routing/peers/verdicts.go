@@ -29,7 +29,8 @@ type expectations struct {
 	// adopted lists the servers that this hub has adopted for the peer, since adoptedAt.
 	adopted   []netip.AddrPort
 	adoptedAt time.Time
-	// named lists the addresses that stand for a managed broker, and passthrough those of them with other ports that stay encrypted.
+	// named lists the addresses that stand for a managed broker, and passthrough those of them with
+	// other ports that stay encrypted.
 	named, passthrough []netip.Addr
 }
 
@@ -40,7 +41,9 @@ func (p *Peer) configureVerdicts(cfg *config.Config, table *config.Peer) {
 	e := &expectations{endpoint: table.Endpoint, window: cfg.Times().Window}
 	for _, f := range cfg.Forward {
 		server, _ := netip.ParseAddrPort(f.To) // This was validated earlier.
-		if slices.ContainsFunc(table.Allowed, func(subnet config.Prefix) bool { return subnet.Contains(server.Addr()) }) {
+		if slices.ContainsFunc(table.Allowed, func(subnet config.Prefix) bool {
+			return subnet.Contains(server.Addr())
+		}) {
 			e.forwards = append(e.forwards, monitor.Path{Direction: tunnel.Sent, Server: server})
 		}
 	}
@@ -73,7 +76,8 @@ func (s *Set) Sample() {
 	}
 }
 
-// findRivals names the peers whose clients take over each other's sessions. Each sees only that its own client is dropped.
+// findRivals names the peers whose clients take over each other's sessions.
+// Each sees only that its own client is dropped.
 func (p *Peer) findRivals(now time.Duration, contested map[logins.Session]*Peer) {
 	for _, session := range p.Logins.Contested(now) {
 		if other := contested[session]; other != nil && other != p {
@@ -104,7 +108,11 @@ func (p *Peer) reachability() verdict.Reachability {
 	now := p.Clock.Now()
 	p.updateRoundTrip()
 	e := verdict.Reachability{
-		Now: now, Attempts: p.Attempts.Recent(now), Logins: p.Logins.Report(now), Dropped: p.drops.Recent(), Bypass: p.bypassEvidence(),
+		Now:        now,
+		Attempts:   p.Attempts.Recent(now),
+		Logins:     p.Logins.Report(now),
+		Dropped:    p.drops.Recent(),
+		Bypass:     p.bypassEvidence(),
 		Misleading: p.locators.Misleading(now),
 	}
 	e.Lockouts = p.lockouts(e.Bypass)
@@ -129,13 +137,21 @@ func (p *Peer) reachability() verdict.Reachability {
 }
 
 // verdicts judges a peer that is up, given the results of reachability, splitStatus and ways.
-func (p *Peer) verdicts(reachability verdict.Reachability, split *status.Split, ways []status.WayCount) []status.Verdict {
+func (p *Peer) verdicts(
+	reachability verdict.Reachability, split *status.Split, ways []status.WayCount,
+) []status.Verdict {
 	now := p.Clock.Now()
 	mode := verdict.Mode{Now: now, Split: split, Health: p.Split.Health()}
 	if split != nil && split.Active {
 		mode.Here, mode.There = p.PacketMode.Missed(now, mode.Health.LastOpened, p.covers)
 	}
-	savings := verdict.Savings{Period: p.usage.Period(now, p.reading()), Peer: p.Name, Role: p.Settings.Role(), TLS: p.tlsServer(), Ways: ways}
+	savings := verdict.Savings{
+		Period: p.usage.Period(now, p.reading()),
+		Peer:   p.Name,
+		Role:   p.Settings.Role(),
+		TLS:    p.tlsServer(),
+		Ways:   ways,
+	}
 	reached := reachability.Judge()
 	return slices.Concat(reached, mode.Judge(), savings.Judge(), reachability.JudgeBypass(reached))
 }

@@ -70,7 +70,9 @@ func (e *Editor) Prune(candidates []netip.Prefix, keep []config.Peer) (all error
 		if route == nil {
 			continue
 		}
-		sources := slices.DeleteFunc(slices.Clone(route.Sources), func(p *peers.Peer) bool { return kept[p.Name] && !claimed[claim{p.Name, prefix}] })
+		sources := slices.DeleteFunc(slices.Clone(route.Sources), func(p *peers.Peer) bool {
+			return kept[p.Name] && !claimed[claim{p.Name, prefix}]
+		})
 		if len(sources) == 0 {
 			all = errors.Join(all, e.uninstall(prefix))
 		} else {
@@ -125,7 +127,9 @@ func (e *Editor) Remove(r status.Route) error {
 // install assigns a prefix to p, and takes it from any peer outside its group. The caller holds mu.
 func (e *Editor) install(prefix netip.Prefix, p *peers.Peer) error {
 	old := e.peers.Route(prefix)
-	sources := slices.DeleteFunc(slices.Clone(p.Equivalents()), func(hub *peers.Peer) bool { return hub != p && !old.Allows(hub) })
+	sources := slices.DeleteFunc(slices.Clone(p.Equivalents()), func(hub *peers.Peer) bool {
+		return hub != p && !old.Allows(hub)
+	})
 	if old.Allows(p) {
 		return e.assign(prefix, sources)
 	}

@@ -64,7 +64,8 @@ func (r *Router) Locate(a netip.Addr) Location {
 	local := r.local.Load()
 	here, isHere := local.table.Lookup(a)
 	switch route := r.peers.ByAddr(a); {
-	case route != nil && mayClaim(route.Prefix, a) && (!isHere || (here.Zone != ZoneGateway && route.Prefix.Bits() >= here.Bits)):
+	case route != nil && mayClaim(route.Prefix, a) &&
+		(!isHere || (here.Zone != ZoneGateway && route.Prefix.Bits() >= here.Bits)):
 		return Location{ZonePeers, route.Prefix.Bits(), route}
 	case isHere:
 		return here

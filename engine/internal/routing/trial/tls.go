@@ -30,7 +30,9 @@ const (
 // Handshake tests whether a TLS server on this host serves a client in a peer's subnets. It connects as the hub's relay
 // does with device_addresses, so the host's routes, its firewall and the server all see the client's address. If the
 // client is zero, it connects from the host's own address.
-func Handshake(ctx context.Context, g Gateway, client netip.Addr, server netip.AddrPort, serverName string) (status.Trial, error) {
+func Handshake(
+	ctx context.Context, g Gateway, client netip.Addr, server netip.AddrPort, serverName string,
+) (status.Trial, error) {
 	switch {
 	case !netstack.HasStack || !g.HasTUN:
 		return status.Trial{}, errors.New("the test needs the full build in TUN mode")
@@ -56,7 +58,9 @@ func Handshake(ctx context.Context, g Gateway, client netip.Addr, server netip.A
 	return t.Trial, nil
 }
 
-func dialFrom(ctx context.Context, hosts *hosttcp.Terminator, client netip.Addr, server netip.AddrPort) (c net.Conn, err error) {
+func dialFrom(
+	ctx context.Context, hosts *hosttcp.Terminator, client netip.Addr, server netip.AddrPort,
+) (c net.Conn, err error) {
 	if !client.IsValid() {
 		return new(net.Dialer).DialContext(ctx, "tcp", server.String())
 	}

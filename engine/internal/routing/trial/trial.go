@@ -134,8 +134,10 @@ func (t *trial) tryHere(ctx context.Context) {
 	a := t.Server.Addr()
 	at := t.Router.Locate(a)
 	terminate := t.Config.Terminate
-	terminated := terminate != nil && slices.ContainsFunc(terminate.Prefixes, func(p config.Prefix) bool { return p.Contains(a) })
-	terminated = terminated || slices.ContainsFunc(t.Peers.All(), func(p *peers.Peer) bool { return p.Adopted.Has(t.Server) })
+	terminated := terminate != nil &&
+		slices.ContainsFunc(terminate.Prefixes, func(p config.Prefix) bool { return p.Contains(a) })
+	terminated = terminated ||
+		slices.ContainsFunc(t.Peers.All(), func(p *peers.Peer) bool { return p.Adopted.Has(t.Server) })
 	if a.IsLoopback() || (!t.HasTUN && !terminated) {
 		t.Outcome = status.OutcomeNoRoute
 		return
@@ -147,7 +149,8 @@ func (t *trial) tryHere(ctx context.Context) {
 			if backend != t.Server {
 				address = backend.String()
 			}
-		} else if reach := p.Reach.Load(); reach != nil && (at.Within(reach, a) || slices.Contains(reach.Services, t.Server) || (reach.Local && terminatesTLS)) {
+		} else if reach := p.Reach.Load(); reach != nil &&
+			(at.Within(reach, a) || slices.Contains(reach.Services, t.Server) || (reach.Local && terminatesTLS)) {
 			t.Permitted++
 		} else {
 			t.Denied = append(t.Denied, p.Name)
@@ -189,7 +192,8 @@ func (t *trial) backend() (to string, terminatesTLS bool) {
 		}
 	}
 	for i := range cfg.TLS {
-		if servers, _ := config.TLSServers(&cfg.TLS[i]); cfg.TLS[i].Certificate != "" && slices.Contains(servers, t.Server) {
+		if servers, _ := config.TLSServers(&cfg.TLS[i]); cfg.TLS[i].Certificate != "" &&
+			slices.Contains(servers, t.Server) {
 			return cfg.TLS[i].To, true
 		}
 	}
@@ -253,12 +257,16 @@ func (t *trial) connectByName(ctx context.Context, address string) error {
 // loopback.
 func listensOnLoopback(ctx context.Context, server netip.AddrPort) bool {
 	own, _ := net.InterfaceAddrs()
-	if !slices.ContainsFunc(own, func(a net.Addr) bool { p, _ := netip.ParsePrefix(a.String()); return p.Addr() == server.Addr() }) {
+	if !slices.ContainsFunc(own, func(a net.Addr) bool {
+		p, _ := netip.ParsePrefix(a.String())
+		return p.Addr() == server.Addr()
+	}) {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, trialTimeout)
 	defer cancel()
-	return slices.ContainsFunc([]netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1}), netip.IPv6Loopback()}, func(a netip.Addr) bool {
-		return connectFromHost(ctx, netip.AddrPort{}, netip.AddrPortFrom(a, server.Port())) == nil
-	})
+	return slices.ContainsFunc([]netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1}), netip.IPv6Loopback()},
+		func(a netip.Addr) bool {
+			return connectFromHost(ctx, netip.AddrPort{}, netip.AddrPortFrom(a, server.Port())) == nil
+		})
 }

@@ -58,7 +58,9 @@ func (t *trial) tryUDP(ctx context.Context, timeout time.Duration, source netip.
 }
 
 // exchange sends the ping until any datagram comes back.
-func (p ping) exchange(ctx context.Context, network localnet.Network, timeout time.Duration, source, server netip.AddrPort) error {
+func (p ping) exchange(
+	ctx context.Context, network localnet.Network, timeout time.Duration, source, server netip.AddrPort,
+) error {
 	c, err := network.DialUDP(ctx, source, server)
 	if err != nil {
 		return err

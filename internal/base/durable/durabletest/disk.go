@@ -108,7 +108,10 @@ func (d *Disk) sync(f *os.File) error {
 
 // remember adds the images of a power failure at this moment. It also discovers all new files.
 func (d *Disk) remember() {
-	for _, im := range []image{d.root.image(".", func(n *inode) map[string]*inode { return n.entries }), d.root.image(".", d.list)} {
+	for _, im := range []image{
+		d.root.image(".", func(n *inode) map[string]*inode { return n.entries }),
+		d.root.image(".", d.list),
+	} {
 		if !slices.ContainsFunc(d.images, im.equal) {
 			d.images = append(d.images, im)
 		}

@@ -118,7 +118,8 @@ func (p *Pinger) sendHint(now time.Duration) {
 	switch {
 	case due <= now:
 		p.stream.Hasten(now, policy.Prompt())
-	case due != keepalive.Never: // It has no kind, so the frame that takes it along need not ask for an acknowledgement.
+	case due != keepalive.Never:
+		// It has no kind, so the frame that takes it along need not ask for an acknowledgement.
 		p.stream.Hasten(now, stream.Delivery{Wait: due - now})
 	}
 }
@@ -136,5 +137,8 @@ func (p *Pinger) takeHint() bool {
 // Recount updates the connection's part in the demand for heartbeats.
 // The argument reports whether the connection is open and its pings stay off the link.
 func (p *Pinger) Recount(isLocal bool) {
-	p.link.HeartbeatDemand.Update(p.side, &p.pingState, keepalive.PingState{Local: isLocal, PingsRarely: p.PingsRarely(p.link.Heartbeat)})
+	p.link.HeartbeatDemand.Update(p.side, &p.pingState, keepalive.PingState{
+		Local:       isLocal,
+		PingsRarely: p.PingsRarely(p.link.Heartbeat),
+	})
 }

@@ -35,7 +35,8 @@ func matchAddress(f *Filter, address []byte) bool {
 	return matchName(f, appendPercentDecoded(buf[:0], address))
 }
 
-// matchParts tries each name in ActiveMQ's list "a, b", without its padding, and both names in Artemis's "address::queue".
+// matchParts tries each name in ActiveMQ's list "a, b", without its padding, and both names
+// in Artemis's "address::queue".
 func matchParts(f *Filter, address []byte) bool {
 	for rest := address; len(rest) > 0; {
 		var item []byte

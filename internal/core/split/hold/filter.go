@@ -108,7 +108,8 @@ func parseSlashed(text string) (Filter, error) {
 	for i, level := range f.levels {
 		switch {
 		case level == "*", level == ">":
-			return Filter{}, errors.New(`a filter with slashes uses + for one level and # for the rest, as in "alarm/+/fire" and "alarm/#"`)
+			return Filter{}, errors.New(
+				`a filter with slashes uses + for one level and # for the rest, as in "alarm/+/fire" and "alarm/#"`)
 		case len(level) > 1 && strings.ContainsAny(level, "+#"):
 			return Filter{}, errPartOfALevel
 		case level == "#" && i < len(f.levels)-1:
@@ -157,8 +158,8 @@ func (f *Filter) parent() (parent Filter, ok bool) {
 	return parent, true
 }
 
-// matchLevels compares level by level. A "#" first takes no level, which includes the parent (MQTT 5.0 section 4.7.1.2),
-// and takes one more after each mismatch. An offset beyond the topic's length means that no level is left.
+// matchLevels compares level by level. A "#" first takes no level, which includes the parent (MQTT 5.0 section
+// 4.7.1.2), and takes one more after each mismatch. An offset beyond the topic's length means that no level is left.
 func (f *Filter) matchLevels(topic []byte) bool {
 	levelAt := func(at int) []byte {
 		name, _, _ := bytes.Cut(topic[at:], []byte{f.separator})

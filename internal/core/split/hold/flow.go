@@ -78,7 +78,8 @@ func (f *Flow) TakeRepeated() int {
 	return n
 }
 
-// Received records that the host has been given b from the link, which mqtt has already seen. The bytes are borrowed for the call.
+// Received records that the host has been given b from the link, which mqtt has already seen.
+// The bytes are borrowed for the call.
 func (f *Flow) Received(now time.Duration, b []byte, mqtt *keepalive.Conn) {
 	f.slots.follow(now, mqtt.InFlight())
 	f.silence.handshake.Received(b)

@@ -49,12 +49,25 @@ var roles = map[string]map[string]role{
 	"mqtt":    {"PUBLISH": byQoS},
 	"mqtt-ws": {"PUBLISH": confirmed, "PINGREQ": ping},
 	"nats":    {"PUB": byReplyTo, "HPUB": byReplyTo, "MSG": byReplyTo, "HMSG": byReplyTo},
-	"amqp":    {"basic.publish": confirmed, "basic.deliver": confirmed, "content-header": continued, "content-body": continued, "heartbeat": heartbeat},
-	"amqp10":  {"transfer": confirmed},
-	"stomp":   {"SEND": confirmed, "MESSAGE": confirmed},
-	"redis":   {"PUBLISH": confirmed, "SPUBLISH": confirmed, "XADD": confirmed, "message": oneWay, "pmessage": oneWay, "smessage": oneWay},
-	"kafka":   {"Produce": confirmed},
-	"zmtp":    {"MESSAGE": bySocketType},
+	"amqp": {
+		"basic.publish":  confirmed,
+		"basic.deliver":  confirmed,
+		"content-header": continued,
+		"content-body":   continued,
+		"heartbeat":      heartbeat,
+	},
+	"amqp10": {"transfer": confirmed},
+	"stomp":  {"SEND": confirmed, "MESSAGE": confirmed},
+	"redis": {
+		"PUBLISH":  confirmed,
+		"SPUBLISH": confirmed,
+		"XADD":     confirmed,
+		"message":  oneWay,
+		"pmessage": oneWay,
+		"smessage": oneWay,
+	},
+	"kafka": {"Produce": confirmed},
+	"zmtp":  {"MESSAGE": bySocketType},
 }
 
 // A Policy applies Settings to the protocols of a registry. It is immutable.

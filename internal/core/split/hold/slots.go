@@ -85,7 +85,8 @@ func (s *slots) cycle(now time.Duration, limit int) time.Duration {
 	if n == limit {
 		return elapsed
 	}
-	if n < limit/3 && s.replyTime > 0 { // So few messages are a poor guide, which is only needed until the replies are timed.
+	if n < limit/3 && s.replyTime > 0 {
+		// So few messages are a poor guide, which is only needed until the replies are timed.
 		return stream.Never
 	}
 	// The connection is new, and its first message has already used up a part of its time.

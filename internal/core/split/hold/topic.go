@@ -21,7 +21,13 @@ func matcherOf(protocol string) matcher {
 }
 
 // matchers lists the protocols whose topics or wildcards differ from those of [Filter.Match].
-var matchers = map[string]matcher{"amqp": matchPath, "amqp10": matchAddress, "stomp": matchDestination, "redis": matchPattern, "zmtp": matchPrefix}
+var matchers = map[string]matcher{
+	"amqp":   matchPath,
+	"amqp10": matchAddress,
+	"stomp":  matchDestination,
+	"redis":  matchPattern,
+	"zmtp":   matchPrefix,
+}
 
 // matchPath also tries what follows each slash. The name that publishers choose comes after an exchange in AMQP's
 // "amq.topic/alarm.fire", and after a broker's own prefix in STOMP's "/topic/alarm.fire". An exchange without a routing
@@ -78,8 +84,8 @@ func (p *Policy) hasKnownTopic(span *parsers.Span, b []byte) bool {
 	return true
 }
 
-// namesOneTopic reports whether Kafka's Produce request has a single topic, and its name instead of an ID. The span's body
-// begins after the first topic, which follows the number of topics and its own length.
+// namesOneTopic reports whether Kafka's Produce request has a single topic, and its name instead of an ID.
+// The span's body begins after the first topic, which follows the number of topics and its own length.
 func namesOneTopic(span *parsers.Span, b []byte) bool {
 	const (
 		versionAt           = 6

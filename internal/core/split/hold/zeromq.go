@@ -12,7 +12,8 @@ import (
 const (
 	// greetingStart is the first byte of ZeroMQ's greeting.
 	greetingStart = 0xff
-	// maxZeroMQHandshake is how many bytes are kept to find the socket's type. It has room for the longest login of PLAIN.
+	// maxZeroMQHandshake is how many bytes are kept to find the socket's type.
+	// It has room for the longest login of PLAIN.
 	maxZeroMQHandshake = 2 << 10
 )
 

@@ -57,7 +57,8 @@ func parseWebSocket(client, server []byte) (limits, error) {
 		}
 		version = m.Version
 		for _, f := range m.Fields {
-			if f.Kind == mqtt.FieldKeepAlive || (f.Kind == mqtt.FieldProperty && f.Property == propertyServerKeepAlive) {
+			if f.Kind == mqtt.FieldKeepAlive ||
+				(f.Kind == mqtt.FieldProperty && f.Property == propertyServerKeepAlive) {
 				keepalive = duration(f.Bytes(packet), time.Second)
 			}
 		}
@@ -143,7 +144,8 @@ func parseSTOMP(client, server []byte) (limits, error) {
 		}
 		return strict(max(sends, wants))
 	}
-	return limits{client: agree(clientSends, serverWants), server: agree(serverSends, clientWants)}, cmp.Or(clientErr, serverErr)
+	return limits{client: agree(clientSends, serverWants), server: agree(serverSends, clientWants)},
+		cmp.Or(clientErr, serverErr)
 }
 
 // heartBeat returns the intervals at which a STOMP host can send heart-beats, and wants to get them.

@@ -54,7 +54,8 @@ func (t *Traffic) InDoubt(now, interval, heardAt time.Duration, acked int64) boo
 	if interval == 0 {
 		interval = DefaultHeartbeat // Such a client may still ping to check its connection.
 	}
-	timeout := interval * 3 / 4 // With the usual keepalive of a minute, the heartbeat then makes most probes unnecessary.
+	// With the usual keepalive of a minute, the heartbeat then makes most probes unnecessary.
+	timeout := interval * 3 / 4
 	expectedBy := t.arrivedAt + t.gap + max(t.gap/2, minGap)
 	isOverdue := t.gap > 0 && heardAt < expectedBy && now >= max(expectedBy, heardAt+timeout)
 	isUnacknowledged := acked < t.sentEnd && now >= max(t.sentAt, heardAt)+t.wait+timeout

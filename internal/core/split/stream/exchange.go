@@ -93,7 +93,8 @@ func (s *Stream) receivePost(g *Segment) bool {
 	isInTurn := e.sent == e.received+1 && len(g.payload) <= MaxAnswer
 	if !s.opener {
 		isReport := e.received == MaxQuestions && len(g.payload) <= maxReport
-		isInTurn = e.sent == e.received && (e.received < MaxQuestions || isReport) && len(g.payload) <= MaxQuestion && s.in.next == 1
+		isInTurn = e.sent == e.received && (e.received < MaxQuestions || isReport) &&
+			len(g.payload) <= MaxQuestion && s.in.next == 1
 	}
 	if !isInTurn || g.credit != e.received+1 || g.seq+uint32(len(g.payload)) != s.peerISN+1 {
 		return false

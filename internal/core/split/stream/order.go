@@ -10,8 +10,8 @@ func (s *Stream) Follow(leader *Stream) {
 	}
 }
 
-// skipFinishedLeaders replaces a leader that has nothing left to send by its own leader. The peer may have reset it while
-// its bytes were still waiting for that earlier stream.
+// skipFinishedLeaders replaces a leader that has nothing left to send by its own leader.
+// The peer may have reset it while its bytes were still waiting for that earlier stream.
 func (s *Stream) skipFinishedLeaders() {
 	for s.leader != nil && (s.leader.detached || s.leader.out.acked >= s.leaderEnd) {
 		s.leaderEnd = s.leader.leaderEnd

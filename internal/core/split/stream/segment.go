@@ -68,7 +68,8 @@ func (g *Segment) IsLost() bool { return g.flags == flagsLost }
 // IsSegment reports whether a valid IP packet has the hop limit of a segment.
 func IsSegment(packet []byte) bool { return splitmark.IsSegment(packet) }
 
-// RidesAlong reports whether a packet is a hint, a ClientTLS or a statement, which wait for a frame that is sent anyway.
+// RidesAlong reports whether a packet is a hint, a ClientTLS or a statement, which wait
+// for a frame that is sent anyway.
 func RidesAlong(packet []byte) bool {
 	var g Segment
 	return g.Parse(packet) && (g.flags&flagURG != 0 || g.flags == flagsClientTLS || g.Key == statementKey)
@@ -103,7 +104,10 @@ func (g *Segment) Parse(packet []byte) bool {
 		return false
 	}
 	*g = Segment{
-		Key:   Key{Local: netip.AddrPortFrom(dst, tcp.DestinationPort()), Remote: netip.AddrPortFrom(src, tcp.SourcePort())},
+		Key: Key{
+			Local:  netip.AddrPortFrom(dst, tcp.DestinationPort()),
+			Remote: netip.AddrPortFrom(src, tcp.SourcePort()),
+		},
 		flags: tcp.Flags(), seq: tcp.SequenceNumber(), ack: tcp.AckNumber(), credit: tcp.WindowSize(),
 		payload: tcp[header.TCPMinimumSize:],
 	}
@@ -122,7 +126,10 @@ func appendSegment(dst []byte, g *Segment) []byte {
 		dst = append(dst, make([]byte, header.IPv4MinimumSize)...)
 		h := header.IPv4(dst[start:])
 		h.Encode(&header.IPv4Fields{
-			TotalLength: uint16(header.IPv4MinimumSize + length), Protocol: uint8(header.TCPProtocolNumber), SrcAddr: src, DstAddr: dest,
+			TotalLength: uint16(header.IPv4MinimumSize + length),
+			Protocol:    uint8(header.TCPProtocolNumber),
+			SrcAddr:     src,
+			DstAddr:     dest,
 		})
 		h.SetChecksum(^h.CalculateChecksum())
 	} else {
@@ -139,7 +146,8 @@ func appendSegment(dst []byte, g *Segment) []byte {
 		SrcPort: g.Key.Local.Port(), DstPort: g.Key.Remote.Port(), SeqNum: g.seq, AckNum: g.ack,
 		DataOffset: header.TCPMinimumSize, Flags: g.flags, WindowSize: g.credit,
 	})
-	tcp.SetChecksum(^checksum.Checksum(tcp, header.PseudoHeaderChecksum(header.TCPProtocolNumber, src, dest, uint16(length))))
+	tcp.SetChecksum(^checksum.Checksum(tcp,
+		header.PseudoHeaderChecksum(header.TCPProtocolNumber, src, dest, uint16(length))))
 	return dst
 }
 

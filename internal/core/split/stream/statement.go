@@ -31,7 +31,13 @@ var statementKey = Key{netip.AddrPortFrom(netip.IPv4Unspecified(), 2), netip.Add
 // AppendStatement appends the segment that carries a statement to the peer.
 func AppendStatement(dst []byte, s Statement) []byte {
 	scale := uint16(uint8(s[0].Scale))<<8 | uint16(uint8(s[1].Scale))
-	return appendSegment(dst, &Segment{Key: statementKey, flags: flagACK, seq: s[0].number(), ack: s[1].number(), credit: scale})
+	return appendSegment(dst, &Segment{
+		Key:    statementKey,
+		flags:  flagACK,
+		seq:    s[0].number(),
+		ack:    s[1].number(),
+		credit: scale,
+	})
 }
 
 // Statement returns the content of a segment from AppendStatement. It reports false for any other.

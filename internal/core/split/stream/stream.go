@@ -167,7 +167,8 @@ func (s *Stream) Write(now time.Duration, b []byte, d Delivery) int {
 	if s.detached || h.fin || h.rst {
 		return 0
 	}
-	for want := min(h.limit-h.released(), int64(h.data.len()+len(b)), MaxWindow); h.capacity < want && s.grow(h.capacity); {
+	for want := min(h.limit-h.released(), int64(h.data.len()+len(b)), MaxWindow); h.capacity < want &&
+		s.grow(h.capacity); {
 		h.capacity *= 2
 	}
 	// The first bytes always ask. If their client gives up, the gateway must know whether the link is to blame.
@@ -391,7 +392,8 @@ func (s *Stream) receive(g *Segment) bool {
 		}
 		s.outcome = g.outcome()
 	}
-	if position < 0 || position > in.next || acked > out.unsent || (g.flags&flagSYN != 0 && (position != 0 || len(g.payload) > 0)) {
+	if position < 0 || position > in.next || acked > out.unsent ||
+		(g.flags&flagSYN != 0 && (position != 0 || len(g.payload) > 0)) {
 		return false
 	}
 	s.acknowledge(acked)
@@ -460,7 +462,8 @@ func (s *Stream) detach() {
 	s.detached = true
 	s.out.data = buffer{}
 	s.exchange.own = nil
-	s.skipFinishedLeaders() // Followers inherit the leader, so this bounds the chain of detached streams that they keep.
+	// Followers inherit the leader, so this bounds the chain of detached streams that they keep.
+	s.skipFinishedLeaders()
 	s.waiting.remove()
 	s.inFlight.remove()
 	s.session.forget(s)

@@ -25,8 +25,9 @@ const (
 	// OneWay marks bytes that no host waits for. Their frame asks for an acknowledgement only if no other frame is
 	// expected soon, because the next frame reveals a loss at no cost.
 	OneWay Kind = iota + 1
-	// Reply marks bytes that a host waits for. Their frame asks for an acknowledgement, unless it answers the peer's
-	// request for one. In that case, the peer notices a loss. A reliable transport loses nothing, and such frames ask less often there.
+	// Reply marks bytes that a host waits for. Their frame asks for an acknowledgement, unless it answers
+	// the peer's request for one. In that case, the peer notices a loss. A reliable transport loses nothing,
+	// and such frames ask less often there.
 	Reply
 	// Request marks bytes that the host at the other end will answer. Their frame always asks for an acknowledgement,
 	// because that answer can carry it.
@@ -41,7 +42,8 @@ const (
 	// outage is noticed. If unaskedReveals times their reveal time is longer, that limit applies instead.
 	minUnasked     = time.Minute
 	unaskedReveals = 3
-	// answerTime is how soon a host must answer for its bytes to carry the acknowledgement. A lane waits that long by default.
+	// answerTime is how soon a host must answer for its bytes to carry the acknowledgement.
+	// A lane waits that long by default.
 	answerTime = 500 * time.Millisecond
 	// gapWeight is the inverse of the weight of a new sample in the mean gap between frames.
 	gapWeight = 4
@@ -117,7 +119,16 @@ func newFrameTimer(burst time.Duration) frameTimer {
 }
 
 func (t *frameTimer) reset() {
-	*t = frameTimer{burst: t.burst, reliable: t.reliable, interval: t.interval, due: Never, meanGap: Never, revealAt: Never, content: 1, coded: 1}
+	*t = frameTimer{
+		burst:    t.burst,
+		reliable: t.reliable,
+		interval: t.interval,
+		due:      Never,
+		meanGap:  Never,
+		revealAt: Never,
+		content:  1,
+		coded:    1,
+	}
 }
 
 // resume begins an epoch, whose frames are numbered from 1 again.

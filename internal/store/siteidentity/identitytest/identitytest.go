@@ -11,7 +11,9 @@ import (
 )
 
 // Give adds a new identity with a common name and an expiry time to a holder, and returns it.
-func Give(t testing.TB, store siteidentity.Store, h siteidentity.Holder, name string, until time.Time) siteidentity.Identity {
+func Give(
+	t testing.TB, store siteidentity.Store, h siteidentity.Holder, name string, until time.Time,
+) siteidentity.Identity {
 	t.Helper()
 	pair := certtest.NewCA(t, "devices").Issue(t, certtest.Leaf{Name: name, Until: until})
 	key, err := x509.MarshalPKCS8PrivateKey(pair.PrivateKey)

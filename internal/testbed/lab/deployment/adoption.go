@@ -28,7 +28,8 @@ var adoptCommand = regexp.MustCompile(`warn +bypass .*\n.*: (sudo sheaf set --si
 // that the hub's doctor prints has been run.
 func (l *Lab) adopt() {
 	l.connect(l.Route.Devices, "unchanged").Send("before", 1, "beside the tunnel")
-	l.Plant.WantOutput("sheaf doctor", `skip +reachability.*warn +bypass +1 connection .*sudo sheaf set '?adopt\+=`+regexp.QuoteMeta(l.publicBroker()))
+	l.Plant.WantOutput("sheaf doctor",
+		`skip +reachability.*warn +bypass +1 connection .*sudo sheaf set '?adopt\+=`+regexp.QuoteMeta(l.publicBroker()))
 	out := l.Hub.Sh("sheaf doctor || true")
 	command := adoptCommand.FindStringSubmatch(out)
 	if command == nil {
@@ -54,7 +55,11 @@ func giveBack(l *Lab) (*userhost.Host, string) {
 
 // useUnknownLAN connects a device from a network that the hub does not know.
 func useUnknownLAN(l *Lab) (*userhost.Host, string) {
-	device := userhost.BrokerAccess{Host: l.Plant.LAN, From: l.pick("10.3.0.10", "fd00:3::10"), Broker: l.publicBroker()}
+	device := userhost.BrokerAccess{
+		Host:   l.Plant.LAN,
+		From:   l.pick("10.3.0.10", "fd00:3::10"),
+		Broker: l.publicBroker(),
+	}
 	l.Plant.IP("addr add " + l.pick("10.3.0.1/24", "fd00:3::1/64") + " dev lan0")
 	l.Plant.LAN.IP("addr add " + device.From + l.pick("/24", "/64") + " dev eth0")
 	l.connect(device, "stray").Send("stray", 1, "beside the tunnel")

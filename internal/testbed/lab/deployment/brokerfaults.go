@@ -129,7 +129,8 @@ func (l *Lab) signalBroker(s syscall.Signal) { l.OrFatal(syscall.Kill(-l.Server.
 func (l *Lab) restartBroker(line string) {
 	h := l.Route.Application.Host
 	h.Finish(l.Server, true)
-	l.Server = h.Start("(cat /run/broker.conf; echo '" + line + "') >/run/changed.conf && exec mosquitto -c /run/changed.conf")
+	l.Server = h.Start("(cat /run/broker.conf; echo '" + line +
+		"') >/run/changed.conf && exec mosquitto -c /run/changed.conf")
 	l.Server.AwaitOutput("running")
 }
 
@@ -159,7 +160,8 @@ func (l *Lab) tlsFlags() string {
 	return " --insecure --cafile " + path + " --cert " + id.Certificate + " --key " + id.Key
 }
 
-// trust returns the flags that turn TLS on with a CA. The device dials an address, so it cannot check the broker's name.
+// trust returns the flags that turn TLS on with a CA. The device dials an address,
+// so it cannot check the broker's name.
 func (l *Lab) trust(ca *certtest.CA) string {
 	path := filepath.Join(l.Dir, "device-ca.crt")
 	certtest.WriteFile(l.T, path, certtest.PEM("CERTIFICATE", ca.Certificate.Raw))

@@ -60,7 +60,8 @@ func (l *Lab) wantIdentitiesIsolated() {
 	h := userhost.New(l.Lab, "neighbour")
 	h.Peer = l.Hub
 	h.Sh("install " + lab.Sheaf(l.T) + " /usr/bin/sheaf && echo 10.99.0.1 " + cloudName + " >>/etc/hosts")
-	l.Hub.IP("link add wan1 type veth peer name wan0 netns "+h.Namespace, "link set wan1 up", "addr add 198.51.100.1/24 dev wan1")
+	l.Hub.IP("link add wan1 type veth peer name wan0 netns "+h.Namespace,
+		"link set wan1 up", "addr add 198.51.100.1/24 dev wan1")
 	h.IP("link set wan0 up", "addr add 198.51.100.2/24 dev wan0", "route add default via 198.51.100.1")
 	own := l.Cloud.Register("neighbour")
 	l.Hub.Enrol("sheaf invite neighbour" + own.inviteFlags())

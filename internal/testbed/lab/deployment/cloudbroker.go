@@ -67,10 +67,19 @@ func StartProvider(h *userhost.Host) *CloudBroker {
 
 func startCloudBroker(h *userhost.Host, auth tls.ClientAuthType, ports ...string) *CloudBroker {
 	t := h.Lab.T
-	b := &CloudBroker{host: h, CA: certtest.NewCA(t, "public CA"), wantsCertificate: auth != tls.NoClientCert, policies: map[string]string{}}
+	b := &CloudBroker{
+		host:             h,
+		CA:               certtest.NewCA(t, "public CA"),
+		wantsCertificate: auth != tls.NoClientCert,
+		policies:         map[string]string{},
+	}
 	b.backend = h.Start(`printf 'user root\nallow_anonymous true\nset_tcp_nodelay true\nlistener 1883\n' >/run/broker.conf && exec mosquitto -c /run/broker.conf`)
 	b.backend.AwaitOutput("running")
-	cfg := &tls.Config{Certificates: []tls.Certificate{b.CA.Issue(t, certtest.Leaf{Hosts: []string{cloudName}})}, NextProtos: []string{cloudALPN}, ClientAuth: auth}
+	cfg := &tls.Config{
+		Certificates: []tls.Certificate{b.CA.Issue(t, certtest.Leaf{Hosts: []string{cloudName}})},
+		NextProtos:   []string{cloudALPN},
+		ClientAuth:   auth,
+	}
 	for _, port := range ports {
 		var listener net.Listener
 		h.Lab.OrFatal(h.Inside(func() (err error) {
@@ -94,7 +103,8 @@ func (b *CloudBroker) Application() userhost.BrokerAccess {
 
 // PublishTo makes a host resolve the broker's name to an address, and trust its CA as a public one.
 func (b *CloudBroker) PublishTo(h *userhost.Host, address string) {
-	h.Sh(fmt.Sprintf("echo %s %s >>/etc/hosts && install -D %s /etc/ssl/certs/cloud.pem", address, cloudName, b.WriteCA()))
+	h.Sh(fmt.Sprintf("echo %s %s >>/etc/hosts && install -D %s /etc/ssl/certs/cloud.pem",
+		address, cloudName, b.WriteCA()))
 }
 
 // WriteCA writes the certificate of the broker's CA to a file that all hosts can read.
@@ -148,7 +158,8 @@ func (b *CloudBroker) permits(state tls.ConnectionState, port string, p packets.
 	switch p := p.(type) {
 	case *packets.ConnectPacket:
 		addressed := state.ServerName == cloudName && (port != "443" || state.NegotiatedProtocol == cloudALPN)
-		standard := (p.ProtocolVersion == 4 || (p.ProtocolVersion == 0x84 && b.KnowsBridges.Load())) && !strings.HasPrefix(p.WillTopic, "$")
+		standard := (p.ProtocolVersion == 4 || (p.ProtocolVersion == 0x84 && b.KnowsBridges.Load())) &&
+			!strings.HasPrefix(p.WillTopic, "$")
 		return addressed && standard && b.authenticates(state.PeerCertificates, p)
 	case *packets.PublishPacket:
 		return !strings.HasPrefix(p.TopicName, "$")

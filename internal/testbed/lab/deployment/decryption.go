@@ -8,13 +8,16 @@ import (
 	"strings"
 )
 
-var decryptCommand = regexp.MustCompile(`warn +savings +TLS to .* is not decrypted.*\n.*: (sudo sheaf set --site plant \S+) --certificate FILE --key FILE\n`)
+var decryptCommand = regexp.MustCompile(
+	`warn +savings +TLS to .* is not decrypted.*\n.*: (sudo sheaf set --site plant \S+) --certificate FILE --key FILE\n`)
 
-var signCommand = regexp.MustCompile(`warn +adoption .*also valid for "www.broker.test"\n.*: (sudo sheaf set --site plant \S+ sign=)true\n`)
+var signCommand = regexp.MustCompile(
+	`warn +adoption .*also valid for "www.broker.test"\n.*: (sudo sheaf set --site plant \S+ sign=)true\n`)
 
 // Decrypt checks that both doctors blame TLS for the low savings, and runs the hub's command with the broker's files.
 func (l *Lab) Decrypt() {
-	l.Plant.WantOutput("sheaf doctor", `warn +savings +TLS to [^\n]*\n[^\n]*on the hub[^\n]*adopt\+=[^\n]* --certificate`)
+	l.Plant.WantOutput("sheaf doctor",
+		`warn +savings +TLS to [^\n]*\n[^\n]*on the hub[^\n]*adopt\+=[^\n]* --certificate`)
 	out := l.Hub.Sh("sheaf doctor || true")
 	command := decryptCommand.FindStringSubmatch(out)
 	if command == nil {

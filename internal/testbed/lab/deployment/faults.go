@@ -23,7 +23,8 @@ func stopBroker(l *Lab) (*userhost.Host, string) {
 }
 
 func dropAtBroker(l *Lab) (*userhost.Host, string) {
-	l.Route.Application.Host.Run("nft", "table inet closed { chain in { type filter hook input priority 0; meta l4proto tcp drop; }; }")
+	l.Route.Application.Host.Run("nft",
+		"table inet closed { chain in { type filter hook input priority 0; meta l4proto tcp drop; }; }")
 	l.attempt("")
 	return l.Hub, "reachability"
 }

@@ -22,10 +22,13 @@ func (l *Lab) StartRSABroker(h *userhost.Host, name string) lab.Chain {
 	return chain
 }
 
-// StartBrokerWith is like StartRSABroker for a given chain. The lines are added to the configuration of the TLS listener.
+// StartBrokerWith is like StartRSABroker for a given chain. The lines are added to the
+// configuration of the TLS listener.
 func (l *Lab) StartBrokerWith(h *userhost.Host, chain lab.Chain, lines ...string) *lab.Process {
-	config := fmt.Sprintf("user root\nallow_anonymous true\nset_tcp_nodelay true\nlistener 1883\nlistener 8883\ncertfile %s\nkeyfile %s\n", chain.Certificate, chain.Key)
-	p := h.Start("echo '" + config + strings.Join(lines, "\n") + "' >/run/broker.conf && exec mosquitto -c /run/broker.conf")
+	config := fmt.Sprintf("user root\nallow_anonymous true\nset_tcp_nodelay true\nlistener 1883\nlistener 8883\ncertfile %s\nkeyfile %s\n",
+		chain.Certificate, chain.Key)
+	p := h.Start("echo '" + config + strings.Join(lines, "\n") +
+		"' >/run/broker.conf && exec mosquitto -c /run/broker.conf")
 	p.AwaitOutput("running")
 	return p
 }
@@ -33,7 +36,8 @@ func (l *Lab) StartBrokerWith(h *userhost.Host, chain lab.Chain, lines ...string
 // RouteFleet makes the site a router with NAT, whose devices reach the hub's address without sheaf.
 func (l *Lab) RouteFleet() {
 	l.Plant.Sysctl("net.ipv4.ip_forward=1")
-	l.Plant.Run("nft", "table ip nat { chain out { type nat hook postrouting priority 100; oifname wan0 masquerade; }; }")
+	l.Plant.Run("nft",
+		"table ip nat { chain out { type nat hook postrouting priority 100; oifname wan0 masquerade; }; }")
 	l.Plant.LAN.IP("route add default via 10.1.0.1 congctl cubic")
 }
 

@@ -64,7 +64,8 @@ func NewWith(t *testing.T, s Setup, siteProgram string, link lab.Link) *Lab {
 		gw.DisableOffloads("wan0")
 		gw.LAN = userhost.New(l.Lab, gw.Name+"-lan")
 		address := l.pick("addr add 10.%d.0.%d/24 dev %s", "addr add fd00:%d::%d/64 dev %s")
-		gw.IP("link add lan0 type veth peer name eth0 netns "+gw.LAN.Namespace, "link set lan0 up", fmt.Sprintf(address, i+1, 1, "lan0"))
+		gw.IP("link add lan0 type veth peer name eth0 netns "+gw.LAN.Namespace,
+			"link set lan0 up", fmt.Sprintf(address, i+1, 1, "lan0"))
 		gw.LAN.IP("link set eth0 up", fmt.Sprintf(address, i+1, 10, "eth0"))
 		if s.IP == OverIPv6 {
 			gw.IP("addr flush dev wan0 scope global", fmt.Sprintf("addr add fd00:ff::%d/64 dev wan0", i+1))
@@ -94,7 +95,10 @@ func (l *Lab) Port() string {
 func (l *Lab) StartBroker(h *userhost.Host) (*lab.Process, userhost.BrokerAccess) {
 	config := "user root\nallow_anonymous true\nlistener " + l.Port() + "\n"
 	if l.setup.Traffic == SendsOverTLS {
-		certificate, key := certtest.Write(l.T, l.Dir, "broker", l.CA.Issue(l.T, certtest.Leaf{Hosts: []string{"www.broker.test", "broker.test"}, Until: time.Now().AddDate(1, 0, 0)}))
+		certificate, key := certtest.Write(l.T, l.Dir, "broker", l.CA.Issue(l.T, certtest.Leaf{
+			Hosts: []string{"www.broker.test", "broker.test"},
+			Until: time.Now().AddDate(1, 0, 0),
+		}))
 		config += fmt.Sprintf("certfile %s\nkeyfile %s\n", certificate, key)
 		l.certificateFlags = " --certificate " + certificate + " --key " + key
 	}
@@ -106,7 +110,10 @@ func (l *Lab) StartBroker(h *userhost.Host) (*lab.Process, userhost.BrokerAccess
 // MeasureControl returns what the traffic costs on the same link without a tunnel.
 func (l *Lab) MeasureControl() int {
 	server, application := l.StartBroker(l.Hub)
-	bytes := l.Measure(Route{userhost.BrokerAccess{Host: l.Plant, From: l.pick("192.0.2.1", "fd00:ff::1"), Broker: l.publicBroker()}, application})
+	bytes := l.Measure(Route{
+		userhost.BrokerAccess{Host: l.Plant, From: l.pick("192.0.2.1", "fd00:ff::1"), Broker: l.publicBroker()},
+		application,
+	})
 	l.Hub.Finish(server, true)
 	// A firewall that interrupted the close would keep these connections alive, and doctor would report a bypass.
 	l.Plant.AwaitOutput("ss -Htn | wc -l", `^0\n`)
@@ -194,7 +201,8 @@ func (l *Lab) setUpHub() (broker string) {
 
 // InitHub runs sheaf init on the hub, with further flags.
 func (l *Lab) InitHub(flags string) {
-	l.Hub.Enrol("sheaf init --metered --yes " + flags + l.pick(" --endpoint 192.0.2.2", " --endpoint fd00:ff::2 --pool fd00:99::/64"))
+	l.Hub.Enrol("sheaf init --metered --yes " + flags +
+		l.pick(" --endpoint 192.0.2.2", " --endpoint fd00:ff::2 --pool fd00:99::/64"))
 	l.Hub.StartGateway("sheaf up")
 }
 
@@ -265,5 +273,8 @@ func (l *Lab) Measure(r Route) int {
 // attempt lets a device try in vain to publish, with further flags for mosquitto_pub.
 func (l *Lab) attempt(flags string) {
 	broker := netip.MustParseAddrPort(l.Route.Devices.Broker)
-	l.Route.Devices.Host.WantOutput(fmt.Sprintf("timeout 10 mosquitto_pub -h %v -p %d -t x -m x %s", broker.Addr(), broker.Port(), flags), "exit [^0]")
+	l.Route.Devices.Host.WantOutput(
+		fmt.Sprintf("timeout 10 mosquitto_pub -h %v -p %d -t x -m x %s", broker.Addr(), broker.Port(), flags),
+		"exit [^0]",
+	)
 }

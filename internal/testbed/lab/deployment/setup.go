@@ -21,7 +21,8 @@ const (
 	// init has --broker mqtts://NAME. Devices that get commands have a password, and those that send
 	// readings share their site's identity. Those with TLS have one each, and their site joins with --tls.
 	BrokerInCloud BrokerPlace = "cloud"
-	// The devices dial the hub's public address, as they did before sheaf, and set adopts it. For TLS, it gets the certificate.
+	// The devices dial the hub's public address, as they did before sheaf, and set adopts it.
+	// For TLS, it gets the certificate.
 	BrokerAdopted BrokerPlace = "adopted"
 
 	StandardPort BrokerPort = "standard"
@@ -39,7 +40,8 @@ const (
 
 	SendsReadings Traffic = "readings" // Devices publish at QoS 1.
 	GetsCommands  Traffic = "commands" // Devices subscribe.
-	SendsOverTLS  Traffic = "tls"      // Devices publish over TLS, which sheaf decrypts from the start only for BrokerInCloud and BrokerAdopted.
+	// Devices publish over TLS, which sheaf decrypts from the start only for BrokerInCloud and BrokerAdopted.
+	SendsOverTLS Traffic = "tls"
 )
 
 // A Setup is made only with init, invite, join and set.
@@ -58,7 +60,9 @@ type Setup struct {
 
 // Choices returns the name of each choice.
 func (s Setup) Choices() []string {
-	return []string{string(s.Broker), string(s.Port), string(s.Clients), string(s.IP), string(s.Build), string(s.Traffic)}
+	return []string{
+		string(s.Broker), string(s.Port), string(s.Clients), string(s.IP), string(s.Build), string(s.Traffic),
+	}
 }
 
 // SampledSetups is how many of Setups run in CI.
@@ -73,9 +77,15 @@ var Setups = []Setup{
 	{BrokerAdopted, StandardPort, ClientsMapped, OverIPv4, FullBuild, SendsOverTLS, refuseLogin, giveBack},
 	{BrokerAdopted, OtherPort, ClientsInLAN, OverIPv6, SlimBuild, SendsReadings, misuseTLS, useUnknownLAN},
 	{BrokerAdopted, StandardPort, ClientsOnGateway, OverIPv4, FullBuild, GetsCommands, fillBroker, giveBack},
-	{BrokerInCloud, StandardPort, ClientsOnGateway, OverIPv4, SlimBuild, SendsReadings, publishForbidden, removeIdentity},
+	{
+		BrokerInCloud, StandardPort, ClientsOnGateway, OverIPv4,
+		SlimBuild, SendsReadings, publishForbidden, removeIdentity,
+	},
 	{BrokerInCloud, OtherPort, ClientsInLAN, OverIPv6, FullBuild, GetsCommands, refuseLogin, moveCloud},
-	{BrokerInSubnet, StandardPort, ClientsOnGateway, OverIPv4, SlimBuild, SendsReadings, shareIdentifier, stopHubForwarding},
+	{
+		BrokerInSubnet, StandardPort, ClientsOnGateway, OverIPv4,
+		SlimBuild, SendsReadings, shareIdentifier, stopHubForwarding,
+	},
 	{BrokerOnHub, StandardPort, ClientsOnGateway, OverIPv6, FullBuild, GetsCommands, denyTopic, useForbiddenPort},
 	{BrokerOnHost, OtherPort, ClientsInLAN, OverIPv6, SlimBuild, GetsCommands, withholdAcks, closeForwardChain},
 	{BrokerOnHub, StandardPort, ClientsMapped, OverIPv4, SlimBuild, SendsOverTLS, misuseTLS, stopSiteForwarding},

@@ -53,7 +53,8 @@ func startBroker(n *lab.Node, s Setup) *Broker {
 	}
 	b.certificate, b.key = certtest.Write(l.T, l.Dir, "broker", b.ca.Issue(l.T, leaf))
 	b.authority = l.WriteLines("ca.pem", string(certtest.PEM("CERTIFICATE", b.ca.Certificate.Raw)))
-	config := l.WriteLines("broker.conf", "user root", "allow_anonymous true", fmt.Sprint("listener ", plainAddress.Port()),
+	config := l.WriteLines("broker.conf", "user root", "allow_anonymous true",
+		fmt.Sprint("listener ", plainAddress.Port()),
 		fmt.Sprint("listener ", brokerAddress.Port()), "certfile "+b.certificate, "keyfile "+b.key)
 	b.process = lab.Launch(l.T, "mosquitto", n.Command("mosquitto", "-c", config))
 	b.process.AwaitOutput("running")
@@ -76,8 +77,9 @@ func numberOf(payload string) int {
 	return n
 }
 
-// repeat calls f with the numbers from 1, at each multiple of an interval, until the test ends. All sites thus have the same
-// phases, however long their devices take to start. The phases decide which messages share a frame, and so the bill.
+// repeat calls f with the numbers from 1, at each multiple of an interval, until the test ends.
+// All sites thus have the same phases, however long their devices take to start. The phases decide which
+// messages share a frame, and so the bill.
 func repeat(t *testing.T, interval time.Duration, f func(i int)) {
 	go func() {
 		for i := 1; ; i++ {

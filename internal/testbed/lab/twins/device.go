@@ -70,7 +70,12 @@ func (l *Lab) newDevice(s *Site, name string, address netip.Addr) *device {
 
 // addReadings adds the flow from the device to the application.
 func (d *device) addReadings(qos byte) *flow {
-	f := &flow{name: "the readings of " + d.id, sent: new(journal), arrived: d.broker.arrived.of(readingTopic + d.id), atMostOnce: qos == 0}
+	f := &flow{
+		name:       "the readings of " + d.id,
+		sent:       new(journal),
+		arrived:    d.broker.arrived.of(readingTopic + d.id),
+		atMostOnce: qos == 0,
+	}
 	if qos > 0 {
 		f.acknowledged = new(journal)
 	}
@@ -86,7 +91,8 @@ func (d *device) addCommands() *flow {
 }
 
 func reading(i int) string {
-	return fmt.Sprintf(`%d {"temperature":%.1f,"humidity":%d,"battery":%.2f,"state":"ok"}`, i, 20+float64(i*7%31)/10, 40+i*3%11, 3.3-float64(i)/1e4)
+	return fmt.Sprintf(`%d {"temperature":%.1f,"humidity":%d,"battery":%.2f,"state":"ok"}`,
+		i, 20+float64(i*7%31)/10, 40+i*3%11, 3.3-float64(i)/1e4)
 }
 
 // startPaho runs Paho for Go, which takes commands, and publishes while it is connected.
@@ -98,12 +104,19 @@ func (d *device) startPaho(qos byte, cleanSession bool) {
 		if err != nil {
 			return nil, err
 		}
-		return tls.Client(conn, &tls.Config{RootCAs: d.broker.ca.Pool(), ServerName: brokerAddress.Addr().String()}), nil
+		return tls.Client(conn, &tls.Config{
+			RootCAs:    d.broker.ca.Pool(),
+			ServerName: brokerAddress.Addr().String(),
+		}), nil
 	}
-	o := mqttclient.Options("tcp://"+brokerAddress.String(), dial, d.id).SetProtocolVersion(4).SetCleanSession(cleanSession)
+	o := mqttclient.Options("tcp://"+brokerAddress.String(), dial, d.id).SetProtocolVersion(4).
+		SetCleanSession(cleanSession)
 	o.SetKeepAlive(keepalive).SetPingTimeout(keepalive/2).SetWill(willTopic+d.id, "offline", 1, false)
-	o.SetAutoReconnect(true).SetMaxReconnectInterval(4 * time.Second).SetConnectRetry(true).SetConnectRetryInterval(time.Second)
-	o.SetDefaultPublishHandler(func(_ mqtt.Client, m mqtt.Message) { commands.arrived.add(numberOf(string(m.Payload()))) })
+	o.SetAutoReconnect(true).SetMaxReconnectInterval(4 * time.Second).SetConnectRetry(true).
+		SetConnectRetryInterval(time.Second)
+	o.SetDefaultPublishHandler(func(_ mqtt.Client, m mqtt.Message) {
+		commands.arrived.add(numberOf(string(m.Payload())))
+	})
 	o.SetOnConnectHandler(func(c mqtt.Client) { c.Subscribe(commandTopic, 1, nil) })
 	c := mqtt.NewClient(o)
 	t := d.node.Lab.T
@@ -126,8 +139,10 @@ func (d *device) startPaho(qos byte, cleanSession bool) {
 // mosquitto returns the command line of one of libmosquitto's programs.
 func (d *device) mosquitto(program string, args ...string) *exec.Cmd {
 	return d.node.Command("stdbuf", append([]string{
-		"-oL", program, "-h", brokerAddress.Addr().String(), "-p", fmt.Sprint(brokerAddress.Port()), "-A", d.address.String(),
-		"--cafile", d.broker.authority, "-i", d.id, "-k", fmt.Sprint(keepalive.Seconds()), "--will-topic", willTopic + d.id, "--will-payload", "offline",
+		"-oL", program, "-h", brokerAddress.Addr().String(), "-p",
+		fmt.Sprint(brokerAddress.Port()), "-A", d.address.String(),
+		"--cafile", d.broker.authority, "-i", d.id, "-k", fmt.Sprint(keepalive.Seconds()),
+		"--will-topic", willTopic + d.id, "--will-payload", "offline",
 	}, args...)...)
 }
 
@@ -172,7 +187,8 @@ func (l *Lab) WakeMeters() {
 		d := l.newDevice(s, "meter", meterAddress)
 		began := time.Now()
 		meters.Go(func() {
-			out, err := lab.RunFor(d.mosquitto("mosquitto_pub", "-q", "1", "-t", readingTopic+d.id, "-m", reading(1)), meterTimeout)
+			out, err := lab.RunFor(d.mosquitto("mosquitto_pub", "-q", "1", "-t", readingTopic+d.id, "-m", reading(1)),
+				meterTimeout)
 			l.T.Logf("%s was awake for %v", d.id, time.Since(began).Round(100*time.Millisecond))
 			if err != nil {
 				l.T.Errorf("%s: %v: %s", d.id, err, out)

@@ -14,7 +14,9 @@ import (
 // Gap takes the coverage of both sites away for a time.
 func (l *Lab) Gap(length time.Duration) {
 	for _, s := range l.sites() {
-		l.isp.Run("nft", fmt.Sprintf("add rule ip isp gap iifname to-%s drop; add rule ip isp gap oifname to-%[1]s drop", s.router.Name))
+		l.isp.Run("nft", fmt.Sprintf(
+			"add rule ip isp gap iifname to-%s drop; add rule ip isp gap oifname to-%[1]s drop",
+			s.router.Name))
 	}
 	time.Sleep(length)
 	l.isp.Run("nft", "flush chain ip isp gap")
@@ -36,13 +38,16 @@ func (l *Lab) ReloadFirewalls() {
 // CheckReversePaths makes both routers drop the packets whose source they would not route back the same way.
 func (l *Lab) CheckReversePaths() {
 	for _, s := range l.sites() {
-		s.router.Run("nft", "table inet guard { chain paths { type filter hook prerouting priority 10; iifname != lo fib saddr . mark . iif oif missing drop; }; }")
+		s.router.Run("nft", "table inet guard { chain paths { type filter hook prerouting priority 10; "+
+			"iifname != lo fib saddr . mark . iif oif missing drop; }; }")
 	}
 }
 
 // BanHub makes the broker's firewall reset all of the hub's connections.
 func (b *Broker) BanHub() {
-	b.node.Run("nft", fmt.Sprintf("table ip guard { chain in { type filter hook input priority 0; ip saddr %v meta l4proto tcp reject with tcp reset; }; }", hubAddress))
+	b.node.Run("nft", fmt.Sprintf(
+		"table ip guard { chain in { type filter hook input priority 0; ip saddr %v meta l4proto tcp reject with tcp reset; }; }",
+		hubAddress))
 }
 
 // TurnHubAway accepts the hub's new connections and closes them at once, as a proxy with a list of addresses does.
@@ -58,7 +63,8 @@ func (b *Broker) TurnHubAway() {
 			conn.Close()
 		}
 	}()
-	b.node.Run("nft", fmt.Sprintf("table ip guard { chain in { type nat hook prerouting priority -100; ip saddr %v tcp dport %d dnat to %v; }; }",
+	b.node.Run("nft", fmt.Sprintf(
+		"table ip guard { chain in { type nat hook prerouting priority -100; ip saddr %v tcp dport %d dnat to %v; }; }",
 		hubAddress, brokerAddress.Port(), proxy))
 }
 

@@ -54,7 +54,8 @@ type flow struct {
 // worksSince reports whether a message has arrived that was sent after a time.
 func (f *flow) worksSince(at time.Time) bool {
 	sent := f.sent.since(at)
-	return len(sent) > 0 && slices.ContainsFunc(f.arrived.since(at), func(e entry) bool { return e.number >= sent[0].number })
+	return len(sent) > 0 &&
+		slices.ContainsFunc(f.arrived.since(at), func(e entry) bool { return e.number >= sent[0].number })
 }
 
 // addTo counts what has become of the messages that were sent between two times. The flow must have worked.

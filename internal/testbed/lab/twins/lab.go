@@ -85,7 +85,8 @@ func (l *Lab) plugIn(n *lab.Node, address netip.Addr) {
 func (l *Lab) route(n *lab.Node, address netip.Addr) {
 	router := netip.PrefixFrom(address, 24).Masked().Addr().Next()
 	port := "to-" + n.Name
-	l.isp.IP(fmt.Sprintf("addr add %v/24 dev %s", router, port), "link set "+port+" addrgenmode none", "link set "+port+" up")
+	l.isp.IP(fmt.Sprintf("addr add %v/24 dev %s", router, port),
+		"link set "+port+" addrgenmode none", "link set "+port+" up")
 	n.IP(fmt.Sprintf("addr add %v/24 dev wan0", address), "link set wan0 addrgenmode none", "link set wan0 up",
 		fmt.Sprintf("route add default via %v congctl cubic", router))
 	l.isp.DisableOffloads(port)

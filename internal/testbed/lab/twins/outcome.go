@@ -117,7 +117,8 @@ func (c *Comparison) WantNoWorse(resets int) {
 		{"seconds of silence", int(a.Silence.Seconds()), int((control.Silence + silenceGuard).Seconds())},
 	} {
 		if limit.got > limit.most {
-			c.lab.T.Errorf("%s: the adopted site has %d %s, want at most %d", c.event, limit.got, limit.what, limit.most)
+			c.lab.T.Errorf("%s: the adopted site has %d %s, want at most %d",
+				c.event, limit.got, limit.what, limit.most)
 		}
 	}
 }

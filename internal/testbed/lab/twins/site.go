@@ -54,14 +54,16 @@ func (l *Lab) addSite(router, lan *lab.Node, uplink netip.Addr) *Site {
 	w.A, w.B = router.Name+"-near", router.Name+"-far"
 	router.IP(fmt.Sprintf("link add wan0 address %s type veth peer name %s netns %s", routerMAC, w.A, l.WAN.Namespace))
 	l.isp.IP(fmt.Sprintf("link add %s address %s type veth peer name %s netns %s", port, ispMAC, w.B, l.WAN.Namespace))
-	l.WAN.IP("link set "+w.A+" addrgenmode none", "link set "+w.B+" addrgenmode none", "link set "+w.A+" up", "link set "+w.B+" up")
+	l.WAN.IP("link set "+w.A+" addrgenmode none", "link set "+w.B+" addrgenmode none",
+		"link set "+w.A+" up", "link set "+w.B+" up")
 	l.WAN.StartRole("relay", w)
 	l.route(router, uplink)
 	// A cellular link has no ARP, which would count in the bill and could be lost.
 	router.IP(fmt.Sprintf("neigh replace %v lladdr %s dev wan0", uplink.Prev(), ispMAC))
 	l.isp.IP(fmt.Sprintf("neigh replace %v lladdr %s dev %s", uplink, routerMAC, port))
 
-	router.IP("link add lan0 type veth peer name eth0 netns "+lan.Namespace, "addr add 10.1.0.1/24 dev lan0", "link set lan0 up")
+	router.IP("link add lan0 type veth peer name eth0 netns "+lan.Namespace,
+		"addr add 10.1.0.1/24 dev lan0", "link set lan0 up")
 	for i := range Devices + 1 {
 		lan.IP(fmt.Sprintf("addr add %v/24 dev eth0", lab.AddressAfter(meterAddress, i)))
 	}

@@ -32,12 +32,13 @@ type BrokerAccess struct {
 // Connect connects a client. The function adjust may be nil.
 func (a BrokerAccess) Connect(id string, adjust func(*mqtt.ClientOptions)) *lab.MQTTClient {
 	a.Host.Lab.T.Helper()
-	return a.Host.ConnectMQTT(id, netip.MustParseAddr(a.From), netip.MustParseAddrPort(a.Broker), func(o *mqtt.ClientOptions) {
-		AsUser(a.User)(o)
-		if adjust != nil {
-			adjust(o)
-		}
-	})
+	return a.Host.ConnectMQTT(id, netip.MustParseAddr(a.From),
+		netip.MustParseAddrPort(a.Broker), func(o *mqtt.ClientOptions) {
+			AsUser(a.User)(o)
+			if adjust != nil {
+				adjust(o)
+			}
+		})
 }
 
 // connectWithWill connects a client that has a will, and also returns its connection.
@@ -144,7 +145,8 @@ func (h *Host) StopMosquitto() {
 // RestartMosquitto runs mosquitto with the host's own configuration, as Debian's service does.
 func (h *Host) RestartMosquitto() {
 	h.StopMosquitto()
-	h.broker = h.Start("install -d -o mosquitto /run/mosquitto /var/log/mosquitto /var/lib/mosquitto && exec mosquitto -c /etc/mosquitto/mosquitto.conf")
+	h.broker = h.Start(
+		"install -d -o mosquitto /run/mosquitto /var/log/mosquitto /var/lib/mosquitto && exec mosquitto -c /etc/mosquitto/mosquitto.conf")
 	lab.Eventually(h.Lab.T, lab.HangGuard, func() string {
 		out, err := h.Try("mosquitto_pub", "-t", "hello", "-m", "local")
 		answers := err == nil || strings.Contains(out, "not authorised")
@@ -156,7 +158,8 @@ func (h *Host) RestartMosquitto() {
 // may start mosquitto's service, which then ends with the test.
 func (h *Host) AtTerminal(command string, answers ...string) string {
 	h.UseMosquittoService()
-	return fmt.Sprintf("printf '%%s\\n' '%s' | script -qec %s /dev/null | tr -d '\\r'", strings.Join(answers, "' '"), usertext.ShellQuote(command))
+	return fmt.Sprintf("printf '%%s\\n' '%s' | script -qec %s /dev/null | tr -d '\\r'",
+		strings.Join(answers, "' '"), usertext.ShellQuote(command))
 }
 
 // UseMosquittoService prepares the host for Debian's init script, and stops that service when the test ends.
@@ -171,6 +174,7 @@ func (h *Host) UseMosquittoService() {
 // installed one does.
 func ExampleBridge(t *testing.T, broker netip.AddrPort) string {
 	_, bridge, _ := strings.Cut(lab.RepositoryFile(t, "examples/store-and-forward.conf"), "\nconnection ")
-	return "connection " + strings.NewReplacer("10.2.0.10:1883", broker.String(), "cmd/plant-7/#", "cmd/#").Replace(bridge) +
+	return "connection " +
+		strings.NewReplacer("10.2.0.10:1883", broker.String(), "cmd/plant-7/#", "cmd/#").Replace(bridge) +
 		"bridge_protocol_version mqttv50\n"
 }

@@ -25,9 +25,11 @@ var Substitutes = map[string]string{
 	// This needs a subnet that was removed.
 	"sudo sheaf route release SUBNET": releaseRemoved,
 	// These record for minutes, or only name an output format.
-	`mosquitto_sub -t '#' -q 1 -R -F %j -W 300 > fleet.log`: `for i in 1 2; do sleep 2; ` + recordOne + `-t '#' -q 1 -R -F %j -W 300; done > fleet.log`,
+	`mosquitto_sub -t '#' -q 1 -R -F %j -W 300 > fleet.log`: `for i in 1 2; do sleep 2; ` +
+		recordOne + `-t '#' -q 1 -R -F %j -W 300; done > fleet.log`,
 	`mosquitto_sub -v`: recordOne + `-t '#' -v > text.log && sheaf replay --rate 1 text.log`,
-	recordHex:          recordOne + strings.TrimPrefix(recordHex, "mosquitto_sub ") + ` > hex.log && sheaf replay hex.log`,
+	recordHex: recordOne + strings.TrimPrefix(recordHex, "mosquitto_sub ") +
+		` > hex.log && sheaf replay hex.log`,
 }
 
 const releaseRemoved = "sudo sheaf route add 10.3.0.0/24 hub && sudo sheaf route del 10.3.0.0/24 && sudo sheaf route release 10.3.0.0/24"
@@ -107,7 +109,8 @@ func (h *Host) Enrol(line string) string {
 		if step := m[1]; strings.Contains(step, "ip route add") {
 			h.LAN.Sh(strings.Replace(step, "route add", "route replace", 1)) // It may be there from an earlier join.
 		} else if restartsBroker.MatchString(step) {
-			h.Sh("yes " + BrokerPassword + " | head -2 >/run/typed; " + restartsBroker.ReplaceAllString(step, "") + " </run/typed")
+			h.Sh("yes " + BrokerPassword + " | head -2 >/run/typed; " +
+				restartsBroker.ReplaceAllString(step, "") + " </run/typed")
 			h.RestartMosquitto()
 		} else if !startsGateway.MatchString(step) && !forDevices.MatchString(step) {
 			h.Sh(step)
@@ -129,7 +132,10 @@ func (h *Host) AwaitSplit(name string) {
 	lab.Eventually(h.Lab.T, lab.HangGuard, func() string {
 		list := h.Peer.Sh("sheaf peer list")
 		split := h.Status().Peers[0].Split
-		return lab.MissingUnless(regexp.MustCompile(name+` .* current`).MatchString(list) && split != nil && split.Active, list)
+		return lab.MissingUnless(
+			regexp.MustCompile(name+` .* current`).MatchString(list) && split != nil && split.Active,
+			list,
+		)
 	})
 }
 
@@ -138,7 +144,8 @@ func (h *Host) AwaitOutput(line, want string) {
 	h.Lab.T.Helper()
 	lab.Eventually(h.Lab.T, time.Minute, func() string {
 		out, _ := h.shell(line).CombinedOutput()
-		return lab.MissingUnless(regexp.MustCompile(want).Match(out), fmt.Sprintf("%s: %s: want %q in:\n%s", h.Name, line, want, out))
+		return lab.MissingUnless(regexp.MustCompile(want).Match(out), fmt.Sprintf("%s: %s: want %q in:\n%s",
+			h.Name, line, want, out))
 	})
 }
 

@@ -125,7 +125,8 @@ func NewGateways(l *lab.Lab) (near, far *Host) {
 	near.Peer, far.Peer = far, near
 	for i, h := range []*Host{near, far} {
 		port := "to-" + h.Name
-		h.IP("link add wan0 type veth peer name "+port+" netns "+l.WAN.Namespace, "link set wan0 up", fmt.Sprintf("addr add 192.0.2.%d/24 dev wan0", i+1))
+		h.IP("link add wan0 type veth peer name "+port+" netns "+l.WAN.Namespace,
+			"link set wan0 up", fmt.Sprintf("addr add 192.0.2.%d/24 dev wan0", i+1))
 		l.WAN.IP("link set " + port + " master br0 up")
 		l.Sites = append(l.Sites, &lab.Site{Router: h.Node, Port: port})
 	}

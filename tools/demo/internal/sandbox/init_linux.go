@@ -25,7 +25,8 @@ type Init struct {
 	mu sync.Mutex
 	// exits has a channel for the exit code of each running child, by process ID.
 	exits map[int]chan<- int
-	// forward sends a signal to the user's command. It is nil before the command starts, when a signal ends the sandbox.
+	// forward sends a signal to the user's command. It is nil before the command starts,
+	// when a signal ends the sandbox.
 	forward func(syscall.Signal)
 }
 

@@ -10,7 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// hiddenInRun lists the directories of /run through which a command would reach the host's gateway, services or networks.
+// hiddenInRun lists the directories of /run through which a command would reach the host's
+// gateway, services or networks.
 var hiddenInRun = []string{"sheaf", "systemd", "dbus", "netns"}
 
 // mountPrivate gives the sandbox its own /proc, /sys and /run.

@@ -13,7 +13,8 @@ func (c *Capture) HasBridge() bool { return c.bridge != nil }
 // endsAtSite reports whether the site's broker would take a packet of this type without sending anything.
 func endsAtSite(name mqtt.Name) bool {
 	switch name {
-	case mqtt.CONNECT, mqtt.CONNACK, mqtt.SUBSCRIBE, mqtt.SUBACK, mqtt.UNSUBSCRIBE, mqtt.UNSUBACK, mqtt.DISCONNECT, mqtt.AUTH:
+	case mqtt.CONNECT, mqtt.CONNACK, mqtt.SUBSCRIBE, mqtt.SUBACK,
+		mqtt.UNSUBSCRIBE, mqtt.UNSUBACK, mqtt.DISCONNECT, mqtt.AUTH:
 		return true
 	}
 	return false

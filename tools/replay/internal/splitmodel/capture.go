@@ -106,7 +106,10 @@ func (c *Capture) LargeBytes() int64 { return c.large }
 // Add takes a TCP segment that a host at the given end has sent. It reports false if the segment
 // stays in packet mode. Retransmissions, bare ACKs and MQTT's pings yield a Write that does nothing.
 func (c *Capture) Add(from End, seg *parsers.Segment) (Write, bool) {
-	key := stream.Key{Local: netip.AddrPortFrom(seg.Key.SrcAddr(), seg.Key.SrcPort), Remote: netip.AddrPortFrom(seg.Key.DstAddr(), seg.Key.DstPort)}
+	key := stream.Key{
+		Local:  netip.AddrPortFrom(seg.Key.SrcAddr(), seg.Key.SrcPort),
+		Remote: netip.AddrPortFrom(seg.Key.DstAddr(), seg.Key.DstPort),
+	}
 	if from == Hub {
 		key.Local, key.Remote = key.Remote, key.Local
 	}
@@ -238,7 +241,9 @@ func (c *Capture) scan(w *Write, key *parsers.FlowKey, payload []byte) {
 			continue
 		}
 		message := span.Class == parsers.ClassData && (span.Event != nil || span.At > 0)
-		spontaneous := span.Class == parsers.ClassPing || span.Class == parsers.ClassHeartbeat || (message && way.messages)
+		spontaneous := span.Class == parsers.ClassPing ||
+			span.Class == parsers.ClassHeartbeat ||
+			(message && way.messages)
 		if len(c.data) == 0 && !spontaneous {
 			w.after = w.conn.ways[1-w.from].written
 		}

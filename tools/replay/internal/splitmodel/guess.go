@@ -15,7 +15,8 @@ const (
 	Incompressible
 )
 
-// typicalRatio is the median factor by which sheaf reduces the topics and bodies in docs/data/feeds.csv, rounded to a power of two.
+// typicalRatio is the median factor by which sheaf reduces the topics and bodies in docs/data/feeds.csv,
+// rounded to a power of two.
 const typicalRatio = 32
 
 // These are the sizes in a signed handshake (SPEC.md section 16.8). The arrays are indexed by Guess.

@@ -176,7 +176,9 @@ func (m *Model) land(keep int) error {
 func (m *Model) receive(from End, t *transmission) error {
 	m.cfg.Link.Carry(from, m.now, &t.Output, t.isReport)
 	to := 1 - from
-	if err := m.cores[to].Deliver(m.now, &t.Output, func(packets [][]byte) error { return m.deliver(to, packets) }); err != nil {
+	if err := m.cores[to].Deliver(m.now, &t.Output, func(packets [][]byte) error {
+		return m.deliver(to, packets)
+	}); err != nil {
 		return fmt.Errorf("receiving a frame: %w", err)
 	}
 	return nil

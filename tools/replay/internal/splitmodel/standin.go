@@ -22,7 +22,8 @@ type standInWay struct {
 	// published and acknowledged are the last packet identifiers of this end's messages, and of the replies to them.
 	published, acknowledged uint16
 	hasReplies              bool
-	last                    mqtt.Name // last is the type of this end's latest packet, or 0 if the other end has sent one since.
+	// last is the type of this end's latest packet, or 0 if the other end has sent one since.
+	last mqtt.Name
 }
 
 func newStandIn(g *guesser, hasHandshake bool) *standIn {

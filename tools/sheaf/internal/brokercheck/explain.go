@@ -47,7 +47,8 @@ func handshakeFix(err error, t Terms) string {
 	case errors.As(err, new(*tls.CertificateVerificationError)):
 		return "set " + t.CA + " to a file with the broker's CA"
 	case isAlert(err):
-		return "check that the broker serves the name in " + t.Address + ", and whether it needs a protocol name in " + t.ALPN
+		return "check that the broker serves the name in " + t.Address +
+			", and whether it needs a protocol name in " + t.ALPN
 	}
 	return "check that the port in " + t.Address + " is a TLS port, and whether it needs a protocol name in " + t.ALPN
 }

@@ -85,8 +85,8 @@ func Inspect(ctx context.Context, c net.Conn, serverName string, expectsTLS bool
 	return l
 }
 
-// Lists reports whether the listener has named a CA, or one of its issuers, among those that it accepts. A listener that
-// names none may accept any. The CA's chain may have its issuers in any order.
+// Lists reports whether the listener has named a CA, or one of its issuers, among those that it accepts.
+// A listener that names none may accept any. The CA's chain may have its issuers in any order.
 func (l Listener) Lists(ca *tls.Certificate) bool {
 	var bundle []*x509.Certificate
 	for _, der := range ca.Certificate {
@@ -102,7 +102,8 @@ func (l Listener) Lists(ca *tls.Certificate) bool {
 			}
 		}
 	}
-	return len(l.Authorities) == 0 || slices.ContainsFunc(l.Authorities, func(name []byte) bool { return names[string(name)] })
+	return len(l.Authorities) == 0 ||
+		slices.ContainsFunc(l.Authorities, func(name []byte) bool { return names[string(name)] })
 }
 
 // SpeaksTLS reports whether the server has answered with certificates or with an alert.
@@ -123,7 +124,10 @@ func (l Listener) HasNoCommonSuite() bool {
 	}
 	// crypto/tls exports the type of an alert only for QUIC, but both have the same text.
 	isSent := func(a tls.AlertError) bool { return op.Err.Error() == a.Error() }
-	return slices.ContainsFunc([]tls.AlertError{handshakeFailure, protocolVersion, insufficientSecurity, unknownPSKIdentity}, isSent)
+	return slices.ContainsFunc(
+		[]tls.AlertError{handshakeFailure, protocolVersion, insufficientSecurity, unknownPSKIdentity},
+		isSent,
+	)
 }
 
 // CheckStandIn returns why a hub with the given certificate could not take the listener's place for its clients.
@@ -133,12 +137,14 @@ func (l Listener) CheckStandIn(own *x509.Certificate) error {
 	case !l.SpeaksTLS():
 		return fmt.Errorf("it does not answer with TLS (%v)", l.Err)
 	case l.HasNoCommonSuite():
-		return fmt.Errorf("it shows no certificate (%v), as with pre-shared keys (PSK); the hub needs one, and TLS 1.2 with ECDHE or TLS 1.3. "+
+		return fmt.Errorf("it shows no certificate (%v), as with pre-shared keys (PSK); "+
+			"the hub needs one, and TLS 1.2 with ECDHE or TLS 1.3. "+
 			"Adopt it without --certificate and --key, and add a key log to save more (docs/tls.md)", l.Err)
 	case l.Err != nil:
 		return fmt.Errorf("the TLS handshake with it fails (%v); the hub needs TLS 1.2 with ECDHE, or TLS 1.3", l.Err)
 	case !l.Chain[0].Equal(own):
-		return fmt.Errorf("it presents %s, but the file holds %s; name the broker's own files, and reload the broker if they have been renewed",
+		return fmt.Errorf(
+			"it presents %s, but the file holds %s; name the broker's own files, and reload the broker if they have been renewed",
 			describe(l.Chain[0]), describe(own))
 	}
 	return nil
@@ -149,5 +155,6 @@ func describe(c *x509.Certificate) string {
 	if len(c.DNSNames) > 0 {
 		name = c.DNSNames[0]
 	}
-	return fmt.Sprintf("a certificate for %q (serial %X, valid until %s)", name, c.SerialNumber, c.NotAfter.UTC().Format(time.DateOnly))
+	return fmt.Sprintf("a certificate for %q (serial %X, valid until %s)",
+		name, c.SerialNumber, c.NotAfter.UTC().Format(time.DateOnly))
 }

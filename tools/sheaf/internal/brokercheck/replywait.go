@@ -13,10 +13,12 @@ const (
 	replySteps = 20
 )
 
-// limitReply makes the I/O on c time out after replyWait, unless stop is called first. The argument after is [time.After].
+// limitReply makes the I/O on c time out after replyWait, unless stop is called first.
+// The argument after is [time.After].
 //
-// A read that starts after its deadline fails even if the reply has arrived. With one fixed deadline, an overloaded host
-// would therefore take a refusal for silence. Each step starts only when this process has run again, so a stall uses up one step.
+// A read that starts after its deadline fails even if the reply has arrived. With one fixed deadline,
+// an overloaded host would therefore take a refusal for silence. Each step starts only when this process has run
+// again, so a stall uses up one step.
 func limitReply(c net.Conn, after func(time.Duration) <-chan time.Time) (stop func()) {
 	c.SetDeadline(time.Time{})
 	stopped := make(chan struct{})

@@ -30,13 +30,16 @@ type SourceError struct {
 }
 
 func (e *SourceError) Error() string {
-	return fmt.Sprintf("%v accepts the hub's own address and not the site's address %v (%s)", e.Trial.Server, e.Source, describeFailure(&e.Trial))
+	return fmt.Sprintf("%v accepts the hub's own address and not the site's address %v (%s)",
+		e.Trial.Server, e.Source, describeFailure(&e.Trial))
 }
 
 // TrySources tests whether device_addresses works, given the addresses of one server on the hub's host. It returns
 // nil if a handshake from each sampled address of the sites has succeeded. An error other than a [*SourceError] means
 // that the test has shown nothing.
-func TrySources(ctx context.Context, hub Hub, sites []status.PeerSummary, servers []netip.AddrPort, serverName string) error {
+func TrySources(
+	ctx context.Context, hub Hub, sites []status.PeerSummary, servers []netip.AddrPort, serverName string,
+) error {
 	var attempts []func() error
 	for _, server := range servers {
 		for _, source := range sampleSources(sites, server.Addr()) {

@@ -10,7 +10,8 @@ import (
 	"sheaf/engine/logs"
 )
 
-// NewLogger returns a logger with the format of a configuration from [LoadConfig], and the variable that holds its level.
+// NewLogger returns a logger with the format of a configuration from [LoadConfig],
+// and the variable that holds its level.
 func NewLogger(w io.Writer, cfg *engine.Config) (*slog.Logger, *slog.LevelVar) {
 	level := new(slog.LevelVar)
 	_ = level.UnmarshalText([]byte(cfg.Log)) // Only a missing key fails, and leaves the default.

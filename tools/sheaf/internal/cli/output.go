@@ -64,7 +64,8 @@ func CheckOutput(path string, kind OutputKind, inputs ...Input) error {
 	defer f.Close()
 	isEmpty := info.Mode().IsRegular() && info.Size() == 0
 	if !isEmpty && !kind.Matches(f) {
-		return fmt.Errorf("would overwrite a file that is not %s; name another file, or remove this one first", kind.Name)
+		return fmt.Errorf("would overwrite a file that is not %s; name another file, or remove this one first",
+			kind.Name)
 	}
 	return nil
 }

@@ -18,7 +18,8 @@ const helpWidth = 80
 func fitHelp(root *cobra.Command) {
 	printHelp := root.HelpFunc()
 	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
-		if summary, _, hasMore := strings.Cut(cmd.Long, "\n\n"); hasMore && cmd.HasParent() && cmd.Flags().Changed("help") {
+		if summary, _, hasMore := strings.Cut(cmd.Long, "\n\n"); hasMore &&
+			cmd.HasParent() && cmd.Flags().Changed("help") {
 			name := strings.TrimPrefix(cmd.CommandPath(), root.Name()+" ")
 			cmd.Long = fmt.Sprintf("%s\n\nFor the details, run \"%s help %s\".", summary, root.Name(), name)
 		}

@@ -54,7 +54,12 @@ allowed = ["10.2.0.0/24"]
 func GuestsStatus() *engine.Status {
 	since := time.Date(2026, 3, 4, 5, 6, 7, 0, time.UTC)
 	at := func(name string) engine.PortStatus {
-		return engine.PortStatus{Name: name, At: "vhost-user:/s/" + name, Kind: engine.KindVhostUser, From: "configuration"}
+		return engine.PortStatus{
+			Name: name,
+			At:   "vhost-user:/s/" + name,
+			Kind: engine.KindVhostUser,
+			From: "configuration",
+		}
 	}
 	m1 := at("m1")
 	m2 := at("m2")
@@ -63,7 +68,14 @@ func GuestsStatus() *engine.Status {
 	m1.MAC = "52:54:00:00:00:01"
 	m1.Addresses = []netip.Addr{netip.MustParseAddr("10.1.0.11"), netip.MustParseAddr("fd01::11")}
 	m1.Link = link.Status{Up: true, Since: since.Add(time.Minute), Connects: 2, Dropped: 3}
-	m1.Counters = firsthop.Counters{Received: 20, Passed: 11, Sent: 1200, Group: 7, Local: 5, Spoofed: firsthop.Spoofed{ARP: 2}}
+	m1.Counters = firsthop.Counters{
+		Received: 20,
+		Passed:   11,
+		Sent:     1200,
+		Group:    7,
+		Local:    5,
+		Spoofed:  firsthop.Spoofed{ARP: 2},
+	}
 	m1.RecentLosses = []string{"group", "no guest", "spoofed ARP"}
 	m2.Link = link.Status{Fault: "no memory table:\nit is not shared", Since: since}
 	m4.Link = link.Status{Connects: 1, Since: since}

@@ -9,7 +9,8 @@ import (
 )
 
 var (
-	// suggestion matches a command for an existing gateway that stands in quotes, after a colon, or indented on a line of its own.
+	// suggestion matches a command for an existing gateway that stands in quotes, after a colon,
+	// or indented on a line of its own.
 	suggestion = regexp.MustCompile(`(?m)(?:"|: |^ +)(?:sudo )?sheaf (?:bridge|doctor|down|drain|identity|invite|peer|port|reload|rotate-key|route|set|status|up|join --refresh)\b[^"\n]*`)
 	// elsewhere matches the words by which a reader knows that a command is only mentioned, or is for another host.
 	elsewhere = regexp.MustCompile(`(?i)\b(?:on|at) (?:the|that|each|its) (?:hub|site|peer|gateway|copy|other)s?\b|run on |# on |unless the hub |\bthere\b[:,)]|" (?:there|printed|command)`)
@@ -20,7 +21,8 @@ var (
 func WantSameGateway(t *testing.T, args []string, output string) {
 	t.Helper()
 	at := slices.Index(args, "-c")
-	if at < 0 || at == len(args)-1 || slices.Contains(args, "--json") || slices.Contains([]string{"ping", "bugreport"}, args[0]) {
+	if at < 0 || at == len(args)-1 || slices.Contains(args, "--json") ||
+		slices.Contains([]string{"ping", "bugreport"}, args[0]) {
 		return
 	}
 	for _, span := range suggestion.FindAllStringIndex(output, -1) {

@@ -22,8 +22,8 @@ func (d *doctor) checkAdoption(ctx context.Context) {
 	d.checkDirectReplies()
 }
 
-// checkDirectReplies warns of the sites' public subnets that have no map. This host routes its packets for them into the
-// tunnel, so an adopted server here cannot answer their direct connections.
+// checkDirectReplies warns of the sites' public subnets that have no map. This host routes its packets for them
+// into the tunnel, so an adopted server here cannot answer their direct connections.
 func (d *doctor) checkDirectReplies() {
 	servers := d.adoptedOnHost()
 	for i := range d.cfg.Peers {
@@ -35,8 +35,10 @@ func (d *doctor) checkDirectReplies() {
 			}
 			arguments := fmt.Sprint(display.ShellQuote(p.Name), " ", subnet)
 			add := fmt.Sprintf("peer add-subnet %s --map %v", arguments, addrscope.MapRange(subnet))
-			d.caution(subjectAdoption, fixf("add a map (%s): %s && %s", addrscope.MapCaution, command("peer remove-subnet "+arguments), command(add)),
-				"unless %s has NAT, its devices in %v cannot reach %v while the tunnel is down, because that subnet has no map", p.Name, subnet, servers[j])
+			d.caution(subjectAdoption, fixf("add a map (%s): %s && %s",
+				addrscope.MapCaution, command("peer remove-subnet "+arguments), command(add)),
+				"unless %s has NAT, its devices in %v cannot reach %v while the tunnel is down, because that subnet has no map",
+				p.Name, subnet, servers[j])
 		}
 	}
 }
@@ -54,7 +56,8 @@ func (d *doctor) checkAdoptedServers(ctx context.Context) {
 				continue
 			}
 			if fault == a.LimitFault {
-				d.warn(subjectAdoption, plain(`raise that limit, or add a hub; see "Size a hub" in docs/hubs.md`), "%s: further devices take a costlier way, because %s", a.Server, fault)
+				d.warn(subjectAdoption, plain(`raise that limit, or add a hub; see "Size a hub" in docs/hubs.md`),
+					"%s: further devices take a costlier way, because %s", a.Server, fault)
 				continue
 			}
 			d.warn(subjectAdoption, plain(`check the broker, and this host's DNS and firewall; then repeat the "sheaf set" command that adopted it, which tests the connection`),
@@ -74,7 +77,8 @@ func (d *doctor) checkSiteFirewalls() {
 	var unread []advice.Text
 	for i := range d.running.Peers {
 		if p := &d.running.Peers[i]; p.Paths != nil && p.Paths.FirewallFault != "" {
-			unread = append(unread, advice.Textf(`the firewall of %s is not checked (%s); run "%s" there`, p.Name, p.Paths.FirewallFault, advice.On(p.Name, "sudo sheaf doctor")))
+			unread = append(unread, advice.Textf(`the firewall of %s is not checked (%s); run "%s" there`,
+				p.Name, p.Paths.FirewallFault, advice.On(p.Name, "sudo sheaf doctor")))
 		}
 	}
 	for _, text := range d.summarise(unread) {

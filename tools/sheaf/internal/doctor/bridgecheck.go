@@ -31,9 +31,11 @@ type BridgeCheck struct {
 const (
 	// bridgeTimeout covers three of mosquitto's attempts to connect.
 	bridgeTimeout = time.Minute
-	// bridgeProbation is how long a connection must last if its content is not seen. A broker closes one that it refuses.
+	// bridgeProbation is how long a connection must last if its content is not seen.
+	// A broker closes one that it refuses.
 	bridgeProbation = 10 * time.Second
-	// bridgeSettling is how long an accepted connection must last, so that its state and its subscriptions have had their answers.
+	// bridgeSettling is how long an accepted connection must last, so that its state and its
+	// subscriptions have had their answers.
 	bridgeSettling = 2 * time.Second
 	// relayRetry is how long the relay may take to log in again with a plainer will. mosquitto's own pause is longer.
 	relayRetry = 4 * time.Second
@@ -82,7 +84,11 @@ func (c BridgeCheck) connection(ctx context.Context) (o BridgeOutcome) {
 	bridges, err := c.Host.Bridges(ctx, c.Record)
 	i := slices.IndexFunc(bridges, func(b hostsetup.Bridge) bool { return b.File == c.File })
 	if i < 0 {
-		o.connection = bridgeFinding{bridgeDown, fmt.Sprintf("%s was not found in mosquitto's configuration: %v", c.File, err), fixf(`run "%s"`, advice.Here("sheaf doctor"))}
+		o.connection = bridgeFinding{
+			bridgeDown,
+			fmt.Sprintf("%s was not found in mosquitto's configuration: %v", c.File, err),
+			fixf(`run "%s"`, advice.Here("sheaf doctor")),
+		}
 		return o
 	}
 	o.bridge = bridges[i]

@@ -44,11 +44,14 @@ func (e queueEvidence) isOnItsWay() bool { return e.last.InFlight > 0 && e.isAns
 
 // isBehind reports whether the queue has more messages than have arrived recently, so that its oldest is overdue.
 func (e queueEvidence) isBehind() bool {
-	return e.acceptedIn > 0 && min(e.first.Length-e.first.Retained, e.last.Length-e.last.Retained) > e.accepted+countSlack
+	return e.acceptedIn > 0 &&
+		min(e.first.Length-e.first.Retained, e.last.Length-e.last.Retained) > e.accepted+countSlack
 }
 
 // examineQueue reads a bridge's queue, given the gateway's records of its connection.
-func examineQueue(ctx context.Context, h *hostsetup.Host, b hostsetup.Bridge, c status.Client, served status.Bridge) (e queueEvidence) {
+func examineQueue(
+	ctx context.Context, h *hostsetup.Host, b hostsetup.Bridge, c status.Client, served status.Bridge,
+) (e queueEvidence) {
 	broker, err := h.FindBroker(b.File)
 	if err != nil {
 		return queueEvidence{err: err}
@@ -73,17 +76,29 @@ func judgeDelivery(f bridgeFinding, e queueEvidence) bridgeFinding {
 	length := display.Count(uint64(e.last.Length), "message")
 	switch {
 	case hasOtherFile:
-		return bridgeFinding{bridgeFailing, other.Error() + ", so it neither stores nor forwards the devices' messages", plain(other.Repair())}
+		return bridgeFinding{
+			bridgeFailing,
+			other.Error() + ", so it neither stores nor forwards the devices' messages",
+			plain(other.Repair()),
+		}
 	case errors.Is(e.err, hostsetup.ErrUnsaved):
 		return bridgeFinding{bridgeFailing, f.text + "; " + e.err.Error() + ", so a restart would lose it",
 			plain("make room on that disk, and let mosquitto's user write there; do not restart mosquitto before that")}
 	case errors.Is(e.err, hostsetup.ErrNoPersistence) && isQuiet:
-		return bridgeFinding{bridgeImpaired, f.text + "; " + e.err.Error(), plain("add that line to its configuration, and restart it while the bridge is connected")}
+		return bridgeFinding{
+			bridgeImpaired,
+			f.text + "; " + e.err.Error(),
+			plain("add that line to its configuration, and restart it while the bridge is connected"),
+		}
 	case e.isFull && (!isQuiet || e.last.InFlight > 0): // Otherwise the stall is the cause.
 		if f.fix.IsEmpty() {
 			f.fix = plain("send less, or raise max_queued_messages and max_queued_bytes")
 		}
-		return bridgeFinding{bridgeFailing, f.text + "; its queue is full with " + length + ", so new ones are dropped", f.fix}
+		return bridgeFinding{
+			bridgeFailing,
+			f.text + "; its queue is full with " + length + ", so new ones are dropped",
+			f.fix,
+		}
 	case !isQuiet && e.err == nil && e.last.IsStored:
 		f.text += "; its queue holds " + length
 	case !isQuiet:
@@ -92,8 +107,13 @@ func judgeDelivery(f bridgeFinding, e queueEvidence) bridgeFinding {
 	case !e.last.IsStored:
 		f.text += "; its delivery was not checked, because mosquitto stores no session for it"
 	case e.isBehind() && (e.hasMoved() || e.last.InFlight > 0): // Otherwise it is stalled.
-		return bridgeFinding{bridgeImpaired, f.text + "; it is behind: the oldest of its " + length + " has waited more than " + display.Duration(e.acceptedIn),
-			plain("unless it is catching up after an outage, send less, or raise max_inflight_messages in both brokers, which limits the messages per round trip")}
+		return bridgeFinding{
+			bridgeImpaired,
+			f.text + "; it is behind: the oldest of its " + length +
+				" has waited more than " + display.Duration(e.acceptedIn),
+			plain("unless it is catching up after an outage, send less, " +
+				"or raise max_inflight_messages in both brokers, which limits the messages per round trip"),
+		}
 	case e.hasMoved(), e.isOnItsWay():
 		f.state = bridgeDelivering
 		f.text = f.text + "; it is delivering its queue, which can be saved"
@@ -103,7 +123,11 @@ func judgeDelivery(f bridgeFinding, e queueEvidence) bridgeFinding {
 	case e.last.Length == 0:
 		f.text += "; its queue is empty, and can be saved"
 	case e.first.InFlight+e.last.InFlight == 0:
-		return bridgeFinding{bridgeFailing, f.text + "; but it is stalled, and sends nothing of its queue of " + length, fixStall}
+		return bridgeFinding{
+			bridgeFailing,
+			f.text + "; but it is stalled, and sends nothing of its queue of " + length,
+			fixStall,
+		}
 	default:
 		f.text += "; its delivery was not checked, because no acknowledgement has come yet for its queue of " + length
 	}

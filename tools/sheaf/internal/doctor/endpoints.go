@@ -23,7 +23,9 @@ func (d *doctor) checkEndpointName(p *engine.Peer, s *engine.PeerStatus, found l
 	case problem != "":
 		d.caution(subjectPeer, plain(hubname.Fix), "%s: %s", p.Name, problem)
 	case err != nil:
-		d.warn(subjectDNS, plain(fixDNS), "this host cannot look up the name of %s, and devices that share its resolver may not find their server: %v", p.Name, err)
+		d.warn(subjectDNS, plain(fixDNS),
+			"this host cannot look up the name of %s, and devices that share its resolver may not find their server: %v",
+			p.Name, err)
 	case len(d.running.Steering) > 0: // The devices of an adopted server depend on the DNS.
 		d.ok(subjectDNS, "this host can look up the name of %s; the devices' own look-ups are not checked", p.Name)
 	}

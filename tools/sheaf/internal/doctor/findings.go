@@ -35,7 +35,10 @@ type finding struct {
 
 // isLike reports whether two findings differ only in names and numbers.
 func (f *finding) isLike(other *finding) bool {
-	return f.severity == other.severity && f.subject == other.subject && f.text.Kind == other.text.Kind && f.fix.Kind == other.fix.Kind
+	return f.severity == other.severity &&
+		f.subject == other.subject &&
+		f.text.Kind == other.text.Kind &&
+		f.fix.Kind == other.fix.Kind
 }
 
 // A findingGroup counts the findings that are like its first one.
@@ -63,11 +66,14 @@ func (d *doctor) report(f finding, isHarmless bool) {
 // reportOmitted prints how many findings have been folded or suppressed.
 func (d *doctor) reportOmitted() {
 	if d.folded > 0 {
-		d.printFinding(severityPassed, subjectHost, advice.Textf("%s passed (use --verbose to list them)", display.Count(d.folded, "check")), remedy{})
+		d.printFinding(severityPassed, subjectHost,
+			advice.Textf("%s passed (use --verbose to list them)", display.Count(d.folded, "check")), remedy{})
 	}
 	for _, g := range d.groups {
 		if g.n > maxSimilar && !d.all {
-			d.printFinding(g.first.severity, g.first.subject, advice.Textf("and %d more (use --all to list them), similar to: %s", g.n-maxSimilar, g.first.text), remedy{})
+			d.printFinding(g.first.severity, g.first.subject,
+				advice.Textf("and %d more (use --all to list them), similar to: %s", g.n-maxSimilar, g.first.text),
+				remedy{})
 		}
 	}
 }

@@ -33,7 +33,8 @@ func (d *doctor) checkForwardChains(ctx context.Context) {
 	switch {
 	case d.failures+d.warnings+d.skipped != before:
 	case len(open) > 0:
-		d.reportUnblocked(c.rules, firewall.Forward, "the forward chains let %s use the tunnel, but not every network", display.List(open))
+		d.reportUnblocked(c.rules, firewall.Forward, "the forward chains let %s use the tunnel, but not every network",
+			display.List(open))
 	default:
 		d.reportUnblocked(c.rules, firewall.Forward, "no forward chain appears to block the tunnel")
 	}
@@ -62,11 +63,14 @@ func (c *forwardChains) checkSegment(ctx context.Context, lan netip.Prefix, s fi
 	case firewall.Dropped:
 		c.fail(subjectFirewall, fix(), "%v drops forwarded packets %s", v.Chain, between)
 	case firewall.ProbablyDropped:
-		c.warn(subjectFirewall, fix(), "%v drops forwarded packets %s, unless a rule that doctor cannot evaluate accepts them", v.Chain, between)
+		c.warn(subjectFirewall, fix(),
+			"%v drops forwarded packets %s, unless a rule that doctor cannot evaluate accepts them", v.Chain, between)
 	case firewall.Undecided:
-		c.skip(subjectFirewall, "not checked: %v has a rule that doctor cannot evaluate, and that may drop packets %s", v.Chain, between)
+		c.skip(subjectFirewall, "not checked: %v has a rule that doctor cannot evaluate, and that may drop packets %s",
+			v.Chain, between)
 	case firewall.PartlyPassed:
-		c.skip(subjectFirewall, "%v forwards only some packets %s; doctor cannot tell whether they are all that you need", v.Chain, between)
+		c.skip(subjectFirewall,
+			"%v forwards only some packets %s; doctor cannot tell whether they are all that you need", v.Chain, between)
 	}
 }
 
@@ -85,7 +89,9 @@ func (c *forwardChains) judge(outbound firewall.Packet) firewall.Verdict {
 	if c.isSite {
 		return c.judgeServers(outbound, c.brokers)
 	}
-	servers := slices.DeleteFunc(slices.Clone(c.transit.servers), func(s netip.AddrPort) bool { return !slices.Contains(outbound.From, hostPrefix(s.Addr())) })
+	servers := slices.DeleteFunc(slices.Clone(c.transit.servers), func(s netip.AddrPort) bool {
+		return !slices.Contains(outbound.From, hostPrefix(s.Addr()))
+	})
 	inbound := c.judgeServers(outbound.Reversed(), servers)
 	if v := c.rules.Judge(outbound); !machine.EnrolsSites(c.cfg) && len(servers) == 0 && v.Outcome > inbound.Outcome {
 		return v
@@ -113,8 +119,8 @@ func (c *forwardChains) judgeServers(p firewall.Packet, servers []netip.AddrPort
 	return v
 }
 
-// checkUnnamedLANs covers the IP versions for which the configuration names no LAN. It objects unless one of the networks
-// on this side can use the tunnel. It returns those that can, if others cannot.
+// checkUnnamedLANs covers the IP versions for which the configuration names no LAN.
+// It objects unless one of the networks on this side can use the tunnel. It returns those that can, if others cannot.
 func (c *forwardChains) checkUnnamedLANs(ctx context.Context) (open []netip.Prefix) {
 	var unnamed []netip.Prefix
 	var isCertain bool
@@ -122,7 +128,9 @@ func (c *forwardChains) checkUnnamedLANs(ctx context.Context) (open []netip.Pref
 	for _, all := range c.transit.unnamedVersions() {
 		anyLAN := firewall.Packet{Hook: firewall.Forward, IPv6: all.Addr().Is6(), Out: c.tunnelInterface()}
 		v := c.judge(anyLAN)
-		hasNetwork := slices.ContainsFunc(c.network.Addresses, func(own firewall.Segment) bool { return all.Overlaps(own.Prefix) })
+		hasNetwork := slices.ContainsFunc(c.network.Addresses, func(own firewall.Segment) bool {
+			return all.Overlaps(own.Prefix)
+		})
 		if v.Outcome == firewall.Passed || (v.Outcome == firewall.PartlyPassed && !hasNetwork) {
 			continue
 		}
@@ -138,7 +146,8 @@ func (c *forwardChains) checkUnnamedLANs(ctx context.Context) (open []netip.Pref
 		return open
 	}
 	if worst.Outcome == firewall.Undecided {
-		c.skip(subjectFirewall, "not checked: %v has a rule that doctor cannot evaluate, and that may drop forwarded packets", worst.Chain)
+		c.skip(subjectFirewall,
+			"not checked: %v has a rule that doctor cannot evaluate, and that may drop forwarded packets", worst.Chain)
 		return nil
 	}
 	say := c.warn

@@ -128,7 +128,8 @@ func (d *doctor) isGatewayAddress(p netip.Prefix) bool {
 	return inTunnel || (own && p.IsSingleIP())
 }
 
-// belongsToGuests reports whether a prefix lies in a network of [vm], which the gateway serves without the host's kernel.
+// belongsToGuests reports whether a prefix lies in a network of [vm], which the gateway
+// serves without the host's kernel.
 func (d *doctor) belongsToGuests(p netip.Prefix) bool {
 	return d.cfg.VM != nil && config.CheckOutsideGuests(d.cfg.VM, p) != nil
 }
@@ -158,7 +159,9 @@ func (d *doctor) checkForwarding() {
 	switch {
 	case t.needed():
 	case hasJoined && d.grant == nil: // Only the hub knows whether it has added a LAN since.
-		d.skip(subjectForwarding, `not checked: the site had no LAN when it joined; if the hub has added one since, run "%s" here`, advice.Here("sheaf join --refresh"))
+		d.skip(subjectForwarding,
+			`not checked: the site had no LAN when it joined; if the hub has added one since, run "%s" here`,
+			advice.Here("sheaf join --refresh"))
 	case t.unknown:
 		d.skip(subjectForwarding, "not checked: the configuration does not say whether other hosts use the tunnel")
 	default:
@@ -167,9 +170,11 @@ func (d *doctor) checkForwarding() {
 	check := func(name, first string) {
 		switch value := d.host.sysctl(name); value {
 		case "":
-			d.warn(subjectForwarding, plain("check that the kernel supports this IP version"), "%s does not exist on this host", name)
+			d.warn(subjectForwarding, plain("check that the kernel supports this IP version"),
+				"%s does not exist on this host", name)
 		case "0":
-			fix := fixf("%srun this, and add the setting to %s to make it permanent: %s", first, hostsetup.SysctlFile, d.asRoot("sysctl -w "+name+"=1"))
+			fix := fixf("%srun this, and add the setting to %s to make it permanent: %s",
+				first, hostsetup.SysctlFile, d.asRoot("sysctl -w "+name+"=1"))
 			d.warn(subjectForwarding, d.fixForLANs(fix, t.lans...),
 				"%s is 0: only local programs can use the tunnel; packets from other hosts are dropped", name)
 		default:
@@ -180,7 +185,8 @@ func (d *doctor) checkForwarding() {
 		check("net.ipv4.ip_forward", "")
 	}
 	if t.v6 {
-		check("net.ipv6.conf.all.forwarding", "if the host relies on router advertisements, first set accept_ra to 2 on that interface; ")
+		check("net.ipv6.conf.all.forwarding",
+			"if the host relies on router advertisements, first set accept_ra to 2 on that interface; ")
 	}
 	for _, a := range d.tunnelAddresses() {
 		if !a.Addr().Is6() {
@@ -188,7 +194,8 @@ func (d *doctor) checkForwarding() {
 		}
 		for _, which := range []string{"all", "default"} {
 			if name := "net.ipv6.conf." + which + ".disable_ipv6"; d.host.sysctl(name) == "1" {
-				d.fail(subjectAddress, fixf("use only IPv4 addresses, or run: %s", d.asRoot("sysctl -w "+name+"=0")), "%v: IPv6 is off on this host: %s is 1", a.Prefix, name)
+				d.fail(subjectAddress, fixf("use only IPv4 addresses, or run: %s", d.asRoot("sysctl -w "+name+"=0")),
+					"%v: IPv6 is off on this host: %s is 1", a.Prefix, name)
 				return
 			}
 		}

@@ -31,7 +31,9 @@ func (d *doctor) checkGuests() {
 	}
 	hasOpenPorts := d.isRunning() && d.running.Guests != nil && len(d.running.Guests.Ports) > 0
 	if len(ports) == 0 && len(faults) == 0 && !hasOpenPorts {
-		d.warn(subjectGuests, fixf(`add a [[vm.port]] table, or use "%s"`, advice.Here("sheaf port add NAME KIND:PATH")), "[vm] has no ports")
+		d.warn(subjectGuests,
+			fixf(`add a [[vm.port]] table, or use "%s"`, advice.Here("sheaf port add NAME KIND:PATH")),
+			"[vm] has no ports")
 	}
 	if !d.isRunning() {
 		if len(faults) == 0 && len(ports) > 0 {
@@ -54,7 +56,8 @@ func (d *doctor) checkGuests() {
 	}
 	for i := range ports {
 		if !there[ports[i].Name] {
-			d.warn(subjectGuests, fixf(`reload the gateway, or use "%s"`, advice.Here("sheaf port add NAME KIND:PATH")), "the running gateway does not have port %q", ports[i].Name)
+			d.warn(subjectGuests, fixf(`reload the gateway, or use "%s"`, advice.Here("sheaf port add NAME KIND:PATH")),
+				"the running gateway does not have port %q", ports[i].Name)
 		}
 	}
 }
@@ -63,18 +66,24 @@ func (d *doctor) checkGuests() {
 func (d *doctor) checkGuest(p *engine.PortStatus, hypervisors hypervisor.Processes) {
 	switch {
 	case p.Link.Fault != "":
-		d.fail(subjectGuests, plain("correct the hypervisor's options for this port; "+hypervisorManual), "%s: the guest was disconnected: %s", p.Name, p.Link.Fault)
+		d.fail(subjectGuests, plain("correct the hypervisor's options for this port; "+hypervisorManual),
+			"%s: the guest was disconnected: %s", p.Name, p.Link.Fault)
 	case p.Link.Idle:
-		d.warn(subjectGuests, plain("resume the guest if it is paused; otherwise check that its memory is shared (share=on) and that it has the virtio driver; "+hypervisorManual),
+		d.warn(subjectGuests, plain("resume the guest if it is paused; otherwise check "+
+			"that its memory is shared (share=on) and that it has the virtio driver; "+hypervisorManual),
 			"%s: the hypervisor is connected, but the guest's device is not running", p.Name)
 	case !p.Link.Up:
 		d.checkAbsentGuest(p, hypervisors)
 	case p.Refusal != "":
-		d.warn(subjectGuests, plain("give each guest its own MAC address and use DHCP in it, or change the port's mac and address or the size of the guests' network"), "%s: %s", p.Name, p.Refusal)
+		d.warn(subjectGuests, plain("give each guest its own MAC address and use DHCP in it, "+
+			"or change the port's mac and address or the size of the guests' network"),
+			"%s: %s", p.Name, p.Refusal)
 	case p.Kind != engine.KindVsock && p.Counters.Received == 0:
-		d.warn(subjectGuests, plain("check that the guest's NIC is up; the gateway provides DHCP"), "%s: the guest is connected but has sent nothing", p.Name)
+		d.warn(subjectGuests, plain("check that the guest's NIC is up; the gateway provides DHCP"),
+			"%s: the guest is connected but has sent nothing", p.Name)
 	case isSpoofing(p):
-		d.warn(subjectGuests, plain("use DHCP in the guest, or set the port's address and mac to match it; otherwise the guest may be spoofing"),
+		d.warn(subjectGuests,
+			plain("use DHCP in the guest, or set the port's address and mac to match it; otherwise the guest may be spoofing"),
 			"%s: %s refused: the source address is not the guest's", p.Name, display.Count(p.Spoofed(), "packet"))
 	case len(p.Addresses) == 0:
 		d.ok(subjectGuests, "%s is up", p.Name)
@@ -100,14 +109,19 @@ func (d *doctor) checkAbsentGuest(p *engine.PortStatus, hypervisors hypervisor.P
 	case p.Dial && d.reportDeniedGateway(p.Name, socket):
 	case !p.Dial && d.reportDeniedHypervisor(p, socket, process):
 	case process != nil:
-		d.warn(subjectGuests, plain("check that it reconnects, that only one side listens, and that AppArmor or SELinux permits the socket; "+hypervisorManual),
+		d.warn(subjectGuests, plain("check that it reconnects, that only one side listens, "+
+			"and that AppArmor or SELinux permits the socket; "+hypervisorManual),
 			"%s: the hypervisor is running as process %d, but is not connected to %s", p.Name, process.ID, p.At)
 	case p.Link.Connects > 0:
-		d.warn(subjectGuests, plain("if the guest should be running, check its hypervisor's log"), "%s: the guest has disconnected", p.Name)
+		d.warn(subjectGuests, plain("if the guest should be running, check its hypervisor's log"),
+			"%s: the guest has disconnected", p.Name)
 	case p.Dial:
-		d.warn(subjectGuests, plain("check that a hypervisor is running and listens on this socket; "+hypervisorManual), "%s: nothing is listening at %s", p.Name, p.At)
+		d.warn(subjectGuests, plain("check that a hypervisor is running and listens on this socket; "+hypervisorManual),
+			"%s: nothing is listening at %s", p.Name, p.At)
 	default:
-		d.warn(subjectGuests, plain("check that a hypervisor is running with this socket, as a user that the port admits; "+hypervisorManual),
+		d.warn(subjectGuests,
+			plain("check that a hypervisor is running with this socket, as a user that the port admits; "+
+				hypervisorManual),
 			"%s: no hypervisor has connected to %s", p.Name, p.At)
 	}
 }
@@ -119,13 +133,14 @@ func (d *doctor) reportDeniedGateway(port, socket string) bool {
 	if !obstacles.Socket && len(obstacles.Directories) == 0 {
 		return false
 	}
-	d.warn(subjectGuests, plain("remove the port and add it again without --dial, or give the gateway access as docs/vm.md describes"),
+	d.warn(subjectGuests,
+		plain("remove the port and add it again without --dial, or give the gateway access as docs/vm.md describes"),
 		"%s: the gateway's user, %s, has no permission for the hypervisor's socket %s", port, gateway.Name(), socket)
 	return true
 }
 
-// reportDeniedHypervisor reports a socket that the hypervisor may not connect to, and returns true if it has. If no process
-// is known, it judges the user that the port names.
+// reportDeniedHypervisor reports a socket that the hypervisor may not connect to, and returns true if it has.
+// If no process is known, it judges the user that the port names.
 func (d *doctor) reportDeniedHypervisor(p *engine.PortStatus, socket string, process *hypervisor.Process) bool {
 	user, err := acl.LookUp(p.User)
 	isPortsUser := err == nil
@@ -147,9 +162,11 @@ func (d *doctor) reportDeniedHypervisor(p *engine.PortStatus, socket string, pro
 	case obstacles.Socket && isPortsUser:
 		fix = fixf("if the gateway's log names a cause, remove it; then run: %s", advice.Here("sheaf reload"))
 	case obstacles.Socket:
-		fix = fixf("save the port with user = %q in its definition; then run: %s", user.Name(), advice.Here("sheaf reload"))
+		fix = fixf("save the port with user = %q in its definition; then run: %s",
+			user.Name(), advice.Here("sheaf reload"))
 	case len(obstacles.Directories) > 0:
-		fix = fixf("let that user enter the directories above the socket: %s", hypervisor.AllowEntry(user.Name(), obstacles.Directories))
+		fix = fixf("let that user enter the directories above the socket: %s",
+			hypervisor.AllowEntry(user.Name(), obstacles.Directories))
 		denied = obstacles.Directories[0]
 	default:
 		return false

@@ -9,7 +9,8 @@ import (
 // fixMissingPeerFile is for a hub that refuses a site which another hub accepts.
 const fixMissingPeerFile = "copy this site's peer file or [[peer]] table from the hub in use to that hub, and reload it"
 
-// hubGroups collects the results of a site's hubs, because the meaning of one hub's failure depends on the others in its group.
+// hubGroups collects the results of a site's hubs, because the meaning of one hub's failure
+// depends on the others in its group.
 type hubGroups struct {
 	// served has a key for each group in which a hub works. Concurrent test connections use it.
 	served sync.Map

@@ -37,7 +37,8 @@ func (d *doctor) checkIdentities() {
 		return
 	}
 	if !slices.ContainsFunc(d.cfg.Upstreams, siteidentity.AppliesTo) {
-		d.warn(subjectIdentities, fixf(`add an [[upstream]] table without certificate or identities, or run "%s"`, advice.Here("sheaf identity remove")), "no broker gets the sites' identities")
+		d.warn(subjectIdentities, fixf(`add an [[upstream]] table without certificate or identities, or run "%s"`,
+			advice.Here("sheaf identity remove")), "no broker gets the sites' identities")
 	}
 	d.checkIdentityExpiry(rows)
 }
@@ -54,7 +55,8 @@ func (d *doctor) checkIdentityExpiry(rows []identities.Row) {
 		case left < expiryWarning:
 			d.caution(subjectIdentities, fix, "certificate %s of %s expires on %s", r.ID, r.Site, date)
 		case i == 0:
-			d.ok(subjectIdentities, "the sites have %s, and none expires before %s", display.Count(uint64(len(rows)), "certificate"), date)
+			d.ok(subjectIdentities, "the sites have %s, and none expires before %s",
+				display.Count(uint64(len(rows)), "certificate"), date)
 		}
 	}
 }
@@ -68,17 +70,20 @@ func (d *doctor) checkSitesHaveIdentities(u *engine.Upstream, rejection error) {
 	store := siteidentity.StoreOf(d.cfg)
 	var lacking []string
 	for i := range peers {
-		if all, err := store.Load(siteidentity.Peer(&peers[i])); err == nil && len(all) == 0 { // checkIdentities reports the error.
+		if all, err := store.Load(siteidentity.Peer(&peers[i])); err == nil && len(all) == 0 {
+			// checkIdentities reports the error.
 			lacking = append(lacking, peers[i].Name)
 		}
 	}
 	switch len(lacking) {
 	case 0:
-		d.ok(subjectUpstream, "%s has a valid certificate and rejects clients without one; the sites' identities were not tried", u.To)
+		d.ok(subjectUpstream,
+			"%s has a valid certificate and rejects clients without one; the sites' identities were not tried", u.To)
 	case len(peers):
 		d.fail(subjectUpstream, fix, "%s rejects the gateway, and no site has an identity: %v", u.To, rejection)
 	default:
-		d.warn(subjectUpstream, fix, "%s rejects clients without a certificate, and there is no identity for %s, such as %s",
+		d.warn(subjectUpstream, fix,
+			"%s rejects clients without a certificate, and there is no identity for %s, such as %s",
 			u.To, display.Count(uint64(len(lacking)), "site"), lacking[0])
 	}
 }

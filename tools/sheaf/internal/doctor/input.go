@@ -22,9 +22,15 @@ func (d *doctor) checkInput(ctx context.Context) {
 		return
 	}
 	n := d.outsideNetwork()
-	first := firewall.Packet{Hook: firewall.Input, Ports: []uint16{uint16(port)}, IPv6: address.Is6() && !address.IsUnspecified()}
+	first := firewall.Packet{
+		Hook:  firewall.Input,
+		Ports: []uint16{uint16(port)},
+		IPv6:  address.Is6() && !address.IsUnspecified(),
+	}
 	hasAddress := func(v6 bool) bool {
-		return slices.ContainsFunc(n.Addresses, func(own firewall.Segment) bool { return own.Prefix.Addr().Is6() == v6 })
+		return slices.ContainsFunc(n.Addresses, func(own firewall.Segment) bool {
+			return own.Prefix.Addr().Is6() == v6
+		})
 	}
 	dualStack := (host == "" || address.IsUnspecified()) && hasAddress(true)
 	if dualStack && !hasAddress(false) {
@@ -66,7 +72,9 @@ func (d *doctor) checkBrokerInput(ctx context.Context, rules *firewall.Ruleset) 
 				d.warn(subjectFirewall, d.firewallFix(ctx, rules, firewall.Needs{Private: []firewall.Port{port}}),
 					"%v drops %s connections from the tunnel to %v", v.Chain, strings.ToUpper(protocol), at)
 			case firewall.ProbablyDropped:
-				d.skip(subjectFirewall, "not checked: in %v, only a rule that doctor cannot evaluate may accept connections from the tunnel to %v", v.Chain, at)
+				d.skip(subjectFirewall,
+					"not checked: in %v, only a rule that doctor cannot evaluate may accept connections from the tunnel to %v",
+					v.Chain, at)
 			}
 		}
 	}
@@ -74,12 +82,16 @@ func (d *doctor) checkBrokerInput(ctx context.Context, rules *firewall.Ruleset) 
 
 // awaitsPeers reports whether the gateway depends on incoming connections.
 func (d *doctor) awaitsPeers() bool {
-	return machine.EnrolsSites(d.cfg) || len(d.cfg.Peers) == 0 || slices.ContainsFunc(d.cfg.Peers, func(p engine.Peer) bool { return p.Endpoint == "" })
+	return machine.EnrolsSites(d.cfg) ||
+		len(d.cfg.Peers) == 0 ||
+		slices.ContainsFunc(d.cfg.Peers, func(p engine.Peer) bool { return p.Endpoint == "" })
 }
 
-// checkListenPort objects if a chain drops p for any of the transports, and reports whether it has found nothing to say.
-// If required is set, it is a failure when no transport can pass on any interface.
-func (d *doctor) checkListenPort(ctx context.Context, rules *firewall.Ruleset, p firewall.Packet, required bool) (isOpen bool) {
+// checkListenPort objects if a chain drops p for any of the transports, and reports whether it has found nothing
+// to say. If required is set, it is a failure when no transport can pass on any interface.
+func (d *doctor) checkListenPort(
+	ctx context.Context, rules *firewall.Ruleset, p firewall.Packet, required bool,
+) (isOpen bool) {
 	var protocols, blocked []string
 	if d.hasQUIC() {
 		protocols = append(protocols, "udp")
@@ -103,7 +115,9 @@ func (d *doctor) checkListenPort(ctx context.Context, rules *firewall.Ruleset, p
 		everywhere = everywhere && rules.Judge(anywhere).Outcome == firewall.Dropped
 	}
 	if worst.Outcome == firewall.ProbablyDropped {
-		d.skip(subjectFirewall, "not checked: in %v, only a rule that doctor cannot evaluate may accept connections to port %d", worst.Chain, p.Ports[0])
+		d.skip(subjectFirewall,
+			"not checked: in %v, only a rule that doctor cannot evaluate may accept connections to port %d",
+			worst.Chain, p.Ports[0])
 	}
 	if len(blocked) == 0 {
 		return worst.Outcome > firewall.ProbablyDropped
@@ -122,6 +136,7 @@ func (d *doctor) checkListenPort(ctx context.Context, rules *firewall.Ruleset, p
 	} else if required && len(blocked) == len(protocols) {
 		say = d.fail
 	}
-	say(about, d.firewallFix(ctx, rules, needs), "%v drops connections to %s port %d%s", worst.Chain, strings.Join(blocked, " and "), p.Ports[0], where)
+	say(about, d.firewallFix(ctx, rules, needs),
+		"%v drops connections to %s port %d%s", worst.Chain, strings.Join(blocked, " and "), p.Ports[0], where)
 	return false
 }

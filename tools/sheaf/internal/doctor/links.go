@@ -57,16 +57,21 @@ func (d *doctor) checkLANs() {
 		toLAN := d.waysTo(lan)
 		switch fault := commonFault(d.net, toLAN); {
 		case fault != "":
-			d.warn(subjectLAN, plain("check that interface, its cable, and the power of the switch or device at the other end"), "%s, so %v is cut off", fault, lan)
+			d.warn(subjectLAN,
+				plain("check that interface, its cable, and the power of the switch or device at the other end"),
+				"%s, so %v is cut off", fault, lan)
 		case len(toLAN) > 0:
 			d.ok(subjectLAN, "an interface that is up leads to %v", lan)
 		default:
-			d.skip(subjectLAN, "%v was not checked: this host has no address there, and no route of its own for it", lan)
+			d.skip(subjectLAN,
+				"%v was not checked: this host has no address there, and no route of its own for it", lan)
 		}
 	}
 	hasLAN := func(p status.Peer) bool { return len(p.Allowed) > len(p.Addresses) }
-	if machine.EnrolsSites(d.cfg) && d.hasPeerUp() && len(d.clients()) == 0 && !slices.ContainsFunc(d.running.Peers, hasLAN) {
-		d.skip(subjectLAN, `the hub knows no LAN of its sites, so only their gateways can connect; "%s" adds one`, advice.Here("sheaf peer add-subnet NAME PREFIX"))
+	if machine.EnrolsSites(d.cfg) && d.hasPeerUp() && len(d.clients()) == 0 &&
+		!slices.ContainsFunc(d.running.Peers, hasLAN) {
+		d.skip(subjectLAN, `the hub knows no LAN of its sites, so only their gateways can connect; "%s" adds one`,
+			advice.Here("sheaf peer add-subnet NAME PREFIX"))
 	}
 }
 
@@ -74,7 +79,9 @@ func (d *doctor) checkLANs() {
 // IPv4 addresses.
 func (d *doctor) waysTo(lan netip.Prefix) []machine.Entry {
 	entries := slices.Concat(d.ownAddresses(), d.exits(d.net))
-	return slices.DeleteFunc(entries, func(e machine.Entry) bool { return e.Prefix.Bits() == 0 || !e.Prefix.Overlaps(lan) })
+	return slices.DeleteFunc(entries, func(e machine.Entry) bool {
+		return e.Prefix.Bits() == 0 || !e.Prefix.Overlaps(lan)
+	})
 }
 
 // usedLANs returns the networks on this side that the configuration names, or in which the gateway knows of hosts.
@@ -87,7 +94,9 @@ func (d *doctor) usedLANs() []netip.Prefix {
 		lans = append(lans, d.lansOfHosts()...)
 	}
 	slices.SortFunc(lans, netip.Prefix.Compare)
-	return slices.DeleteFunc(slices.Compact(lans), func(p netip.Prefix) bool { return p.Bits() == 0 || d.isContainerNetwork(p) })
+	return slices.DeleteFunc(slices.Compact(lans), func(p netip.Prefix) bool {
+		return p.Bits() == 0 || d.isContainerNetwork(p)
+	})
 }
 
 // lansOfHosts returns the directly connected networks that have one of the running gateway's clients or servers.
@@ -103,7 +112,9 @@ func (d *doctor) lansOfHosts() (lans []netip.Prefix) {
 		}
 	}
 	for _, own := range d.ownAddresses() {
-		isNeighbour := func(a netip.Addr) bool { return own.Prefix.Contains(a) && a != own.Prefix.Addr() && d.peerOf(a) == "" }
+		isNeighbour := func(a netip.Addr) bool {
+			return own.Prefix.Contains(a) && a != own.Prefix.Addr() && d.peerOf(a) == ""
+		}
 		if slices.ContainsFunc(hosts, isNeighbour) {
 			lans = append(lans, own.Prefix.Masked())
 		}
@@ -136,14 +147,16 @@ func (d *doctor) uplinkFault(to ...netip.Addr) string {
 	return fmt.Sprint("there is no route to ", to[0].Unmap())
 }
 
-// fixForLookup returns the fix for a failed look-up. That is fixName only if the DNS has said that the name does not exist.
+// fixForLookup returns the fix for a failed look-up. That is fixName only if the DNS has
+// said that the name does not exist.
 func (d *doctor) fixForLookup(err error, fixName string) remedy {
 	dns, ok := errors.AsType[*net.DNSError](err)
 	if !ok || dns.IsNotFound {
 		return plain(fixName)
 	}
 	var resolvers []netip.Addr
-	if at, err := netip.ParseAddrPort(dns.Server); err == nil && !at.Addr().IsLoopback() { // A local resolver asks an unknown one.
+	if at, err := netip.ParseAddrPort(dns.Server); err == nil && !at.Addr().IsLoopback() {
+		// A local resolver asks an unknown one.
 		resolvers = append(resolvers, at.Addr())
 	}
 	if fault := d.uplinkFault(resolvers...); fault != "" {

@@ -2,7 +2,8 @@ package doctor
 
 import "sheaf/tools/sheaf/internal/view"
 
-// checkMemory reports a running gateway that has no memory for further peers or split connections, or for its peers' tables.
+// checkMemory reports a running gateway that has no memory for further peers or split connections,
+// or for its peers' tables.
 func (d *doctor) checkMemory() {
 	m := d.running.Memory
 	if problem, fix := view.MemoryShortage(m); problem != "" {

@@ -57,6 +57,7 @@ func (d *doctor) unreadableFile() string {
 func (d *doctor) failToRead(about subject, path string) {
 	d.cfg = nil
 	d.contact = contactFailed
-	d.fail(about, plain("run doctor as the gateway's user, or try sudo"), "%s cannot be read by this user, so nothing was checked", path)
+	d.fail(about, plain("run doctor as the gateway's user, or try sudo"),
+		"%s cannot be read by this user, so nothing was checked", path)
 	d.problems = nil
 }

@@ -38,7 +38,8 @@ func (d *doctor) interfaceWithoutSocket() string {
 		return ""
 	}
 	metric := int(engine.FallbackMetric(key.Fingerprint()))
-	if config.Refuses(d.cfg.TUN) && !slices.ContainsFunc(n.Routes, func(r machine.Entry) bool { return r.IsFallback && r.Metric == metric }) {
+	if config.Refuses(d.cfg.TUN) &&
+		!slices.ContainsFunc(n.Routes, func(r machine.Entry) bool { return r.IsFallback && r.Metric == metric }) {
 		return ""
 	}
 	return d.findOwnInterface(n)

@@ -48,7 +48,8 @@ func (d *doctor) fixForOutage(ctx context.Context, endpoint string, why engine.C
 	}
 	if why == "" && endpoint != "" {
 		if evidence := d.narrowPath(ctx, endpoint); evidence != "" {
-			return fixf("raise the path MTU to at least %s for QUIC or %d for TCP; %s", quicPacketSize, tcpMTU, evidence)
+			return fixf("raise the path MTU to at least %s for QUIC or %d for TCP; %s",
+				quicPacketSize, tcpMTU, evidence)
 		}
 	}
 	return d.fixForCause(endpoint, why)

@@ -56,7 +56,8 @@ func (d *doctor) checkPeers(ctx context.Context) {
 	case d.key == nil:
 		d.caution(subjectPeer, plain("fix the key first"), "not tested: there is no usable key")
 	case d.contact != contactStopped:
-		d.caution(subjectPeer, plain("stop the gateway, or give doctor access to its control socket"), "not tested: a gateway may be running, and a test connection would disconnect it")
+		d.caution(subjectPeer, plain("stop the gateway, or give doctor access to its control socket"),
+			"not tested: a gateway may be running, and a test connection would disconnect it")
 	default:
 		d.dialPeers(ctx, wanted)
 	}
@@ -66,10 +67,12 @@ func (d *doctor) checkPeers(ctx context.Context) {
 func (d *doctor) checkRunningPeers(ctx context.Context, lookups []lookup) {
 	d.checkMemory()
 	if d.running.Draining {
-		d.warn(subjectPeer, fixf("to accept them again, run: %s", command("drain --undo")), "this hub is drained and refuses its sites")
+		d.warn(subjectPeer, fixf("to accept them again, run: %s", command("drain --undo")),
+			"this hub is drained and refuses its sites")
 	}
 	if why := d.running.Unhealthy; why != "" {
-		d.fail(subjectPeer, plain("check the servers in [health] and the routes to them"), "this hub refuses its sites: %s", why)
+		d.fail(subjectPeer, plain("check the servers in [health] and the routes to them"),
+			"this hub refuses its sites: %s", why)
 	}
 	running := make(map[string]*engine.PeerStatus, len(d.running.Peers))
 	for i := range d.running.Peers {
@@ -78,7 +81,8 @@ func (d *doctor) checkRunningPeers(ctx context.Context, lookups []lookup) {
 	verified := d.verifyStandbys(ctx, running)
 	fixes := make([]chan remedy, len(d.cfg.Peers)) // The paths to peers that are down are tested concurrently.
 	for i := range d.cfg.Peers {
-		if p, s := &d.cfg.Peers[i], running[d.cfg.Peers[i].Name]; s != nil && !s.Connected && !s.Up && !s.Standby() && !view.MayBeElsewhere(d.running, s) {
+		if p, s := &d.cfg.Peers[i], running[d.cfg.Peers[i].Name]; s != nil &&
+			!s.Connected && !s.Up && !s.Standby() && !view.MayBeElsewhere(d.running, s) {
 			fixes[i] = make(chan remedy, 1)
 			go func() { fixes[i] <- d.fixForOutage(ctx, p.Endpoint, s.Cause) }()
 		}
@@ -86,22 +90,27 @@ func (d *doctor) checkRunningPeers(ctx context.Context, lookups []lookup) {
 	for i := range d.cfg.Peers {
 		p := &d.cfg.Peers[i]
 		if running[p.Name] == nil {
-			d.warn(subjectPeer, fixf("reload the configuration: %s", command("reload")), "%s is not among the peers of the running gateway", p.Name)
+			d.warn(subjectPeer, fixf("reload the configuration: %s", command("reload")),
+				"%s is not among the peers of the running gateway", p.Name)
 			continue
 		}
 		switch s := running[p.Name]; {
 		case len(s.Symptoms.Clones) > 0:
-			d.fail(subjectPeer, plain(fixClonedKey+"; this finding ends some minutes later"), "%s has a cloned key: the gateways at %s keep disconnecting each other", p.Name, strings.Join(s.Symptoms.Clones, " and "))
+			d.fail(subjectPeer, plain(fixClonedKey+"; this finding ends some minutes later"),
+				"%s has a cloned key: the gateways at %s keep disconnecting each other",
+				p.Name, strings.Join(s.Symptoms.Clones, " and "))
 		case s.Standby():
 			d.reportStandby(p, verified[i])
 			d.checkEndpointName(p, s, lookups[i])
 		case s.Up:
 			d.hubs.noteWorking(p)
-			d.ok(subjectPeer, "%s is up over %s with %s, %s", p.Name, s.Carrier, s.Remote, view.LinkQuality(s.RTT, s.Loss))
+			d.ok(subjectPeer, "%s is up over %s with %s, %s",
+				p.Name, s.Carrier, s.Remote, view.LinkQuality(s.RTT, s.Loss))
 			d.checkEndpointName(p, s, lookups[i])
 		case lookups[i] != nil && !d.resolve(p, lookups[i]): // resolve has reported the problem.
 		case s.Connected:
-			d.failPeer(p, s.Cause, d.fixForCause(p.Endpoint, cmp.Or(s.Cause, causeLane)), "%s is connected, but: %s", p.Name, view.Outage(d.running, s))
+			d.failPeer(p, s.Cause, d.fixForCause(p.Endpoint, cmp.Or(s.Cause, causeLane)),
+				"%s is connected, but: %s", p.Name, view.Outage(d.running, s))
 		case p.Endpoint == "" && (d.running.Draining || d.running.Unhealthy != ""): // That has a finding of its own.
 			d.skip(subjectPeer, "%s cannot connect while this hub refuses its sites", p.Name)
 		case view.MayBeElsewhere(d.running, s):
@@ -130,7 +139,9 @@ func (d *doctor) lookUp(ctx context.Context) []lookup {
 	all := make([]lookup, len(d.cfg.Peers))
 	for i := range all {
 		if host, _, err := net.SplitHostPort(d.cfg.Peers[i].Endpoint); err == nil {
-			all[i] = sync.OnceValues(func() ([]netip.Addr, error) { return net.DefaultResolver.LookupNetIP(ctx, "ip", host) })
+			all[i] = sync.OnceValues(func() ([]netip.Addr, error) {
+				return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+			})
 			go all[i]()
 		}
 	}
@@ -141,7 +152,9 @@ func (d *doctor) lookUp(ctx context.Context) []lookup {
 func (d *doctor) resolve(p *engine.Peer, found lookup) bool {
 	addresses, err := found()
 	if err != nil {
-		d.failPeer(p, engine.CauseName, d.fixForLookup(err, "correct the endpoint, which the DNS servers in /etc/resolv.conf do not know"), "%s: %v", p.Name, err)
+		d.failPeer(p, engine.CauseName,
+			d.fixForLookup(err, "correct the endpoint, which the DNS servers in /etc/resolv.conf do not know"),
+			"%s: %v", p.Name, err)
 		return false
 	}
 	if !d.checkOutsideTunnel(p, addresses) {
@@ -149,12 +162,14 @@ func (d *doctor) resolve(p *engine.Peer, found lookup) bool {
 	}
 	fault := d.uplinkFault(addresses...)
 	if fault != "" {
-		d.failPeer(p, engine.CauseRoute, plain(fixUplink+`, and the route with "ip route get ADDRESS"`), "%s is down: %s", p.Name, fault)
+		d.failPeer(p, engine.CauseRoute, plain(fixUplink+`, and the route with "ip route get ADDRESS"`),
+			"%s is down: %s", p.Name, fault)
 	}
 	return fault == ""
 }
 
-// checkOutsideTunnel warns of an endpoint inside a peer's subnet. It reports false if that keeps doctor from dialing it.
+// checkOutsideTunnel warns of an endpoint inside a peer's subnet. It reports false if
+// that keeps doctor from dialing it.
 func (d *doctor) checkOutsideTunnel(p *engine.Peer, addresses []netip.Addr) bool {
 	if d.net == nil {
 		return true
@@ -166,10 +181,16 @@ func (d *doctor) checkOutsideTunnel(p *engine.Peer, addresses []netip.Addr) bool
 					continue
 				}
 				if !d.isSupernet(allowed.Prefix) {
-					d.caution(subjectPeer, plain("use the peer's outer address as the endpoint, or a name that resolves to it on this host, or exclude that address from allowed"), "%s: endpoint %s is inside allowed %v, but is dialed outside the tunnel", p.Name, a.Unmap(), allowed.Prefix)
+					d.caution(subjectPeer, plain("use the peer's outer address as the endpoint, "+
+						"or a name that resolves to it on this host, or exclude that address from allowed"),
+						"%s: endpoint %s is inside allowed %v, but is dialed outside the tunnel",
+						p.Name, a.Unmap(), allowed.Prefix)
 				}
-				if !d.isRunning() && d.net.HasRoute(allowed.Prefix, func(r machine.Entry) bool { return r.IsFallback }) {
-					d.caution(subjectPeer, fixf("start the gateway, or run: %s", command("down")), "%s was not tested: only the gateway can pass the unreachable route for %v", p.Name, allowed.Prefix)
+				if !d.isRunning() &&
+					d.net.HasRoute(allowed.Prefix, func(r machine.Entry) bool { return r.IsFallback }) {
+					d.caution(subjectPeer, fixf("start the gateway, or run: %s", command("down")),
+						"%s was not tested: only the gateway can pass the unreachable route for %v",
+						p.Name, allowed.Prefix)
 					return false
 				}
 			}
@@ -237,12 +258,14 @@ func (d *doctor) dial(ctx context.Context, p *tunnel.Peer, table *engine.Peer) f
 	if err != nil {
 		cause := cmp.Or(engine.CauseOf(err), causeLane)
 		return func() {
-			d.failPeer(table, cause, d.fixForCause(table.Endpoint, cause), "%s answers over %v from %v, but: %s", p.Name(), carrier, remote, view.PeerError(p.Name(), err.Error()))
+			d.failPeer(table, cause, d.fixForCause(table.Endpoint, cause),
+				"%s answers over %v from %v, but: %s", p.Name(), carrier, remote, view.PeerError(p.Name(), err.Error()))
 		}
 	}
 	d.hubs.noteWorking(table)
 	return func() {
-		d.ok(subjectPeer, "%s answers over %v from %v, %s", p.Name(), carrier, remote, view.LinkQuality(path.RTT, path.Loss))
+		d.ok(subjectPeer, "%s answers over %v from %v, %s",
+			p.Name(), carrier, remote, view.LinkQuality(path.RTT, path.Loss))
 	}
 }
 
@@ -268,12 +291,15 @@ func (d *doctor) fixForInvitedSite(why engine.Cause) remedy {
 	for _, lan := range facts.Invited().LANs {
 		invite += " --subnet " + lan.String()
 	}
-	steps := fixf("it needs a new invitation: run on the hub, with any --map that it had: %s", onHub(invite)).then("join TOKEN")
+	steps := fixf("it needs a new invitation: run on the hub, with any --map that it had: %s", onHub(invite)).
+		then("join TOKEN")
 	switch why {
 	case engine.CauseRefused:
 		return fixf("if the hub has removed or replaced this site, %s", steps)
 	case engine.CauseKey:
-		return fixf("if the hub has changed its key, set the fingerprint of this [[peer]] to the new one; if the hub was set up again and has lost this site, %s", steps)
+		return fixf("if the hub has changed its key, set the fingerprint of this [[peer]] to the new one; "+
+			"if the hub was set up again and has lost this site, %s",
+			steps)
 	}
 	return remedy{}
 }
@@ -306,7 +332,8 @@ func (d *doctor) fixForCause(endpoint string, why engine.Cause) remedy {
 	case engine.CauseVersion, engine.CauseLimit:
 		return plain("upgrade the older gateway, or both")
 	case engine.CauseKey:
-		return plain("set the fingerprint of this [[peer]] to what \"sheaf keygen KEY_FILE\" prints on the peer; if it already matches, the endpoint points to another gateway")
+		return plain("set the fingerprint of this [[peer]] to what \"sheaf keygen KEY_FILE\" prints on the peer; " +
+			"if it already matches, the endpoint points to another gateway")
 	case engine.CauseRefused:
 		return fixf("in the peer's configuration, set this gateway's fingerprint to %s", fingerprint)
 	case engine.CauseProtocol:
@@ -320,11 +347,13 @@ func (d *doctor) fixForCause(endpoint string, why engine.Cause) remedy {
 	case engine.CauseReplaced:
 		return plain("if this repeats, another gateway is using this gateway's key: " + fixClonedKey)
 	case status.CauseDrained:
-		return fixf("the hub is drained, so wait until its maintenance ends, or run on the hub: %s", onHub("drain --undo"))
+		return fixf("the hub is drained, so wait until its maintenance ends, or run on the hub: %s",
+			onHub("drain --undo"))
 	case status.CauseDeferred:
 		return fixf("the hub answers, but takes no sites at present; to see why, run on the hub: %s", onHub("doctor"))
 	case causeLane:
-		return plain("check the logs of both gateways, and test for an MTU black hole with: ping -M do -s 1400 PEER_ADDRESS")
+		return plain(
+			"check the logs of both gateways, and test for an MTU black hole with: ping -M do -s 1400 PEER_ADDRESS")
 	}
 
 	fix := fixf("start the peer's gateway, and allow %s port %s through all firewalls on the path; "+

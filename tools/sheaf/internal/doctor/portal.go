@@ -25,7 +25,8 @@ func (d *doctor) fixForPortal(ctx context.Context, endpoint string, why engine.C
 		return remedy{}
 	}
 	portal := d.findPortal(ctx, endpoint)
-	fix := fixf("the DNS answers every name with %v, as a portal does: top up or unblock the SIM, or log in to the network's portal", portal)
+	fix := fixf("the DNS answers every name with %v, as a portal does: top up or unblock the SIM, or log in to the network's portal",
+		portal)
 	switch {
 	case !portal.IsValid(), addrscope.IsPublic(portal) && hubname.Of(endpoint) == "":
 		return remedy{}

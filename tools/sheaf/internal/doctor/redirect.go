@@ -51,7 +51,8 @@ func (d *doctor) checkRedirect(ctx context.Context) {
 	switch err := rules.Unread(firewall.Input); {
 	case port == 0 || d.failures+d.warnings != before:
 	case len(covered) > 0:
-		d.ok(subjectRedirect, "the firewall has rules that send %s to port %d", strings.Join(slices.Compact(covered), " and "), port)
+		d.ok(subjectRedirect, "the firewall has rules that send %s to port %d",
+			strings.Join(slices.Compact(covered), " and "), port)
 	case err != nil:
 		d.skip(subjectRedirect, "rules not checked: %v", err)
 	case !rules.HasProgram():
@@ -91,7 +92,8 @@ func (d *doctor) listensOn(port uint16) bool {
 // checkRedirectInput reports a chain that drops the redirected clients.
 func (d *doctor) checkRedirectInput(rules *firewall.Ruleset, r firewall.Redirect) {
 	if v := rules.Judge(r.Client()); v.Outcome == firewall.Dropped {
-		d.fail(subjectRedirect, fixf("accept TCP port %d from the LAN in that chain", r.Port), "%v drops the redirected clients", v.Chain)
+		d.fail(subjectRedirect, fixf("accept TCP port %d from the LAN in that chain", r.Port),
+			"%v drops the redirected clients", v.Chain)
 	}
 }
 
@@ -99,6 +101,7 @@ func (d *doctor) checkRedirectInput(rules *firewall.Ruleset, r firewall.Redirect
 func (d *doctor) checkOwnPorts(r firewall.Redirect) {
 	if !r.SparesSourcePort(firstOwnPort) || !r.SparesSourcePort(lastOwnPort) {
 		d.warn(subjectRedirect, fixf("exclude the source ports %d-%d in that rule", firstOwnPort, lastOwnPort),
-			"%v also redirects the gateway's own connections, so clients fail whenever split mode is unavailable", r.Chain)
+			"%v also redirects the gateway's own connections, so clients fail whenever split mode is unavailable",
+			r.Chain)
 	}
 }

@@ -37,7 +37,9 @@ func (d *doctor) checkRunningInterface() {
 		d.fail(subjectInterface, fix, "%s is down", d.runningInterface())
 	}
 	for _, a := range d.cfg.TUN.Address {
-		if !slices.ContainsFunc(d.net.Addresses, func(l machine.Entry) bool { return l.Prefix == a.Prefix && l.Interface == d.runningInterface() }) {
+		if !slices.ContainsFunc(d.net.Addresses, func(l machine.Entry) bool {
+			return l.Prefix == a.Prefix && l.Interface == d.runningInterface()
+		}) {
 			d.fail(subjectAddress, fix, "%v is missing on interface %s", a.Prefix, d.runningInterface())
 		}
 	}
@@ -49,8 +51,10 @@ func (d *doctor) checkRunningInterface() {
 			if expected {
 				n++
 			}
-			if expected && !d.net.HasRoute(prefix, func(r machine.Entry) bool { return r.Interface == d.runningInterface() }) {
-				d.fail(subjectRoutes, fix, "%v (peer %s) has no route to interface %s", prefix, display.Escape(p.Name), d.runningInterface())
+			if expected &&
+				!d.net.HasRoute(prefix, func(r machine.Entry) bool { return r.Interface == d.runningInterface() }) {
+				d.fail(subjectRoutes, fix, "%v (peer %s) has no route to interface %s",
+					prefix, display.Escape(p.Name), d.runningInterface())
 			}
 			if !configured[prefix] { // checkRoutes covers the others.
 				d.checkOverlap("peer "+display.Escape(p.Name), prefix)
@@ -58,7 +62,8 @@ func (d *doctor) checkRunningInterface() {
 		}
 	}
 	if d.failures+d.warnings == before {
-		d.ok(subjectRoutes, "%s has its addresses and routes to %s", d.runningInterface(), display.Count(uint64(n), "subnet"))
+		d.ok(subjectRoutes, "%s has its addresses and routes to %s",
+			d.runningInterface(), display.Count(uint64(n), "subnet"))
 	}
 }
 
@@ -75,15 +80,18 @@ func (d *doctor) checkPolicy() {
 			}
 		}
 	}
-	found, untested, err := d.host.detours(d.runningInterface(), slices.SortedFunc(maps.Keys(prefixes), netip.Prefix.Compare))
+	found, untested, err := d.host.detours(d.runningInterface(),
+		slices.SortedFunc(maps.Keys(prefixes), netip.Prefix.Compare))
 	for _, detour := range found {
-		d.fail(subjectIPRules, fixf("run this, and also add it to the saved network configuration: %s", d.asRoot(view.DetourCommands(detour)...)), "%v", detour)
+		d.fail(subjectIPRules, fixf("run this, and also add it to the saved network configuration: %s",
+			d.asRoot(view.DetourCommands(detour)...)), "%v", detour)
 	}
 	switch {
 	case err != nil:
 		d.caution(subjectIPRules, plain(`check that "ip rule" works for this user`), "%v", err)
 	case untested:
-		d.caution(subjectIPRules, plain("run doctor again while the gateway is running"), "other programs have policy rules, which cannot be tested for subnets that have no route")
+		d.caution(subjectIPRules, plain("run doctor again while the gateway is running"),
+			"other programs have policy rules, which cannot be tested for subnets that have no route")
 	case len(found) == 0:
 		d.ok(subjectIPRules, "no policy rule diverts unmarked packets from the tunnel")
 	}
@@ -122,19 +130,24 @@ func (d *doctor) checkFallback() {
 	subnets := display.Count(uint64(all), "subnet")
 	switch {
 	case len(stale) > 0:
-		d.warn(subjectFallback, fixf(`unless another gateway on this host needs the route, run "sheaf down -c FILE" with the original key, or: %s`, d.asRoot(fmt.Sprintf("ip route del unreachable %v proto 115", stale[0]))),
+		d.warn(subjectFallback, fixf(
+			`unless another gateway on this host needs the route, run "sheaf down -c FILE" with the original key, or: %s`,
+			d.asRoot(fmt.Sprintf("ip route del unreachable %v proto 115", stale[0]))),
 			"a leftover unreachable route blocks %v, which belongs to no peer", stale[0])
 	case d.cfg.TUN.Plain():
 		d.checkFallbackRoutes()
 	case d.cfg.TUN.Fallback == "route":
-		d.ok(subjectFallback, "while the gateway is stopped, packets to the peers' %s follow the host's other routes", subnets)
+		d.ok(subjectFallback, "while the gateway is stopped, packets to the peers' %s follow the host's other routes",
+			subnets)
 	case have == all:
 		d.ok(subjectFallback, "while the gateway is stopped, packets to the peers' %s are refused", subnets)
 	case d.runningInterface() != "":
-		d.warn(subjectFallback, plain("check the gateway's log for why it cannot restore the unreachable routes, or restart it"),
+		d.warn(subjectFallback,
+			plain("check the gateway's log for why it cannot restore the unreachable routes, or restart it"),
 			"of the peers' %s, %d would be routed outside the tunnel if the gateway stopped", subnets, all-have)
 	case d.isRunning() || d.host.capable(privilege.CapNetAdmin):
-		d.ok(subjectFallback, "after the first sheaf up, packets to the peers' %s will be refused while the gateway is stopped", subnets)
+		d.ok(subjectFallback,
+			"after the first sheaf up, packets to the peers' %s will be refused while the gateway is stopped", subnets)
 	}
 }
 
@@ -165,7 +178,8 @@ func (d *doctor) fallbackRoutes() iter.Seq2[netip.Prefix, machine.Entry] {
 	return func(yield func(netip.Prefix, machine.Entry) bool) {
 		for i := range d.cfg.Peers {
 			for _, a := range d.cfg.Peers[i].Allowed {
-				if d.cfg.TUN.Plain() && !cidr.AnyCovers(config.List(d.cfg.TUN.Address), a.Prefix) && !yield(a.Prefix, d.fallbackRoute(a.Prefix)) {
+				if d.cfg.TUN.Plain() && !cidr.AnyCovers(config.List(d.cfg.TUN.Address), a.Prefix) &&
+					!yield(a.Prefix, d.fallbackRoute(a.Prefix)) {
 					return
 				}
 			}
@@ -188,9 +202,12 @@ func (d *doctor) fallbackRoute(p netip.Prefix) (best machine.Entry) {
 func (d *doctor) checkFallbackRoutes() {
 	for p, r := range d.fallbackRoutes() {
 		if r.IsOnward {
-			d.ok(subjectFallback, "while its peer is down, %v is sent unencrypted over route %v on %s", p, r.Prefix, cmp.Or(r.Interface, "several interfaces"))
+			d.ok(subjectFallback, "while its peer is down, %v is sent unencrypted over route %v on %s",
+				p, r.Prefix, cmp.Or(r.Interface, "several interfaces"))
 		} else {
-			d.warn(subjectFallback, fixf("remove the fallback setting, or run: %s", d.asRoot(fmt.Sprintf("ip route append %v via WAN_ROUTER", p))), `fallback = "plain", but no other route leads to %v`, p)
+			d.warn(subjectFallback, fixf("remove the fallback setting, or run: %s",
+				d.asRoot(fmt.Sprintf("ip route append %v via WAN_ROUTER", p))),
+				`fallback = "plain", but no other route leads to %v`, p)
 		}
 	}
 }

@@ -47,7 +47,8 @@ func (d *doctor) checkServer(ctx context.Context) {
 		return
 	}
 	if !d.isRunning() {
-		d.fail(subjectServer, plain("start the gateway, and give doctor access to its control socket"), "%s was not tested: no gateway answers", d.server.Host)
+		d.fail(subjectServer, plain("start the gateway, and give doctor access to its control socket"),
+			"%s was not tested: no gateway answers", d.server.Host)
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(d.timeout, DefaultTimeout))
@@ -63,7 +64,8 @@ func (d *doctor) checkServer(ctx context.Context) {
 		case ctx.Err() != nil:
 			d.fail(subjectServer, plain("raise --timeout"), "the test of %v did not finish in time", to)
 		case err != nil:
-			d.fail(subjectServer, plain("restart the gateway if it runs an older version"), "%v was not tested: %v", to, err)
+			d.fail(subjectServer, plain("restart the gateway if it runs an older version"),
+				"%v was not tested: %v", to, err)
 		default:
 			d.reportTrial(to, &t)
 		}
@@ -75,7 +77,8 @@ func (d *doctor) forwardTarget(at netip.AddrPort) netip.AddrPort {
 	for _, f := range d.cfg.Forward {
 		host, port, _ := net.SplitHostPort(strings.TrimPrefix(f.From, "tcp:"))
 		to, err := netip.ParseAddrPort(f.To)
-		if err == nil && port == strconv.Itoa(int(at.Port())) && (host == at.Addr().String() || at.Addr().IsLoopback()) {
+		if err == nil && port == strconv.Itoa(int(at.Port())) &&
+			(host == at.Addr().String() || at.Addr().IsLoopback()) {
 			return to
 		}
 	}
@@ -100,7 +103,9 @@ func (d *doctor) reportTrial(to netip.AddrPort, t *engine.Trial) {
 		where = "through peer " + t.Peer
 		next = advice.Textf("; to see the other end, run on %s: %s", t.Peer, atPeer)
 	}
-	listen := fixf("make the server listen on %v with its usual access rules, not only on loopback (mosquitto: listener %d %[1]v, beside the listeners that it has)", t.Server.Addr(), t.Server.Port())
+	listen := fixf("make the server listen on %v with its usual access rules, not only on loopback (mosquitto: "+
+		"listener %d %[1]v, beside the listeners that it has)",
+		t.Server.Addr(), t.Server.Port())
 	switch t.Outcome {
 	case engine.OutcomeConnected:
 		d.ok(subjectServer, "%v %s %s (%s)", t.Server, success(t), where, display.Duration(t.Took))
@@ -111,13 +116,17 @@ func (d *doctor) reportTrial(to netip.AddrPort, t *engine.Trial) {
 			"%v is in no peer's allowed list, and peers cannot reach it at this end", to.Addr())
 		return
 	case engine.OutcomePeerDown:
-		d.fail(subjectServer, plain("fix the connection to the peer first"), "the tunnel to %v is down: %s", to, cmp.Or(t.Error, "no peer is available"))
+		d.fail(subjectServer, plain("fix the connection to the peer first"),
+			"the tunnel to %v is down: %s", to, cmp.Or(t.Error, "no peer is available"))
 	case engine.OutcomeNoSource:
-		d.caution(subjectServer, plain("test it from a client, or from the other end"), "%v was not tested: this gateway has no address to connect from, or passes it on by name", to)
+		d.caution(subjectServer, plain("test it from a client, or from the other end"),
+			"%v was not tested: this gateway has no address to connect from, or passes it on by name", to)
 	case engine.OutcomeDenied:
-		d.fail(subjectServer, fixf("to see how to permit it, run on %s: %s", t.Peer, atPeer), "peer %s rejects %v, which is outside its reach list for this gateway", t.Peer, to)
+		d.fail(subjectServer, fixf("to see how to permit it, run on %s: %s", t.Peer, atPeer),
+			"peer %s rejects %v, which is outside its reach list for this gateway", t.Peer, to)
 	case engine.OutcomeRefused:
-		d.fail(subjectServer, fixf("start the server, check the port, and %s%s", listen, next), "%v refuses connections %s", t.Server, where)
+		d.fail(subjectServer, fixf("start the server, check the port, and %s%s", listen, next),
+			"%v refuses connections %s", t.Server, where)
 	case engine.OutcomeLoopbackOnly:
 		d.fail(subjectServer, listen, "the server on port %d listens only on loopback", t.Server.Port())
 	case engine.OutcomeSilent:
@@ -126,11 +135,15 @@ func (d *doctor) reportTrial(to netip.AddrPort, t *engine.Trial) {
 		}
 		fix := "check that the server is up and not firewalled"
 		if t.Peer != "" {
-			fix += fmt.Sprintf(", that the peer forwards packets and lists one of %v in allowed, and that the server has a route back", t.From)
+			fix += fmt.Sprintf(
+				", that the peer forwards packets and lists one of %v in allowed, and that the server has a route back",
+				t.From)
 		}
 		d.fail(subjectServer, fixf("%s%s", fix, next), "%v does not answer %s", t.Server, where)
 	default:
-		d.fail(subjectServer, fixf("check that the server's host is up, and the routes and firewalls before it%s", next), "%v is unreachable %s: %s", t.Server, where, t.Error)
+		d.fail(subjectServer,
+			fixf("check that the server's host is up, and the routes and firewalls before it%s", next),
+			"%v is unreachable %s: %s", t.Server, where, t.Error)
 	}
 	say := d.warn
 	if t.Permitted == 0 {

@@ -20,7 +20,8 @@ func (d *doctor) checkSettings() {
 		d.warn(subjectHubSettings, plain(declinedFix), "this site %s", s.Why)
 	case s != nil && s.State == status.SettingsCurrent && s.Why != "": // The check of adoption has reported it.
 	case view.SettingsTrouble(s) != "":
-		d.warn(subjectHubSettings, plain("correct [sites] at the hub, or the cause here"), "this site has %s", view.SettingsTrouble(s))
+		d.warn(subjectHubSettings, plain("correct [sites] at the hub, or the cause here"),
+			"this site has %s", view.SettingsTrouble(s))
 	case s != nil && s.State == status.SettingsCurrent:
 		d.ok(subjectHubSettings, "the last ones received are in use")
 	}
@@ -34,15 +35,18 @@ func (d *doctor) checkSettings() {
 		}
 	}
 	if n := len(failed); n > 0 {
-		d.warn(subjectSiteSettings, fixf(`"%s" shows the state of each site`, advice.Here("sheaf peer list")), "they are not in use at %s: %s", display.Count(uint64(n), "site"), failed[n-1])
+		d.warn(subjectSiteSettings, fixf(`"%s" shows the state of each site`, advice.Here("sheaf peer list")),
+			"they are not in use at %s: %s", display.Count(uint64(n), "site"), failed[n-1])
 	}
 	if n := len(declining); n > 0 {
-		d.warn(subjectSiteSettings, plain(declinedFix), "the routes differ at %s: %s", display.Count(uint64(n), "site"), declining[n-1])
+		d.warn(subjectSiteSettings, plain(declinedFix),
+			"the routes differ at %s: %s", display.Count(uint64(n), "site"), declining[n-1])
 	}
 }
 
 // isTurnedAway reports whether a site has its settings, and uses the direct path because of what a verdict reports.
 func isTurnedAway(p *status.Peer) bool {
 	isUnreached := func(v status.Verdict) bool { return v.Server.IsValid() }
-	return p.Settings.State == status.SettingsCurrent && p.Paths != nil && p.Paths.Direct > 0 && slices.ContainsFunc(p.Verdicts, isUnreached)
+	return p.Settings.State == status.SettingsCurrent && p.Paths != nil &&
+		p.Paths.Direct > 0 && slices.ContainsFunc(p.Verdicts, isUnreached)
 }

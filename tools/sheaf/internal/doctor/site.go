@@ -37,7 +37,8 @@ func CheckSite(ctx context.Context, s Site, out io.Writer) error {
 		d.checkKey()
 		outdated = s.Outdated && d.answers(ctx)
 		if outdated {
-			d.warn(subjectPeer, fixf(`restart the gateway, then run "%s"`, advice.Here("sheaf doctor")), "not tested: the gateway is still running with the previous settings")
+			d.warn(subjectPeer, fixf(`restart the gateway, then run "%s"`, advice.Here("sheaf doctor")),
+				"not tested: the gateway is still running with the previous settings")
 		} else {
 			d.awaitHub(ctx, s.Started)
 		}
@@ -77,7 +78,8 @@ func (d *doctor) awaitHub(ctx context.Context, started bool) {
 			}
 			return
 		case late:
-			d.fail(subjectControl, fixf(`read the service's log, or run "%s"`, advice.Here("sheaf doctor")), "the gateway has not started")
+			d.fail(subjectControl, fixf(`read the service's log, or run "%s"`, advice.Here("sheaf doctor")),
+				"the gateway has not started")
 			return
 		}
 	}
@@ -99,7 +101,9 @@ func (d *doctor) invitedBrokers() []netip.AddrPort {
 	note, _ := d.joinNote()
 	return slices.DeleteFunc(note.Brokers, func(broker netip.AddrPort) bool {
 		return !slices.ContainsFunc(d.cfg.Peers, func(p engine.Peer) bool {
-			return slices.ContainsFunc(p.Allowed, func(subnet engine.Prefix) bool { return subnet.Contains(broker.Addr()) })
+			return slices.ContainsFunc(p.Allowed, func(subnet engine.Prefix) bool {
+				return subnet.Contains(broker.Addr())
+			})
 		})
 	})
 }
@@ -111,15 +115,20 @@ func (d *doctor) checkBrokers(ctx context.Context, brokers []netip.AddrPort) {
 	for _, broker := range brokers {
 		switch t, err := client.Try(ctx, broker); {
 		case err != nil:
-			d.caution(subjectBroker, fixf("run: %s", command("doctor", broker.String())), "%v was not tested: %v", broker, err)
+			d.caution(subjectBroker, fixf("run: %s", command("doctor", broker.String())),
+				"%v was not tested: %v", broker, err)
 		case t.Outcome == engine.OutcomeConnected:
 			d.ok(subjectBroker, "%v %s through the tunnel", broker, success(&t))
 		case t.Outcome == status.OutcomeInconclusive:
 			d.skip(subjectBroker, ignoredPing, broker)
 		case t.Outcome == engine.OutcomeRefused:
-			d.warn(subjectBroker, plain(`run "sheaf doctor" on the hub; without a "listener" line, mosquitto listens only on loopback`), "%v refuses connections", broker)
+			d.warn(subjectBroker,
+				plain(`run "sheaf doctor" on the hub; without a "listener" line, mosquitto listens only on loopback`),
+				"%v refuses connections", broker)
 		default:
-			d.warn(subjectBroker, plain(`add the firewall rules and routes that "sheaf init" printed on the hub, where "sheaf doctor" checks them`), "%v cannot be reached: %s", broker, cmp.Or(t.Error, "it does not answer"))
+			d.warn(subjectBroker,
+				plain(`add the firewall rules and routes that "sheaf init" printed on the hub, where "sheaf doctor" checks them`),
+				"%v cannot be reached: %s", broker, cmp.Or(t.Error, "it does not answer"))
 		}
 	}
 }

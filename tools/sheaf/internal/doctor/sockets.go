@@ -61,7 +61,8 @@ func (d *doctor) checkBuffers() {
 		if d.shell.Sudo == advice.SudoNeedless {
 			fix = "ask this host's administrator to run: " + command
 		}
-		d.warn(subjectBuffers, plain(fix), "%s, less than the %s that QUIC asks for; bursts may be lost on a fast link", strings.Join(small, " and "), display.Size(udpBuffer))
+		d.warn(subjectBuffers, plain(fix), "%s, less than the %s that QUIC asks for; bursts may be lost on a fast link",
+			strings.Join(small, " and "), display.Size(udpBuffer))
 		return
 	}
 	d.ok(subjectBuffers, "large enough")
@@ -109,11 +110,15 @@ func (d *doctor) canListen(about subject, address string, tcp, udp bool) bool {
 	case errors.Is(err, system.EADDRINUSE) && d.contact == contactOff:
 		d.skip(about, "%s is in use, perhaps by this gateway, which doctor cannot ask", address)
 	case errors.Is(err, system.EADDRINUSE):
-		d.fail(about, fixf("set %s to another port, or stop the program that this shows: ss -lptun 'sport = :%s'", key, port), "another program, perhaps another sheaf, listens on %s", address)
+		d.fail(about,
+			fixf("set %s to another port, or stop the program that this shows: ss -lptun 'sport = :%s'", key, port),
+			"another program, perhaps another sheaf, listens on %s", address)
 	case errors.Is(err, system.EADDRNOTAVAIL):
-		d.fail(about, fixf("set %s to :%s for all addresses, or to an address that \"ip address\" lists", key, port), "%s: this host has no such address", address)
+		d.fail(about, fixf("set %s to :%s for all addresses, or to an address that \"ip address\" lists", key, port),
+			"%s: this host has no such address", address)
 	case errors.Is(err, fs.ErrPermission):
-		d.fail(about, fixf("run as root, or set %s to port 1024 or higher", key), "this user has no permission to listen on %s", address)
+		d.fail(about, fixf("run as root, or set %s to port 1024 or higher", key),
+			"this user has no permission to listen on %s", address)
 	default:
 		d.fail(about, fixf("set %s to HOST:PORT or :PORT", key), "%s: %v", address, err)
 	}
@@ -126,7 +131,9 @@ const dialTimeout = 2 * time.Second
 // checkUserspace checks the listeners of [[forward]] and the servers of [terminate].
 func (d *doctor) checkUserspace(ctx context.Context) {
 	if s := d.running; s != nil && s.Stack != nil && s.Stack.ForwardFault != "" {
-		d.fail(subjectForward, plain("make that address available, or change from in [[forward]]; the gateway keeps trying"), "%s", s.Stack.ForwardFault)
+		d.fail(subjectForward,
+			plain("make that address available, or change from in [[forward]]; the gateway keeps trying"),
+			"%s", s.Stack.ForwardFault)
 	}
 	for _, f := range d.cfg.Forward {
 		network, address, _ := strings.Cut(f.From, ":")
@@ -145,7 +152,8 @@ func (d *doctor) checkUserspace(ctx context.Context) {
 		case network == "vsock": // Only guests can connect, so there is nothing to test.
 			d.ok(subjectForward, "%s is for guests", f.From)
 		default:
-			d.fail(subjectForward, plain(`set from = "tcp:HOST:PORT", "unix:PATH" or "vsock:PORT"`), "from = %q", f.From)
+			d.fail(subjectForward, plain(`set from = "tcp:HOST:PORT", "unix:PATH" or "vsock:PORT"`),
+				"from = %q", f.From)
 		}
 	}
 	if d.cfg.Terminate == nil {
@@ -158,7 +166,8 @@ func (d *doctor) checkUserspace(ctx context.Context) {
 		dialer := net.Dialer{Timeout: dialTimeout}
 		c, err := dialer.DialContext(ctx, "tcp", to)
 		if err != nil {
-			d.warn(subjectTerminate, plain("start the server, or correct map in [terminate]"), "cannot connect to server %s: %v", to, err)
+			d.warn(subjectTerminate, plain("start the server, or correct map in [terminate]"),
+				"cannot connect to server %s: %v", to, err)
 			continue
 		}
 		c.Close()

@@ -42,13 +42,15 @@ func (d *doctor) reportStandby(hub *engine.Peer, result <-chan error) {
 	case slices.Contains(d.transports(), tunnel.Plain):
 		d.skip(subjectPeer, "%s is on standby, and cannot be tested over the plain transport", hub.Name)
 	case deferred:
-		d.caution(subjectPeer, plain(`run "sheaf doctor" on that hub`), "%s is on standby, and takes no sites at present: %s", hub.Name, why)
+		d.caution(subjectPeer, plain(`run "sheaf doctor" on that hub`),
+			"%s is on standby, and takes no sites at present: %s", hub.Name, why)
 	case errors.Is(err, tunnel.ErrRefused):
 		d.failPeer(hub, engine.CauseRefused, plain(fixMissingPeerFile),
 			"%s is on standby, and would refuse this site: it does not know the key %v", hub.Name, d.key.Fingerprint())
 	default:
 		cause := engine.CauseOf(err)
-		d.failPeer(hub, cause, d.fixForCause(hub.Endpoint, cause), "%s is on standby, and could not take over: %s", hub.Name, why)
+		d.failPeer(hub, cause, d.fixForCause(hub.Endpoint, cause),
+			"%s is on standby, and could not take over: %s", hub.Name, why)
 	}
 }
 

@@ -39,17 +39,24 @@ func (d *doctor) checkSteering(ctx context.Context) {
 		case view.HasEarlierRule(s):
 			d.warn(subjectAdoption, d.ruleOrderFix(ctx, s.Server.Addr()), "%s", text)
 		case s.Problem && s.Tunnel && !s.Return.IsZero(): // The gateway has given a subnet back.
-			d.warn(subjectAdoption, fixf("run this, and the firewall commands that it prints: %s", command("join --refresh")).then("set --reconnect"), "%s", text)
+			d.warn(subjectAdoption, fixf("run this, and the firewall commands that it prints: %s",
+				command("join --refresh")).then("set --reconnect"), "%s", text)
 		case s.Problem:
-			d.warn(subjectAdoption, fixf("remove the cause, or run on the hub: %s", onHub(fmt.Sprint("set --site NAME adopt-=HOST:", s.Server.Port()))), "%s", text)
+			d.warn(subjectAdoption, fixf("remove the cause, or run on the hub: %s",
+				onHub(fmt.Sprint("set --site NAME adopt-=HOST:", s.Server.Port()))), "%s", text)
 		case blocked != nil: // The gateway cannot read every kind of firewall.
-			d.fail(subjectAdoption, fixf("run this, and the firewall commands that it prints: %s", command("join --refresh")), "devices cannot reach %v: %v", s.Server, blocked)
+			d.fail(subjectAdoption,
+				fixf("run this, and the firewall commands that it prints: %s", command("join --refresh")),
+				"devices cannot reach %v: %v", s.Server, blocked)
 		case !s.Tunnel && len(s.From) > 0:
 			d.warn(subjectAdoption, plain("they return by themselves once the tunnel is stable"), "%s", text)
 		case cure != "":
-			d.warn(subjectAdoption, fixf("%s; then run on the hub: %s", advice.Plain(cure), onHub("set --reconnect")), "%s", text)
+			d.warn(subjectAdoption, fixf("%s; then run on the hub: %s", advice.Plain(cure), onHub("set --reconnect")),
+				"%s", text)
 		case s.Direct > 0:
-			d.warn(subjectAdoption, fixf("they return by themselves once the tunnel has worked for some minutes, or at once with: %s", command("set --reconnect")), "%s", text)
+			d.warn(subjectAdoption, fixf(
+				"they return by themselves once the tunnel has worked for some minutes, or at once with: %s",
+				command("set --reconnect")), "%s", text)
 		default:
 			d.ok(subjectAdoption, "%s", text)
 		}
@@ -84,5 +91,7 @@ func (d *doctor) hasOnlyGuests(p netip.Prefix) bool {
 // isContainerNetwork reports whether a prefix is that of the host's own containers. It may well have no client, and the
 // gateway gives it back if the firewall drops the packets of one.
 func (d *doctor) isContainerNetwork(p netip.Prefix) bool {
-	return d.net != nil && slices.ContainsFunc(d.net.Within(p), func(r machine.Entry) bool { return r.Prefix == p && containernet.IsBridge(r.Interface) })
+	return d.net != nil && slices.ContainsFunc(d.net.Within(p), func(r machine.Entry) bool {
+		return r.Prefix == p && containernet.IsBridge(r.Interface)
+	})
 }

@@ -13,12 +13,16 @@ import (
 )
 
 var upstreamTerms = brokercheck.Terms{
-	Address: `"to" of [[upstream]]`, ServerName: "to or server_name in [[upstream]]", CA: "ca in [[upstream]]", ALPN: "alpn",
+	Address:        `"to" of [[upstream]]`,
+	ServerName:     "to or server_name in [[upstream]]",
+	CA:             "ca in [[upstream]]",
+	ALPN:           "alpn",
 	UseTLS:         "remove plaintext from [[upstream]]",
 	UseCertificate: "set certificate and private_key in [[upstream]] to a client certificate that the broker accepts",
 }
 
-// checkUpstreams connects to each [[upstream]], and reports the running gateway's failures with those and with adopted servers.
+// checkUpstreams connects to each [[upstream]], and reports the running gateway's failures with
+// those and with adopted servers.
 func (d *doctor) checkUpstreams(ctx context.Context) {
 	d.checkAdoptedServers(ctx)
 	for i := range d.cfg.Upstreams {
@@ -40,7 +44,8 @@ func (d *doctor) checkUpstreams(ctx context.Context) {
 	}
 	for _, u := range d.running.Upstreams {
 		if u.Failing {
-			d.warn(subjectUpstream, plain(`see "Upstream failures" in docs/cloud.md`), "%s: the gateway's connection failed at %s UTC: %s",
+			d.warn(subjectUpstream, plain(`see "Upstream failures" in docs/cloud.md`),
+				"%s: the gateway's connection failed at %s UTC: %s",
 				u.To, u.LastFailure.UTC().Format(time.DateTime), view.Fault(u.LastError))
 		}
 	}

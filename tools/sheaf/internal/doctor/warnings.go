@@ -71,7 +71,8 @@ func (p problem) explains(w view.Warning) bool {
 	case w.IsQuotedIn(p.text.Words):
 		return true
 	case w.Topic == view.TopicInterface:
-		return p.isFailure && slices.Contains([]subject{subjectInterface, subjectAddress, subjectRoutes, subjectIPRules}, p.subject)
+		return p.isFailure &&
+			slices.Contains([]subject{subjectInterface, subjectAddress, subjectRoutes, subjectIPRules}, p.subject)
 	}
 	return p.isFailure && p.subject == topicSubjects[w.Topic]
 }

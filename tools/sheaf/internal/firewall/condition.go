@@ -111,12 +111,15 @@ func (p *Packet) matchesValue(f field, value string) match {
 	case protocolField:
 		return p.matchesProtocol(value)
 	case versionField:
-		return matchIf((p.IPv6 && (value == "ipv6" || value == "ip6")) || (!p.IPv6 && (value == "ipv4" || value == "ip")))
+		return matchIf((p.IPv6 && (value == "ipv6" || value == "ip6")) ||
+			(!p.IPv6 && (value == "ipv4" || value == "ip")))
 	case stateField:
 		if p.isInvalid {
 			return matchIf(value == "invalid")
 		}
-		return matchIf((value == "new" && !p.isReply) || (value == "established" && p.isReply) || (value == "dnat" && p.Redirected))
+		return matchIf((value == "new" && !p.isReply) ||
+			(value == "established" && p.isReply) ||
+			(value == "dnat" && p.Redirected))
 	case statusField:
 		if value == "dnat" {
 			return matchIf(p.Redirected)
@@ -135,7 +138,8 @@ func (p *Packet) matchesValue(f field, value string) match {
 
 func (p *Packet) matchesProtocol(value string) match {
 	is := func(protocol string) match {
-		return matchIf(value == protocol || value == "all" || value == map[string]string{"tcp": "6", "udp": "17"}[protocol])
+		return matchIf(value == protocol || value == "all" ||
+			value == map[string]string{"tcp": "6", "udp": "17"}[protocol])
 	}
 	if p.Protocol == "" {
 		return matchAll([]string{"tcp", "udp"}, is)
@@ -184,7 +188,19 @@ func parsePorts(value string) (low, high int, ok bool) {
 }
 
 // tcpFlags has the bits of RFC 9293, section 3.1.
-var tcpFlags = map[string]uint8{"fin": 1, "syn": 2, "rst": 4, "psh": 8, "ack": 16, "urg": 32, "ecn": 64, "cwr": 128, "all": 63, "none": 0, "0x0": 0}
+var tcpFlags = map[string]uint8{
+	"fin":  1,
+	"syn":  2,
+	"rst":  4,
+	"psh":  8,
+	"ack":  16,
+	"urg":  32,
+	"ecn":  64,
+	"cwr":  128,
+	"all":  63,
+	"none": 0,
+	"0x0":  0,
+}
 
 func (p *Packet) matchesFlags(value string) match {
 	setText, maskText, _ := strings.Cut(value, "/")

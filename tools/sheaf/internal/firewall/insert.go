@@ -17,7 +17,8 @@ func (c *Chain) insertCommand(p Packet) string {
 		p.In = ""
 	}
 	if c.table.isNft() {
-		return fmt.Sprintf("nft insert rule %s %s %s%s accept", c.table.family, display.ShellQuote(c.table.name), display.ShellQuote(c.name), c.nftConditions(p))
+		return fmt.Sprintf("nft insert rule %s %s %s%s accept",
+			c.table.family, display.ShellQuote(c.table.name), display.ShellQuote(c.name), c.nftConditions(p))
 	}
 	command := c.table.program
 	if c.table.name != "filter" {

@@ -7,15 +7,35 @@ import (
 
 // iptablesFields maps the options of iptables that take a list of values to fields.
 var iptablesFields = map[string]field{
-	"-i": inField, "-o": outField, "-s": sourceField, "--src-range": sourceField, "-d": destinationField, "--dst-range": destinationField,
-	"-p": protocolField, "--sport": sourcePortField, "--sports": sourcePortField, "--dport": destinationPortField, "--dports": destinationPortField,
-	"--state": stateField, "--ctstate": stateField, "--dst-type": addressTypeField, "--pkt-type": castField,
-	"--limit": ordinaryField, "--limit-burst": ordinaryField,
+	"-i":            inField,
+	"-o":            outField,
+	"-s":            sourceField,
+	"--src-range":   sourceField,
+	"-d":            destinationField,
+	"--dst-range":   destinationField,
+	"-p":            protocolField,
+	"--sport":       sourcePortField,
+	"--sports":      sourcePortField,
+	"--dport":       destinationPortField,
+	"--dports":      destinationPortField,
+	"--state":       stateField,
+	"--ctstate":     stateField,
+	"--dst-type":    addressTypeField,
+	"--pkt-type":    castField,
+	"--limit":       ordinaryField,
+	"--limit-burst": ordinaryField,
 }
 
 var iptablesActions = map[string]action{
-	"ACCEPT": accept, "DROP": drop, "REJECT": drop, "TARPIT": drop, "RETURN": leave, "REDIRECT": redirect, "QUEUE": delegate, "NFQUEUE": delegate,
-	"DNAT": translate,
+	"ACCEPT":   accept,
+	"DROP":     drop,
+	"REJECT":   drop,
+	"TARPIT":   drop,
+	"RETURN":   leave,
+	"REDIRECT": redirect,
+	"QUEUE":    delegate,
+	"NFQUEUE":  delegate,
+	"DNAT":     translate,
 }
 
 // parseIptables returns the chains in the output of a program such as iptables-save. program lacks the "-save".
@@ -25,7 +45,12 @@ func parseIptables(program, text string) (all []*Chain) {
 		w := words(iptablesWord().FindAllString(line, -1))
 		switch first := w.next(); {
 		case strings.HasPrefix(first, "*"):
-			t = &table{program: program, family: familyOf(strings.HasPrefix(program, "ip6")), name: first[1:], chains: map[string]*Chain{}}
+			t = &table{
+				program: program,
+				family:  familyOf(strings.HasPrefix(program, "ip6")),
+				name:    first[1:],
+				chains:  map[string]*Chain{},
+			}
 		case t == nil:
 		case strings.HasPrefix(first, ":"):
 			c := t.addChain(first[1:])

@@ -33,7 +33,8 @@ func (p Port) Arriving(in string, ipv6 bool) Packet {
 	return Packet{Hook: Input, IPv6: ipv6, Protocol: p.Protocol, In: in, Ports: []uint16{p.Number}}
 }
 
-// Reflected returns the packets that a gateway sends to its reflector's port. They come from an address that no host has.
+// Reflected returns the packets that a gateway sends to its reflector's port.
+// They come from an address that no host has.
 func Reflected(tunnel string, port uint16, ipv6 bool) Packet {
 	p := Port{"tcp", port}.Arriving(tunnel, ipv6)
 	p.From = []netip.Prefix{netip.MustParsePrefix("169.254.0.0/16")}

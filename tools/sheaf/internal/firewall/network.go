@@ -44,7 +44,13 @@ type Segment struct {
 
 // Into returns the packets that the segment's hosts send into a tunnel.
 func (s Segment) Into(tunnel string) Packet {
-	return Packet{Hook: Forward, IPv6: s.Prefix.Addr().Is6(), In: s.Interface, Out: tunnel, From: []netip.Prefix{s.Prefix}}
+	return Packet{
+		Hook: Forward,
+		IPv6: s.Prefix.Addr().Is6(),
+		In:   s.Interface,
+		Out:  tunnel,
+		From: []netip.Prefix{s.Prefix},
+	}
 }
 
 // Without returns the network without the addresses and routes of an interface.
@@ -56,7 +62,10 @@ func (n Network) Without(name string) Network {
 // Uplinks returns the interfaces on which peers can be expected: the one that has the endpoint's
 // address, and those of the default routes. If there are none, it returns all that lead to no LAN.
 func (n Network) Uplinks(endpoint netip.Addr, lans []netip.Prefix) []string {
-	names := slices.Concat(interfacesOf(n.Addresses, func(own Segment) bool { return own.Prefix.Addr() == endpoint }), n.defaultInterfaces())
+	names := slices.Concat(
+		interfacesOf(n.Addresses, func(own Segment) bool { return own.Prefix.Addr() == endpoint }),
+		n.defaultInterfaces(),
+	)
 	if len(names) > 0 {
 		return unique(names)
 	}
@@ -121,7 +130,9 @@ func (n Network) routesTo(lan netip.Prefix) (routes []Segment) {
 		}
 		// The default route covers every LAN, and a modem's network often does so by accident.
 		isWider := r.Prefix.Bits() < lan.Bits() && slices.Contains(uplinks, r.Interface)
-		hasAddress := slices.ContainsFunc(n.Addresses, func(own Segment) bool { return own.Interface == r.Interface && lan.Contains(own.Prefix.Addr()) })
+		hasAddress := slices.ContainsFunc(n.Addresses, func(own Segment) bool {
+			return own.Interface == r.Interface && lan.Contains(own.Prefix.Addr())
+		})
 		isAccident := isWider && (r.Prefix.Bits() == 0 || (n.isAttached(r) && !hasAddress && !lan.IsSingleIP()))
 		if !isAccident || hasOneInterface {
 			routes = append(routes, r)
@@ -132,7 +143,9 @@ func (n Network) routesTo(lan netip.Prefix) (routes []Segment) {
 
 // isAttached reports whether a route is that of one of the host's own networks.
 func (n Network) isAttached(route Segment) bool {
-	return slices.ContainsFunc(n.Addresses, func(own Segment) bool { return Segment{own.Prefix.Masked(), own.Interface} == route })
+	return slices.ContainsFunc(n.Addresses, func(own Segment) bool {
+		return Segment{own.Prefix.Masked(), own.Interface} == route
+	})
 }
 
 // unique removes the repetitions from a list, and keeps its order.

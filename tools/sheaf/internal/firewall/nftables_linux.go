@@ -61,7 +61,8 @@ func readHookedChains() (map[Hook][]string, error) {
 		hook := hooks[binary.BigEndian.Uint32(number)]
 		family := b[0]
 		if hook != "" && (family == unix.NFPROTO_INET || family == unix.NFPROTO_IPV4 || family == unix.NFPROTO_IPV6) {
-			chains[hook] = append(chains[hook], strings.TrimRight(string(attribute(b, sizeofNfgenmsg, unix.NFTA_CHAIN_NAME)), "\x00"))
+			chains[hook] = append(chains[hook],
+				strings.TrimRight(string(attribute(b, sizeofNfgenmsg, unix.NFTA_CHAIN_NAME)), "\x00"))
 		}
 	}
 	return chains, err

@@ -182,7 +182,8 @@ func (p *nftRule) parseSelectors() (fields []field) {
 		}
 		name := p.next()
 		switch {
-		case slices.Contains([]string{"original", "reply", "option", "count"}, name): // These selectors have more words.
+		case slices.Contains([]string{"original", "reply", "option", "count"}, name):
+			// These selectors have more words.
 			return nil
 		case header == "meta" && name == "protocol":
 			name = "nfproto"

@@ -63,10 +63,13 @@ func (r Redirect) Names(name string) bool {
 func (r Redirect) DeleteCommand() string {
 	t := r.Chain.table
 	if t.isNft() {
-		if slices.ContainsFunc(r.Chain.rules, func(other rule) bool { return other.action != redirect || other.argument != r.rule.argument }) {
+		if slices.ContainsFunc(r.Chain.rules, func(other rule) bool {
+			return other.action != redirect || other.argument != r.rule.argument
+		}) {
 			return ""
 		}
-		return fmt.Sprintf("nft flush chain %s %s %s", t.family, display.ShellQuote(t.name), display.ShellQuote(r.Chain.name))
+		return fmt.Sprintf("nft flush chain %s %s %s",
+			t.family, display.ShellQuote(t.name), display.ShellQuote(r.Chain.name))
 	}
 	command := t.program + option("-t", t.name) + option("-D", r.Chain.name)
 	for _, word := range r.rule.text {

@@ -13,7 +13,8 @@ type ServerPath struct {
 	Tunnel  string
 	Clients []netip.Prefix
 	Server  netip.AddrPort
-	// Target is where a NAT rule leads the server's other clients, such as into a container. It is zero without such a rule.
+	// Target is where a NAT rule leads the server's other clients, such as into a container.
+	// It is zero without such a rule.
 	Target netip.AddrPort
 }
 
@@ -38,7 +39,8 @@ func (h *Host) FindObstacle(ctx context.Context, paths []ServerPath) *Obstacle {
 			return nil
 		}
 		if routed.Redirected && !s.translates(dialled) {
-			return &Obstacle{Reason: fmt.Sprintf("no NAT rule leads connections from %s to %v", path.Tunnel, path.Target)}
+			return &Obstacle{Reason: fmt.Sprintf("no NAT rule leads connections from %s to %v",
+				path.Tunnel, path.Target)}
 		}
 		for _, c := range s.chains {
 			if c.judgeTranslated(dialled, routed) < Undecided {
@@ -51,7 +53,10 @@ func (h *Host) FindObstacle(ctx context.Context, paths []ServerPath) *Obstacle {
 		return nil
 	}
 	s.chains = unique(closed)
-	return &Obstacle{Reason: fmt.Sprintf("%v drops connections from %s", closed[0], needs.Tunnel), Fix: h.Missing(ctx, s, needs)}
+	return &Obstacle{
+		Reason: fmt.Sprintf("%v drops connections from %s", closed[0], needs.Tunnel),
+		Fix:    h.Missing(ctx, s, needs),
+	}
 }
 
 // packets returns a path's packets before and after address translation.
@@ -66,7 +71,8 @@ func (p ServerPath) packets(n Network) (dialled, routed Packet) {
 	routed.Ports = []uint16{p.Target.Port()}
 	routed.Redirected = true
 	target := p.Target.Addr()
-	isOwn := target.IsLoopback() || slices.ContainsFunc(n.Addresses, func(own Segment) bool { return own.Prefix.Addr() == target })
+	isOwn := target.IsLoopback() ||
+		slices.ContainsFunc(n.Addresses, func(own Segment) bool { return own.Prefix.Addr() == target })
 	if !isOwn {
 		routed.Hook = Forward
 		routed.To = only(target)
@@ -108,7 +114,8 @@ func (c *Chain) leadsToTranslation(p *Packet, seen map[*Chain]bool) bool {
 		r := &c.rules[i]
 		switch m, next := r.matches(p), c.target(r); {
 		case m == never:
-		case r.action == translate, r.action == redirect, next != nil && !seen[next] && next.leadsToTranslation(p, seen):
+		case r.action == translate, r.action == redirect,
+			next != nil && !seen[next] && next.leadsToTranslation(p, seen):
 			return true
 		case m == always && r.action != proceed && r.action != jump:
 			return false

@@ -24,7 +24,9 @@ func parseUCI(text string) uciConfig {
 // zones returns the names of the firewall's sections that define a zone.
 func (c uciConfig) zones() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(c)), func(name string) bool {
-		return !strings.HasPrefix(name, "firewall.") || strings.Count(name, ".") != 1 || !slices.Equal(c[name], []string{"zone"})
+		return !strings.HasPrefix(name, "firewall.") ||
+			strings.Count(name, ".") != 1 ||
+			!slices.Equal(c[name], []string{"zone"})
 	})
 }
 
@@ -36,7 +38,8 @@ func (c uciConfig) zonesOf(p Packet) (names []string) {
 		var addresses []string
 		for _, network := range c[section+".network"] {
 			options := "network." + network
-			devices = slices.Concat(devices, c[options+".device"], c[options+".ifname"], []string{"br-" + network, "pppoe-" + network})
+			devices = slices.Concat(devices, c[options+".device"],
+				c[options+".ifname"], []string{"br-" + network, "pppoe-" + network})
 			addresses = slices.Concat(addresses, c[options+".ipaddr"], c[options+".ip6addr"])
 		}
 		isInterface := func(device string) bool {
@@ -45,9 +48,12 @@ func (c uciConfig) zonesOf(p Packet) (names []string) {
 		isSource := func(text string) bool {
 			text, _, _ = strings.Cut(text, "/")
 			own, _ := netip.ParseAddr(text) // An invalid address is in no prefix.
-			return slices.ContainsFunc(p.From, func(from netip.Prefix) bool { return from.Bits() > 0 && from.Contains(own) })
+			return slices.ContainsFunc(p.From, func(from netip.Prefix) bool {
+				return from.Bits() > 0 && from.Contains(own)
+			})
 		}
-		if (p.In != "" && slices.ContainsFunc(devices, isInterface)) || (p.In == "" && slices.ContainsFunc(addresses, isSource)) {
+		if (p.In != "" && slices.ContainsFunc(devices, isInterface)) ||
+			(p.In == "" && slices.ContainsFunc(addresses, isSource)) {
 			names = append(names, c[section+".name"]...)
 		}
 	}

@@ -15,7 +15,8 @@ type Broker struct {
 	Address netip.AddrPort
 	// Name is the valid host name that a client's TLS has asked for, or "".
 	Name string
-	// UsesTLS is set if a connection has had TLS records, and FitsMQTT if their sizes and times are those of MQTT over TCP.
+	// UsesTLS is set if a connection has had TLS records, and FitsMQTT if their sizes and
+	// times are those of MQTT over TCP.
 	UsesTLS, FitsMQTT bool
 	// IsLocal is set if the broker is in the subnet of its clients.
 	IsLocal bool

@@ -63,7 +63,8 @@ func NewCapture(cfg Config) (*Capture, error) {
 		c.link, c.err = replay.New(cfg.Replay)
 	case byAddress:
 	default:
-		return nil, errors.New("the sites of a capture are found by address; use address, or a subnet size such as address/24")
+		return nil,
+			errors.New("the sites of a capture are found by address; use address, or a subnet size such as address/24")
 	}
 	return c, nil
 }
@@ -147,7 +148,9 @@ func (c *Capture) Finish(length time.Duration) (*Fleet, error) {
 		c.link = nil // Repeat needs the memory of its models.
 		return c.finishLink(link, length)
 	}
-	fleet, err := c.cfg.measureFleet(c.spool, c.period(length), func(site string) (Usage, error) { return c.measure(site, length) })
+	fleet, err := c.cfg.measureFleet(c.spool, c.period(length), func(site string) (Usage, error) {
+		return c.measure(site, length)
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -30,7 +30,8 @@
 //
 //   - Every site is taken to be connected for the whole recording.
 //   - The compression starts without history, so a short recording overstates the bytes with sheaf.
-//   - A server is judged by the packets up to a few MB ahead. What a long capture shows later changes no earlier packet.
+//   - A server is judged by the packets up to a few MB ahead. What a long capture shows
+//     later changes no earlier packet.
 //   - A site accepts an adopted broker's client without TLS only after the hub has connected to the broker, which costs
 //     two packets for each connection.
 package forecast
@@ -181,7 +182,9 @@ func (c *Config) newFleet(sites []Site, p period) *Fleet {
 		f.WithCertificate.Low += s.WithCertificate.Low
 		f.WithCertificate.High += s.WithCertificate.High
 	}
-	slices.SortFunc(sites, func(a, b Site) int { return cmp.Or(cmp.Compare(b.With, a.With), cmp.Compare(a.Name, b.Name)) })
+	slices.SortFunc(sites, func(a, b Site) int {
+		return cmp.Or(cmp.Compare(b.With, a.With), cmp.Compare(a.Name, b.Name))
+	})
 	return f
 }
 

@@ -56,7 +56,9 @@ func (l *Log) Finish(span time.Duration) (*Fleet, error) {
 	}
 	// Ten periodic messages span only nine periods, so one gap is added.
 	length := span + l.gaps.usual(span, &l.cfg)
-	fleet, err := l.cfg.measureFleet(l.spool, period{length: length}, func(site string) (Usage, error) { return l.measure(site, length) })
+	fleet, err := l.cfg.measureFleet(l.spool, period{length: length}, func(site string) (Usage, error) {
+		return l.measure(site, length)
+	})
 	if err != nil {
 		return nil, err
 	}

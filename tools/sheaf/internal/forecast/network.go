@@ -135,7 +135,13 @@ func (n *network) broker() *Broker {
 	if s == nil || (!n.hasBroker && !s.usesTLS) {
 		return nil
 	}
-	return &Broker{Address: s.AddrPort, Name: s.name, UsesTLS: s.usesTLS, FitsMQTT: n.servers.fitsMQTT(s), IsLocal: n.distanceOf(s) <= sameSubnet}
+	return &Broker{
+		Address:  s.AddrPort,
+		Name:     s.name,
+		UsesTLS:  s.usesTLS,
+		FitsMQTT: n.servers.fitsMQTT(s),
+		IsLocal:  n.distanceOf(s) <= sameSubnet,
+	}
 }
 
 // busiest returns the eligible server across the link that has the most bytes, or nil.

@@ -23,7 +23,8 @@ type packet struct {
 	from       tlsshape.End
 	size       int
 	ttl        uint8
-	// tcp is nil unless the packet has a whole TCP header, and data is the payload of TCP or UDP. Both are borrowed from the packet.
+	// tcp is nil unless the packet has a whole TCP header, and data is the payload of TCP or UDP.
+	// Both are borrowed from the packet.
 	tcp  header.TCP
 	data []byte
 }

@@ -108,7 +108,9 @@ func (t *serverTable) followTLS(at time.Duration, s *server, p packet) {
 		if len(t.connections) == maxConnections {
 			clear(t.connections)
 		}
-		c = &connection{witness: tlsshape.NewWitness(tlsshape.NewConn(tlsshape.BeginsWithClientHello(p.data)), &s.records)}
+		c = &connection{
+			witness: tlsshape.NewWitness(tlsshape.NewConn(tlsshape.BeginsWithClientHello(p.data)), &s.records),
+		}
 		t.connections[key] = c
 	}
 	if c != nil && c.witness != nil {

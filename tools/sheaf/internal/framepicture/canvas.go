@@ -28,7 +28,8 @@ const (
 )
 
 func (c *canvas) fill(b box, colour string) {
-	fmt.Fprintf(c, `<rect x="%d" y="%d" width="%d" height="%d" rx="3" fill="%s"/>`+"\n", b.x, b.y, b.width, b.height, colour)
+	fmt.Fprintf(c, `<rect x="%d" y="%d" width="%d" height="%d" rx="3" fill="%s"/>`+"\n",
+		b.x, b.y, b.width, b.height, colour)
 }
 
 // text draws one line, which may come from a packet.

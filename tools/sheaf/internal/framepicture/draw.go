@@ -41,7 +41,8 @@ func draw(f *framedesc.Frame) string {
 	var c canvas
 	g := &f.Groups[0]
 	packets := fmt.Sprintf("%d packets, %s bytes", f.Packets, display.Number(uint64(f.BytesIn)))
-	fmt.Fprintf(&c, `<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" viewBox="0 0 %[1]d %[2]d" `, width, height)
+	fmt.Fprintf(&c, `<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" viewBox="0 0 %[1]d %[2]d" `,
+		width, height)
 	fmt.Fprintf(&c, `font-family="Helvetica, Arial, sans-serif" fill="%s">`+"\n", textColour)
 	fmt.Fprintf(&c, "<title>%s cross the link as one frame of %d bytes</title>\n", packets, f.BytesFrame)
 

@@ -35,7 +35,9 @@ func (h *Host) AdoptionOffers(ports []uint16, endpoint, config string) (offers [
 		server := net.JoinHostPort(host, fmt.Sprint(at.Port()))
 		flags, remark := m.certificateFlags(at)
 		command := h.Command("set "+display.ShellQuote("adopt+="+server)+flags, config)
-		offer := display.OneLine(fmt.Sprintf("Devices that connect to %s pass beside the tunnel.%s To move them into it unchanged, run: %s", server, remark, command))
+		offer := display.OneLine(fmt.Sprintf(
+			"Devices that connect to %s pass beside the tunnel.%s To move them into it unchanged, run: %s",
+			server, remark, command))
 		if !slices.Contains(offers, offer) {
 			offers = append(offers, offer)
 		}
@@ -72,9 +74,11 @@ func (m *localMosquitto) certificateFlags(at netip.AddrPort) (flags, remark stri
 	case !l.HasTLS():
 		return "", ""
 	}
-	flags = " --certificate " + display.ShellQuote(l.Options.Get("certfile")) + " --key " + display.ShellQuote(l.Options.Get("keyfile"))
+	flags = " --certificate " + display.ShellQuote(l.Options.Get("certfile")) +
+		" --key " + display.ShellQuote(l.Options.Get("keyfile"))
 	if l.AuthenticatesByTLS() {
-		return flags + " --client-ca FILE --client-ca-key FILE", " The last two files below are those of the CA that has issued the devices' certificates."
+		return flags + " --client-ca FILE --client-ca-key FILE",
+			" The last two files below are those of the CA that has issued the devices' certificates."
 	}
 	return flags, ""
 }

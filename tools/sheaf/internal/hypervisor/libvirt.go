@@ -40,7 +40,9 @@ const (
 // LibvirtElements returns the children of a <domain> element for a port that has a MAC address.
 func (q QEMU) LibvirtElements(p *config.VMPort) (Settings, error) {
 	if p.Kind() != config.KindVhostUser {
-		return Settings{}, fmt.Errorf("libvirt has XML only for a %s port; for a %s port, put QEMU's arguments in <qemu:commandline>", config.KindVhostUser, p.Kind())
+		return Settings{}, fmt.Errorf(
+			"libvirt has XML only for a %s port; for a %s port, put QEMU's arguments in <qemu:commandline>",
+			config.KindVhostUser, p.Kind())
 	}
 	source := clientSource
 	if p.Dial {
@@ -52,10 +54,13 @@ func (q QEMU) LibvirtElements(p *config.VMPort) (Settings, error) {
 		name := fmt.Sprintf("ua-sheaf-%x", []byte(p.HardwareAddr())) // A user's alias must begin with "ua-".
 		alias = fmt.Sprintf(aliasElement, name)
 		override = fmt.Sprintf(noVectors, name)
-		s.Notes = append(s.Notes, fmt.Sprintf("Without KVM, QEMU %d.%d needs <qemu:override>. With KVM, you can leave that element out.", q.major, q.minor))
+		s.Notes = append(s.Notes, fmt.Sprintf(
+			"Without KVM, QEMU %d.%d needs <qemu:override>. With KVM, you can leave that element out.",
+			q.major, q.minor))
 	}
 	s.Notes = append(s.Notes, "Merge these elements into the guest's <domain>:")
-	s.Text = fmt.Sprintf(domainElements, p.HardwareAddr(), fmt.Sprintf(source, html.EscapeString(p.Path())), alias) + override
+	s.Text = fmt.Sprintf(domainElements, p.HardwareAddr(), fmt.Sprintf(source, html.EscapeString(p.Path())), alias) +
+		override
 	return s, nil
 }
 

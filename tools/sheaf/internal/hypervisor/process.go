@@ -71,7 +71,10 @@ func parseStatus(text string) (p Process, ok bool) {
 		return p, false
 	}
 	var ids []int
-	for _, word := range slices.Concat([]string{fields["Uid"][fileSystemID], fields["Gid"][fileSystemID]}, fields["Groups"]) {
+	for _, word := range slices.Concat(
+		[]string{fields["Uid"][fileSystemID], fields["Gid"][fileSystemID]},
+		fields["Groups"],
+	) {
 		id, err := strconv.Atoi(word)
 		if err != nil {
 			return p, false

@@ -25,7 +25,9 @@ const (
 func FindQEMU(ctx context.Context) QEMU {
 	ctx, cancel := context.WithTimeout(ctx, versionTimeout)
 	defer cancel()
-	for _, program := range []string{"qemu-system-x86_64", "qemu-system-aarch64", "qemu-system-arm", "qemu-kvm", "/usr/libexec/qemu-kvm"} {
+	for _, program := range []string{
+		"qemu-system-x86_64", "qemu-system-aarch64", "qemu-system-arm", "qemu-kvm", "/usr/libexec/qemu-kvm",
+	} {
 		if out, err := exec.CommandContext(ctx, program, "--version").Output(); err == nil {
 			return parseVersion(string(out))
 		}
@@ -44,8 +46,8 @@ func (q QEMU) isBefore(major, minor int) bool {
 	return q != QEMU{} && (q.major < major || (q.major == major && q.minor < minor))
 }
 
-// needsNoVectors reports whether a vhost-user NIC must do without MSI-X, which crashes 7.2 without KVM. The first release
-// that is known to work is 10.0.
+// needsNoVectors reports whether a vhost-user NIC must do without MSI-X, which crashes 7.2 without KVM.
+// The first release that is known to work is 10.0.
 func (q QEMU) needsNoVectors() bool { return q.isBefore(10, 0) }
 
 // Arguments returns QEMU's arguments for a port, as one line for a shell. A port for a NIC must have a MAC address.
@@ -71,7 +73,10 @@ func (q QEMU) Arguments(p *config.VMPort) Settings {
 	case config.KindStream:
 		args = []string{"-netdev", "stream,id=" + id + ",addr.type=unix,addr.path=" + path + q.socketOptions(p)}
 	case config.KindDgram:
-		args = []string{"-netdev", "dgram,id=" + id + ",local.type=unix,local.path=" + path + ".guest,remote.type=unix,remote.path=" + path}
+		args = []string{
+			"-netdev",
+			"dgram,id=" + id + ",local.type=unix,local.path=" + path + ".guest,remote.type=unix,remote.path=" + path,
+		}
 	case config.KindPasst:
 		args = []string{"-netdev", "passt,id=" + id + ",path=" + passtHelper + ",param=--port,param=" + path}
 	}

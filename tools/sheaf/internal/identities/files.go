@@ -21,7 +21,8 @@ type Files struct{ Certificates, Keys []string }
 
 // AddFlags defines the flags.
 func (f *Files) AddFlags(flags *pflag.FlagSet) {
-	flags.StringArrayVar(&f.Certificates, "certificate", nil, "`FILE` with a client certificate that the hub presents to the broker for the site")
+	flags.StringArrayVar(&f.Certificates, "certificate", nil,
+		"`FILE` with a client certificate that the hub presents to the broker for the site")
 	flags.StringArrayVar(&f.Keys, "key", nil, "`FILE` with the private key; one for each --certificate")
 }
 
@@ -55,9 +56,12 @@ func WriteCount(w io.Writer, h siteidentity.Holder, n int) {
 	case n == 0:
 		fmt.Fprintf(w, "%s has no identity at the broker.\n", site)
 	case n == 1 && h.IsStrict:
-		fmt.Fprintf(w, "%s has one identity at the broker, whose key this hub holds. Only the device that presents this certificate can use it.\n", site)
+		fmt.Fprintf(w,
+			"%s has one identity at the broker, whose key this hub holds. Only the device that presents this certificate can use it.\n",
+			site)
 	case n == 1:
-		fmt.Fprintf(w, "%s has one identity at the broker, whose key this hub holds. Any device at the site can use it, without TLS.\n", site)
+		fmt.Fprintf(w, "%s has one identity at the broker, whose key this hub holds. Any device at the site can use it, without TLS.\n",
+			site)
 		if !h.Expires.IsZero() {
 			fmt.Fprintln(w, "If the site joins with --tls, only the device that presents this certificate can.")
 		}

@@ -40,7 +40,11 @@ func readACME(file []byte) (entries []acmeEntry, ok bool) {
 		ok = ok || store.Account != nil || store.Certificates != nil
 		for _, c := range store.Certificates {
 			if leaf := firstCertificate(c.Certificate); leaf != nil {
-				entries = append(entries, acmeEntry{c.Domain.Main, leaf, "[" + list + fmt.Sprintf(pick, main, jsonString(c.Domain.Main), fields)})
+				entries = append(entries, acmeEntry{
+					c.Domain.Main,
+					leaf,
+					"[" + list + fmt.Sprintf(pick, main, jsonString(c.Domain.Main), fields),
+				})
 			}
 		}
 	}
@@ -51,7 +55,8 @@ func readACME(file []byte) (entries []acmeEntry, ok bool) {
 	var resolvers map[string]acmeStore
 	if !ok && json.Unmarshal(file, &resolvers) == nil {
 		for _, name := range slices.Sorted(maps.Keys(resolvers)) {
-			add(resolvers[name], fmt.Sprintf(".[%s].Certificates[]", jsonString(name)), ".domain.main", ".certificate, .key")
+			add(resolvers[name], fmt.Sprintf(".[%s].Certificates[]", jsonString(name)),
+				".domain.main", ".certificate, .key")
 		}
 	}
 	return entries, ok
@@ -89,14 +94,18 @@ func (r Request) fromACME(file []byte) (*Conversion, error) {
 // chooseEntry returns the certificate that Traefik is likeliest to present for a host.
 func chooseEntry(entries []acmeEntry, host string) (acmeEntry, error) {
 	_, notAddress := netip.ParseAddr(host)
-	valid := slices.DeleteFunc(slices.Clone(entries), func(e acmeEntry) bool { return e.leaf.VerifyHostname(host) != nil })
+	valid := slices.DeleteFunc(slices.Clone(entries), func(e acmeEntry) bool {
+		return e.leaf.VerifyHostname(host) != nil
+	})
 	switch {
 	case len(entries) == 0:
 		return acmeEntry{}, errors.New("it is Traefik's acme.json, but holds no certificate")
 	case len(entries) == 1 && notAddress == nil:
 		return entries[0], nil
 	case len(valid) == 0:
-		return acmeEntry{}, fmt.Errorf("it is Traefik's acme.json, but has no certificate for %s; adopt the name that the devices dial, such as %q", host, entries[0].main)
+		return acmeEntry{}, fmt.Errorf(
+			"it is Traefik's acme.json, but has no certificate for %s; adopt the name that the devices dial, such as %q",
+			host, entries[0].main)
 	}
 	// An exact name wins against a wildcard, and a real certificate against one from Let's Encrypt's staging service.
 	rank := func(e acmeEntry) (n int) {
@@ -108,5 +117,7 @@ func chooseEntry(entries []acmeEntry, host string) (acmeEntry, error) {
 		}
 		return n
 	}
-	return slices.MaxFunc(valid, func(a, b acmeEntry) int { return cmp.Or(rank(a)-rank(b), a.leaf.NotAfter.Compare(b.leaf.NotAfter)) }), nil
+	return slices.MaxFunc(valid, func(a, b acmeEntry) int {
+		return cmp.Or(rank(a)-rank(b), a.leaf.NotAfter.Compare(b.leaf.NotAfter))
+	}), nil
 }

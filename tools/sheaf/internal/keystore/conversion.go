@@ -40,7 +40,8 @@ type Conversion struct {
 	RenewsItself bool
 }
 
-// Convert returns nil unless it recognises the source. An error means that it does, but finds no certificate for the host.
+// Convert returns nil unless it recognises the source. An error means that it does,
+// but finds no certificate for the host.
 func Convert(r Request) (*Conversion, error) {
 	if info, err := os.Stat(r.Source); err != nil || !info.Mode().IsRegular() { // Opening a pipe could block.
 		return nil, nil
@@ -110,7 +111,8 @@ func legacyCiphers() (all []string) {
 		all = append(all, "\x06\x09"+pkcs+"\x05"+string(n))
 	}
 	// DES and RC2 also appear in PBES2 (RFC 8018 appendix B.2), and by name in OpenSSL's older PEM form.
-	return append(all, "\x06\x05\x2b\x0e\x03\x02\x07", "\x06\x08"+rsadsi+"\x03\x02", "DEK-Info: DES-CBC", "DEK-Info: RC2", "DEK-Info: BF-")
+	return append(all, "\x06\x05\x2b\x0e\x03\x02\x07", "\x06\x08"+rsadsi+"\x03\x02",
+		"DEK-Info: DES-CBC", "DEK-Info: RC2", "DEK-Info: BF-")
 }
 
 // hasLegacyCipher searches instead of parsing, because the algorithms lie inside octet strings, and possibly in BER.
@@ -119,5 +121,7 @@ func hasLegacyCipher(file []byte) bool {
 	for block, rest := pem.Decode(file); block != nil; block, rest = pem.Decode(rest) {
 		content = append(content, block.Bytes...)
 	}
-	return slices.ContainsFunc(legacyCiphers(), func(cipher string) bool { return bytes.Contains(content, []byte(cipher)) })
+	return slices.ContainsFunc(legacyCiphers(), func(cipher string) bool {
+		return bytes.Contains(content, []byte(cipher))
+	})
 }

@@ -88,6 +88,7 @@ func (r Release) OutrunsInflightLimit() bool { return r.Major == 2 && r.Minor ==
 // messages in flight. If they reach max_inflight_messages, it sends nothing until it receives an acknowledgement.
 func (r Release) StallsOnRetained() bool { return r.OutrunsInflightLimit() }
 
-// ReloadDropsQueue reports whether SIGHUP makes the release rebuild its bridges without their queues. That happens
-// at once or at the next outage, depending on bridge_reload_type, so no setting prevents it. No release is known to fix it.
+// ReloadDropsQueue reports whether SIGHUP makes the release rebuild its bridges without their queues.
+// That happens at once or at the next outage, depending on bridge_reload_type, so no setting prevents it.
+// No release is known to fix it.
 func (r Release) ReloadDropsQueue() bool { return r.Major > 2 || (r.Major == 2 && r.Minor >= 1) }

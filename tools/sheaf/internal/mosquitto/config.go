@@ -168,9 +168,10 @@ func (c *Config) NewFile(names ...string) string {
 		}
 		dir := path.Join("/", include.Value)
 		for _, name := range names {
-			tooLate := slices.ContainsFunc(c.Options[i:].only([]string{"per_listener_settings", "plugin_load"}), func(o Option) bool {
-				return o.File == MainFile || path.Dir(o.File) != dir || compareNames(path.Base(o.File), name) > 0
-			})
+			tooLate := slices.ContainsFunc(c.Options[i:].only([]string{"per_listener_settings", "plugin_load"}),
+				func(o Option) bool {
+					return o.File == MainFile || path.Dir(o.File) != dir || compareNames(path.Base(o.File), name) > 0
+				})
 			if file := path.Join(dir, name); !tooLate && !slices.Contains(c.Files, file) {
 				return file
 			}

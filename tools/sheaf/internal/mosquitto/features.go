@@ -47,18 +47,21 @@ func (r Recipe) Overlapping() []string {
 	return nil
 }
 
-// IsGuarded reports whether the gateway keeps the site's copies of retained commands from returning to the central broker.
+// IsGuarded reports whether the gateway keeps the site's copies of retained commands from
+// returning to the central broker.
 func (r Recipe) IsGuarded(s Setting) bool { return r.IsRelayed(s) && s.GatewayGuards }
 
-// Renamed returns the filters whose topics go out below [CopyPrefix]. mosquitto does not return a command when it arrives,
-// but it sends all matching retained messages whenever it connects. A filter cannot exclude topics or retained messages,
-// so without the gateway only renaming keeps an old command from replacing a newer one.
+// Renamed returns the filters whose topics go out below [CopyPrefix]. mosquitto does not return a command when it
+// arrives, but it sends all matching retained messages whenever it connects. A filter cannot exclude topics or retained
+// messages, so without the gateway only renaming keeps an old command from replacing a newer one.
 func (r Recipe) Renamed(s Setting) []string {
 	out, in := r.Topics()
 	if r.IsGuarded(s) || !slices.Contains(out, "#") {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Concat(in, r.Retired), func(filter string) bool { return !mqttpacket.Covers("#", filter) })
+	return slices.DeleteFunc(slices.Concat(in, r.Retired), func(filter string) bool {
+		return !mqttpacket.Covers("#", filter)
+	})
 }
 
 // ReportsState reports whether the bridge publishes on [Recipe.StateTopic]. A managed broker may forbid the topic,

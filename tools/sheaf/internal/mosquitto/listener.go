@@ -30,7 +30,8 @@ var (
 	// limitOptions have no bearing on access.
 	limitOptions = strings.Fields("max_connections max_topic_alias max_topic_alias_broker")
 	// securityOptions belong to a listener only with per_listener_settings, and otherwise to all listeners.
-	securityOptions = strings.Fields("allow_anonymous password_file acl_file psk_file allow_zero_length_clientid auto_id_prefix plugin auth_plugin")
+	securityOptions = strings.Fields(
+		"allow_anonymous password_file acl_file psk_file allow_zero_length_clientid auto_id_prefix plugin auth_plugin")
 )
 
 // A Listener is a port on which mosquitto accepts clients.
@@ -70,7 +71,8 @@ func (l Listener) isWildcard() bool { return l.Host == "" || l.addr().IsUnspecif
 
 func (l Listener) isLocal() bool {
 	name := strings.ToLower(l.Host)
-	return l.Port == 0 || l.addr().IsLoopback() || strings.Contains(name, "localhost") || name == "ip6-loopback" || l.Options.Get("bind_interface") == "lo"
+	return l.Port == 0 || l.addr().IsLoopback() || strings.Contains(name, "localhost") ||
+		name == "ip6-loopback" || l.Options.Get("bind_interface") == "lo"
 }
 
 // isPublic reports whether the listener is open to the Internet, as far as its own options say.
@@ -93,7 +95,10 @@ func (l Listener) HasTLS() bool { return l.Options.Has("certfile", "psk_hint") }
 
 // AuthenticatesByTLS reports whether clients need a certificate or a pre-shared key.
 func (l Listener) AuthenticatesByTLS() bool {
-	return l.Options.Has("psk_hint") || slices.ContainsFunc([]string{"require_certificate", "use_identity_as_username", "use_subject_as_username"}, l.Options.isTrue)
+	return l.Options.Has("psk_hint") || slices.ContainsFunc(
+		[]string{"require_certificate", "use_identity_as_username", "use_subject_as_username"},
+		l.Options.isTrue,
+	)
 }
 
 func (l Listener) speaksMQTT() bool {
@@ -158,7 +163,9 @@ func runsWithoutDefault(others []Listener, sockets []netip.AddrPort) (runs bool)
 func ListenerAt(listeners []Listener, socket netip.AddrPort) (Listener, bool) {
 	i := slices.IndexFunc(listeners, func(l Listener) bool { return l.occupies(socket) })
 	if i < 0 { // Its host may be a name.
-		i = slices.IndexFunc(listeners, func(l Listener) bool { return l.Port == socket.Port() && !l.isLocal() && !l.addr().IsValid() })
+		i = slices.IndexFunc(listeners, func(l Listener) bool {
+			return l.Port == socket.Port() && !l.isLocal() && !l.addr().IsValid()
+		})
 	}
 	if i < 0 {
 		return Listener{}, false
@@ -169,8 +176,11 @@ func ListenerAt(listeners []Listener, socket netip.AddrPort) (Listener, bool) {
 // Excludes reports whether mosquitto's listeners for an address's port turn its clients away, although one is on
 // all addresses. The kernel's table of sockets shows neither a socket's interface nor that it is only for IPv6.
 func Excludes(listeners []Listener, at netip.AddrPort) bool {
-	hasWildcard := slices.ContainsFunc(listeners, func(l Listener) bool { return l.Port == at.Port() && l.isWildcard() })
-	return hasWildcard && !slices.ContainsFunc(listeners, func(l Listener) bool { return l.occupies(at) && !l.isOnOtherInterface() })
+	hasWildcard := slices.ContainsFunc(listeners, func(l Listener) bool {
+		return l.Port == at.Port() && l.isWildcard()
+	})
+	return hasWildcard &&
+		!slices.ContainsFunc(listeners, func(l Listener) bool { return l.occupies(at) && !l.isOnOtherInterface() })
 }
 
 // isOnOtherInterface reports whether the listener is bound to an interface that is not named like sheaf's.

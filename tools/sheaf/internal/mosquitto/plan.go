@@ -63,7 +63,8 @@ func (c *Config) Plan(r Request) (Plan, error) {
 		p.EndsLocalAnonymous = !c.isPerListener()
 	}
 	for _, at := range missing {
-		p.Lines = slices.Concat(p.Lines, []string{fmt.Sprint("listener ", at.Port(), " ", at.Addr())}, transport.lines(), own.lines())
+		p.Lines = slices.Concat(p.Lines, []string{fmt.Sprint("listener ", at.Port(), " ", at.Addr())},
+			transport.lines(), own.lines())
 	}
 	p.Lines = append(p.Lines, shared.lines()...)
 	return p, nil
@@ -77,7 +78,9 @@ func missingAddresses(listeners []Listener, wanted []netip.AddrPort) (missing []
 		case i < 0:
 			missing = append(missing, at)
 		case listeners[i].isOnOtherInterface():
-			return nil, fmt.Errorf("its listener on %v is bound to the interface %s, and keeps others from using that port", listeners[i], listeners[i].Options.Get("bind_interface"))
+			return nil, fmt.Errorf(
+				"its listener on %v is bound to the interface %s, and keeps others from using that port",
+				listeners[i], listeners[i].Options.Get("bind_interface"))
 		}
 	}
 	return missing, nil
@@ -133,11 +136,14 @@ func (c *Config) model(listeners []Listener, port uint16) (Listener, error) {
 	model := listeners[max(0, slices.IndexFunc(listeners, func(l Listener) bool { return l.Port == port }))]
 	for _, l := range listeners {
 		if !slices.Equal(rules(l), rules(model)) {
-			return model, fmt.Errorf("its listeners on %v and %v have different access rules, and sheaf cannot tell which are meant for the sites", model, l)
+			return model, fmt.Errorf(
+				"its listeners on %v and %v have different access rules, and sheaf cannot tell which are meant for the sites",
+				model, l)
 		}
 	}
 	if model.Options.Has("plugin", "auth_plugin") {
-		return model, fmt.Errorf("its listener on %v has a plugin of its own, which may not work if it is loaded twice", model)
+		return model,
+			fmt.Errorf("its listener on %v has a plugin of its own, which may not work if it is loaded twice", model)
 	}
 	return model, nil
 }
@@ -159,11 +165,15 @@ func transportFor(listeners []Listener, model Listener, at []netip.AddrPort) (Op
 	case i < 0 && port == TLSPort:
 		return nil, errors.New("it has no listener with TLS whose certificate a new one could use")
 	case model.AuthenticatesByTLS() && i != 0:
-		return nil, fmt.Errorf("its listener on %v identifies clients by their TLS certificates or keys, which one on port %d would not ask for", model, port)
+		return nil, fmt.Errorf(
+			"its listener on %v identifies clients by their TLS certificates or keys, which one on port %d would not ask for",
+			model, port)
 	case model.HasTLS() && !like.HasTLS() && isExposed:
 		return nil, fmt.Errorf("its listener on %v requires TLS, and the new one would be on a public address without it", model)
 	case !like.speaksMQTT():
-		return nil, fmt.Errorf("its listener on %v uses %s, for which it may be unable to bind to an address that does not exist yet", like, like.Options.Get("protocol"))
+		return nil, fmt.Errorf(
+			"its listener on %v uses %s, for which it may be unable to bind to an address that does not exist yet",
+			like, like.Options.Get("protocol"))
 	}
 	return like.Options.only(transportOptions), nil
 }
@@ -180,21 +190,28 @@ func (c *Config) access(p *Plan) (own, shared Options, err error) {
 		p.Anonymous = true
 		return own, nil, nil
 	case isAnonymous && c.admitsAnonymous(Listener{}):
-		return nil, nil, fmt.Errorf("allow_anonymous applies to all its listeners, so a new one would admit without a password more hosts than the one on %v", model)
+		return nil, nil, fmt.Errorf(
+			"allow_anonymous applies to all its listeners, so a new one would admit without a password more hosts than the one on %v",
+			model)
 	case isAnonymous:
-		own = slices.DeleteFunc(own, func(o Option) bool { return o.Name == "allow_anonymous" || o.Name == "listener_allow_anonymous" })
+		own = slices.DeleteFunc(own, func(o Option) bool {
+			return o.Name == "allow_anonymous" || o.Name == "listener_allow_anonymous"
+		})
 	}
 	var added Options
 	if !c.security(Listener{Options: own}).Has("allow_anonymous") {
 		added = append(added, Option{Name: "allow_anonymous", Value: "false"})
 	}
-	hasUsers := c.security(model).Has("password_file", "plugin", "auth_plugin", "plugin_use") || c.Options.Has("global_plugin")
+	hasUsers := c.security(model).Has("password_file", "plugin", "auth_plugin", "plugin_use") ||
+		c.Options.Has("global_plugin")
 	switch {
 	case hasUsers:
 	case c.isPerListener():
 		p.PasswordFile = listenerPasswordFile
-	case model.origin != builtIn && slices.ContainsFunc(c.Options, func(o Option) bool { return o.Is("listener_allow_anonymous", "true") }):
-		return nil, nil, errors.New("it has no passwords, and a password file for all listeners would turn away the clients that send a user name today")
+	case model.origin != builtIn &&
+		slices.ContainsFunc(c.Options, func(o Option) bool { return o.Is("listener_allow_anonymous", "true") }):
+		return nil, nil,
+			errors.New("it has no passwords, and a password file for all listeners would turn away the clients that send a user name today")
 	default:
 		p.PasswordFile = PasswordFile
 	}

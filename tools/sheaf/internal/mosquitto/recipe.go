@@ -109,7 +109,8 @@ func (r Recipe) Check() error {
 	case r.MaxSize != 0 && (r.MaxSize < MinMaxSize || r.MaxSize > MaxMaxSize):
 		return fmt.Errorf("the maximum size must be from %d to %d bytes", MinMaxSize, MaxMaxSize)
 	}
-	err := cmp.Or(checkValue("the site's name", r.Site), checkValue("the client ID", r.ClientID), checkValue("the user name", r.User),
+	err := cmp.Or(checkValue("the site's name", r.Site),
+		checkValue("the client ID", r.ClientID), checkValue("the user name", r.User),
 		checkValue("the password", r.Password), checkValue("the path of the CA", r.CA),
 		checkValue("the path of the certificate", r.Certificate), checkValue("the path of the key", r.Key))
 	for _, filter := range slices.Concat(out, in) {
@@ -118,7 +119,8 @@ func (r Recipe) Check() error {
 	return err
 }
 
-// checkValue refuses a text that cannot be the value of an option. mosquitto has no quoting, and takes the rest of the line.
+// checkValue refuses a text that cannot be the value of an option. mosquitto has no quoting,
+// and takes the rest of the line.
 func checkValue(what, value string) error {
 	switch {
 	case !utf8.ValidString(value) || strings.ContainsFunc(value, unicode.IsControl):
@@ -168,7 +170,10 @@ type Setting struct {
 
 // NeedsListener reports whether a broker with these options has neither listeners nor access rules of its own.
 func (all Options) NeedsListener() bool {
-	return !all.Has(slices.Concat([]string{"listener", "port", "bind_address", "per_listener_settings", "global_plugin"}, securityOptions)...)
+	return !all.Has(slices.Concat(
+		[]string{"listener", "port", "bind_address", "per_listener_settings", "global_plugin"},
+		securityOptions,
+	)...)
 }
 
 // Persists reports whether the options turn persistence on.

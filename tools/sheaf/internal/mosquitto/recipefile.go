@@ -20,7 +20,8 @@ import (
 const (
 	// recipeVersion is the version of the file's format. Version 1, which sheaf 0.5.0 wrote, has a subset of its lines.
 	recipeVersion = 2
-	// retiredEnding makes the line of a filter match nothing at the site. mosquitto unsubscribes from what only goes out.
+	// retiredEnding makes the line of a filter match nothing at the site.
+	// mosquitto unsubscribes from what only goes out.
 	retiredEnding = ` out 0 sheaf/retired/ ""`
 	renamedEnding = ` out 1 "" ` + CopyPrefix
 	refusedMQTT5  = "# Refused: MQTT 5\n"
@@ -81,7 +82,8 @@ func (r Recipe) Render(s Setting) string {
 	r.renderState(t, s)
 	r.renderTopics(t, s)
 	r.renderWatch(t, s)
-	return fmt.Sprintf("# Written by \"sheaf bridge\" (version %d, checksum %s).\n%s", recipeVersion, checksum(t.String()), t.String())
+	return fmt.Sprintf("# Written by \"sheaf bridge\" (version %d, checksum %s).\n%s",
+		recipeVersion, checksum(t.String()), t.String())
 }
 
 func (r Recipe) renderQueue(t *recipeText, s Setting) {
@@ -115,7 +117,8 @@ func (r Recipe) renderQueue(t *recipeText, s Setting) {
 		t.line("# mosquitto %v stalls if it has this many retained messages.", s.Release)
 		t.global("max_inflight_messages", strconv.Itoa(raisedInflight))
 	case r.SendsSingly(s):
-		t.line("# AWS discards more than 100 messages a second, and mosquitto %v keeps to no higher limit than this.", s.Release)
+		t.line("# AWS discards more than 100 messages a second, and mosquitto %v keeps to no higher limit than this.",
+			s.Release)
 		t.global("max_inflight_messages", "1")
 	case r.Managed:
 		t.line("# AWS discards more than 100 messages a second. This stays below that if a round trip takes 50 ms.")
@@ -153,7 +156,8 @@ func (r Recipe) renderConnection(t *recipeText, s Setting) {
 	if r.User != "" {
 		t.line("remote_username %s", r.User)
 	} else {
-		t.line("# If the central broker asks for an account, --user adds lines like these.\n#remote_username site\n#remote_password PASSWORD")
+		t.line(
+			"# If the central broker asks for an account, --user adds lines like these.\n#remote_username site\n#remote_password PASSWORD")
 	}
 	if r.Password != "" {
 		t.line("remote_password %s", r.Password)
@@ -245,10 +249,20 @@ func ParseRecipe(text string) (r Recipe, err error) {
 	}
 	o := bridges[0].Options
 	r = Recipe{
-		Address: bridges[0].Addresses()[0], TLS: o.Has("bridge_cafile", "bridge_capath"), CA: o.Get("bridge_cafile"), Managed: o.Has("try_private"),
-		User: o.Get("remote_username"), Password: o.Get("remote_password"), QueueID: o.Get("local_clientid"),
-		IsLocalTLS: o.Has("bridge_insecure"), Certificate: o.Get("bridge_certfile"), Key: o.Get("bridge_keyfile"),
-		Refused: Refusals{MQTT5: strings.Contains(text, "\n"+refusedMQTT5), State: strings.Contains(text, "\n"+refusedState)},
+		Address:     bridges[0].Addresses()[0],
+		TLS:         o.Has("bridge_cafile", "bridge_capath"),
+		CA:          o.Get("bridge_cafile"),
+		Managed:     o.Has("try_private"),
+		User:        o.Get("remote_username"),
+		Password:    o.Get("remote_password"),
+		QueueID:     o.Get("local_clientid"),
+		IsLocalTLS:  o.Has("bridge_insecure"),
+		Certificate: o.Get("bridge_certfile"),
+		Key:         o.Get("bridge_keyfile"),
+		Refused: Refusals{
+			MQTT5: strings.Contains(text, "\n"+refusedMQTT5),
+			State: strings.Contains(text, "\n"+refusedState),
+		},
 	}
 	if m := recipeSite().FindStringSubmatch(text); m != nil {
 		r.Site = m[1]
@@ -289,8 +303,11 @@ func (all Options) filters(ending string) []string {
 // RenamesCommands reports whether a bridge sends the topics of its commands below [CopyPrefix].
 func (b Bridge) RenamesCommands() bool { return len(b.Options.filters(renamedEnding)) > 0 }
 
-// ReturnsCommands reports whether a bridge sends everything, and so the site's copies of retained commands under their own topics.
+// ReturnsCommands reports whether a bridge sends everything, and so the site's copies of retained
+// commands under their own topics.
 func (b Bridge) ReturnsCommands() bool {
 	isCovered := func(filter string) bool { return mqttpacket.Covers("#", filter) }
-	return slices.Contains(b.Options.filters(" out 1"), "#") && slices.ContainsFunc(b.Options.filters(" in 1"), isCovered) && !b.RenamesCommands()
+	return slices.Contains(b.Options.filters(" out 1"), "#") &&
+		slices.ContainsFunc(b.Options.filters(" in 1"), isCovered) &&
+		!b.RenamesCommands()
 }

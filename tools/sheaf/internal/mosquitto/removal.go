@@ -30,7 +30,9 @@ func (r Removal) IsNeeded() bool { return slices.ContainsFunc(r.Config.Options, 
 // belongsToListener reports whether an option applies only to the listener before it.
 func (r Removal) belongsToListener(o Option) bool {
 	isOwn := slices.Contains(slices.Concat(bindOptions, transportOptions, accessOptions, limitOptions), o.Name)
-	isSecurity := slices.Contains(securityOptions, o.Name) || strings.HasPrefix(o.Name, "plugin_opt_") || strings.HasPrefix(o.Name, "auth_opt_")
+	isSecurity := slices.Contains(securityOptions, o.Name) ||
+		strings.HasPrefix(o.Name, "plugin_opt_") ||
+		strings.HasPrefix(o.Name, "auth_opt_")
 	return isOwn || (isSecurity && r.Config.isPerListener())
 }
 
@@ -54,10 +56,13 @@ func (r Removal) Lines(text string) (numbers []int) {
 // depends on them. It also returns the plan's password file, if nothing else uses that.
 func (r Removal) CanDrop(file, text string) (passwordFile string, ok bool) {
 	added := parse(file, text)
-	rest := slices.DeleteFunc(slices.Clone(r.Config.Options), func(o Option) bool { return r.isLost(o) || slices.Contains(added, o) })
+	rest := slices.DeleteFunc(slices.Clone(r.Config.Options), func(o Option) bool {
+		return r.isLost(o) || slices.Contains(added, o)
+	})
 	for _, o := range added {
 		isPlansPasswords := o.Is("password_file", PasswordFile) || o.Is("password_file", listenerPasswordFile)
-		isShared := isPlansPasswords || listenerAddress(o).IsLoopback() || o.Name == "allow_anonymous" || o.Name == "per_listener_settings"
+		isShared := isPlansPasswords || listenerAddress(o).IsLoopback() ||
+			o.Name == "allow_anonymous" || o.Name == "per_listener_settings"
 		// Beside a listener line, "allow_anonymous false" only restates the default.
 		isDefault := o.Is("allow_anonymous", "false") && !rest.Has("allow_anonymous")
 		isUnused := isShared && !rest.Has("listener", "port")

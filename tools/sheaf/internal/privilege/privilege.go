@@ -36,7 +36,8 @@ func Drop(cfg *engine.Config, path string, log *slog.Logger) error {
 	}
 	for _, f := range cfg.Forward { // A vsock listener is bound again whenever its server returns.
 		if a, err := vsock.ParseAddr(f.From); err == nil && a.Path == "" && a.Port < 1024 {
-			log.Warn("a forward cannot listen on a privileged kernel vsock port: use port 1024 or higher", "from", f.From)
+			log.Warn("a forward cannot listen on a privileged kernel vsock port: use port 1024 or higher",
+				"from", f.From)
 		}
 	}
 	return nil

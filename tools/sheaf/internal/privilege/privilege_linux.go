@@ -32,8 +32,10 @@ func dropCapabilities(keep uint32) error {
 		}
 	}
 	keep &= sets[0].Permitted
-	sets = [2]unix.CapUserData{{Effective: keep, Permitted: keep}} // An empty inheritable set also clears the ambient set.
-	if _, _, e := psx.Syscall3(unix.SYS_CAPSET, uintptr(unsafe.Pointer(&header)), uintptr(unsafe.Pointer(&sets[0])), 0); e != 0 {
+	// An empty inheritable set also clears the ambient set.
+	sets = [2]unix.CapUserData{{Effective: keep, Permitted: keep}}
+	if _, _, e := psx.Syscall3(unix.SYS_CAPSET, uintptr(unsafe.Pointer(&header)),
+		uintptr(unsafe.Pointer(&sets[0])), 0); e != 0 {
 		return fmt.Errorf("capset: %w", e)
 	}
 	return nil

@@ -30,7 +30,8 @@ func ListenerOf(path string) (u User, pid int, err error) {
 	var groups [maxGroups]uint32
 	size := uint32(unsafe.Sizeof(groups))
 	// Linux before 4.13 lacks the option, and the user then has no supplementary groups.
-	if _, _, e := unix.Syscall6(unix.SYS_GETSOCKOPT, uintptr(fd), unix.SOL_SOCKET, unix.SO_PEERGROUPS, uintptr(unsafe.Pointer(&groups)), uintptr(unsafe.Pointer(&size)), 0); e == 0 {
+	if _, _, e := unix.Syscall6(unix.SYS_GETSOCKOPT, uintptr(fd), unix.SOL_SOCKET, unix.SO_PEERGROUPS,
+		uintptr(unsafe.Pointer(&groups)), uintptr(unsafe.Pointer(&size)), 0); e == 0 {
 		for _, g := range groups[:size/4] {
 			u.Groups = append(u.Groups, int(g))
 		}

@@ -1,7 +1,7 @@
 // Package purge implements "sheaf down --purge", which removes one gateway from its host.
 //
-// The files follow from the configuration, and from the record of the keys and certificates that init or join has written.
-// A purge takes these steps, each of which can be repeated:
+// The files follow from the configuration, and from the record of the keys and certificates that init or join
+// has written. A purge takes these steps, each of which can be repeated:
 //
 //  1. It removes the bridge, which needs the tunnel to end its session at the central broker.
 //  2. It disables the service, stops the gateway, and removes the unreachable routes.
@@ -35,9 +35,11 @@ import (
 	"sheaf/tools/sheaf/internal/hostsetup"
 )
 
-// A BridgePlanner returns nil unless the host's bridge belongs to a site's configuration. isClaimed says whether another
-// gateway has the record of a bridge.
-type BridgePlanner func(cmd *cobra.Command, host *hostsetup.Host, config string, isClaimed bool) (*hostsetup.BridgeRemoval, error)
+// A BridgePlanner returns nil unless the host's bridge belongs to a site's configuration.
+// isClaimed says whether another gateway has the record of a bridge.
+type BridgePlanner func(
+	cmd *cobra.Command, host *hostsetup.Host, config string, isClaimed bool,
+) (*hostsetup.BridgeRemoval, error)
 
 // A plan holds what a purge will do.
 type plan struct {
@@ -61,9 +63,13 @@ func Run(cmd *cobra.Command, host *hostsetup.Host, planBridge BridgePlanner, fil
 	}
 	if _, err := os.Lstat(file); errors.Is(err, fs.ErrNotExist) {
 		if pid := host.RunnerOfDeleted(file); pid != 0 {
-			return fmt.Errorf("%s does not exist, but its gateway is still running; restore the file and repeat this command, or stop process %d", file, pid)
+			return fmt.Errorf(
+				"%s does not exist, but its gateway is still running; restore the file and repeat this command, or stop process %d",
+				file, pid)
 		}
-		fmt.Fprintf(cmd.OutOrStdout(), "%s does not exist, so nothing was removed. To remove another gateway, name its file with -c.\n", display.Escape(file))
+		fmt.Fprintf(cmd.OutOrStdout(),
+			"%s does not exist, so nothing was removed. To remove another gateway, name its file with -c.\n",
+			display.Escape(file))
 		return nil
 	}
 	p := &plan{cmd: cmd, host: host}
@@ -145,7 +151,8 @@ func (p *plan) describe() {
 	g := p.gateway
 	p.sayf("To remove the gateway of %s, sheaf will:", g.File)
 	if p.removesBridge() {
-		p.sayf("  remove the bridge in %s with its queue and any listener for the devices, and restart mosquitto", p.bridge.File)
+		p.sayf("  remove the bridge in %s with its queue and any listener for the devices, and restart mosquitto",
+			p.bridge.File)
 	}
 	if p.remains.Main != "" {
 		p.sayf("  delete the bridge's include_dir line from %s", p.remains.Main)
@@ -171,7 +178,8 @@ func (p *plan) describe() {
 func (p *plan) warnOfLosses() {
 	g := p.gateway
 	if machine.IsHub(g.Config) && len(g.Peers) > 0 {
-		p.warnf("this hub has %s, which cannot connect to it again unless you have a backup", display.Count(uint64(len(g.Peers)), "site"))
+		p.warnf("this hub has %s, which cannot connect to it again unless you have a backup",
+			display.Count(uint64(len(g.Peers)), "site"))
 	}
 	if g.Config.TUN != nil && g.KeyErr != nil {
 		p.warnf("the key is missing, so any unreachable routes stay until the next boot")
@@ -179,7 +187,8 @@ func (p *plan) warnOfLosses() {
 	switch {
 	case p.bridge == nil:
 	case p.bridge.IsEdited:
-		p.warnf("%s has been edited, so it stays; its bridge cannot deliver its stored messages without this gateway", p.bridge.File)
+		p.warnf("%s has been edited, so it stays; its bridge cannot deliver its stored messages without this gateway",
+			p.bridge.File)
 	case len(p.bridge.Losses) > 0:
 		p.warnf("if the bridge is removed now, %s", strings.Join(p.bridge.Losses, "; and "))
 	}
@@ -215,7 +224,8 @@ func (p *plan) carryOut(ctx context.Context, yes bool) error {
 		p.sayf("If the hub stays, run there: sudo sheaf peer remove %s", display.ShellQuote(name))
 	}
 	if p.gateway.AnswersTLS() {
-		p.sayf("Delete the lines for the broker's name that you have added to /etc/hosts or dnsmasq, and remove this site's CA from the devices.")
+		p.sayf("Delete the lines for the broker's name that you have added to /etc/hosts or dnsmasq, " +
+			"and remove this site's CA from the devices.")
 	}
 	return nil
 }

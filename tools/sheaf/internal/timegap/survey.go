@@ -113,7 +113,9 @@ func (s *Survey) collect(g Gap) {
 	switch length := g.Length(); {
 	case length >= 0:
 		s.seconds += length.Seconds()
-		i, _ := slices.BinarySearchFunc(s.longest, length, func(g Gap, d time.Duration) int { return cmp.Compare(d, g.Length()) })
+		i, _ := slices.BinarySearchFunc(s.longest, length, func(g Gap, d time.Duration) int {
+			return cmp.Compare(d, g.Length())
+		})
 		if i < kept {
 			s.longest = slices.Insert(s.longest[:min(len(s.longest), kept-1)], i, g)
 		}
@@ -162,7 +164,9 @@ func (s *Survey) judge(p Policy) Finding {
 func (s *Survey) removeStepsBack() (removed []Gap) {
 	for _, back := range s.back {
 		removed = append(removed, back)
-		i := slices.IndexFunc(s.longest, func(g Gap) bool { return g.Length() >= minGap && (g.Length()+back.Length()).Abs() < minGap })
+		i := slices.IndexFunc(s.longest, func(g Gap) bool {
+			return g.Length() >= minGap && (g.Length()+back.Length()).Abs() < minGap
+		})
 		if i >= 0 {
 			removed = append(removed, s.remove(i))
 		}
@@ -184,7 +188,8 @@ func (s *Survey) remove(i int) Gap {
 
 // standOut reports whether the n longest gaps are much longer than all others.
 func (s *Survey) standOut(n int) bool {
-	return n < len(s.longest) && s.count > n+minSteps && dwarfs(s.longest[n-1].Length(), s.longest[n].Length().Seconds())
+	return n < len(s.longest) && s.count > n+minSteps &&
+		dwarfs(s.longest[n-1].Length(), s.longest[n].Length().Seconds())
 }
 
 // recurs reports whether one of the longest gaps is similar to the next shorter one.

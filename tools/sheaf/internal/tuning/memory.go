@@ -100,7 +100,9 @@ func (p *pacer) stop() {
 
 // outsideHeap names the goroutines' stacks and the runtime's own memory, which Go's limit includes.
 var outsideHeap = []string{
-	"/memory/classes/heap/stacks:bytes", "/memory/classes/metadata/mspan/inuse:bytes", "/memory/classes/metadata/other:bytes",
+	"/memory/classes/heap/stacks:bytes",
+	"/memory/classes/metadata/mspan/inuse:bytes",
+	"/memory/classes/metadata/other:bytes",
 	"/memory/classes/other:bytes",
 }
 

@@ -54,9 +54,11 @@ func WriteFleetBill(w io.Writer, f *engine.FleetBill, ended bool) {
 	}
 	total := f.Usage
 	total.Saved = cmp.Or(f.TotalSaved, f.Saved)
-	fmt.Fprintf(w, "  month %s, all peers: %s; saved %s%s", display.Escape(cmp.Or(f.Month, "unknown")), used, Saved(total), countedSince(f))
+	fmt.Fprintf(w, "  month %s, all peers: %s; saved %s%s",
+		display.Escape(cmp.Or(f.Month, "unknown")), used, Saved(total), countedSince(f))
 	if !ended && !f.End.IsZero() {
-		fmt.Fprintf(w, "\n  forecast until %s: %s", f.End.UTC().Format(time.DateOnly), qualifyForecast(forecast, f.Usage))
+		fmt.Fprintf(w, "\n  forecast until %s: %s",
+			f.End.UTC().Format(time.DateOnly), qualifyForecast(forecast, f.Usage))
 	}
 	switch over := display.Count(uint64(f.OverBudget), "peer"); {
 	case f.OverBudget == 0:
@@ -74,7 +76,8 @@ func writeRest(w io.Writer, f *engine.FleetBill) {
 	if f.Unidentified+f.CarriedOver == 0 {
 		return
 	}
-	fmt.Fprintf(w, "  the total of %s is %s on the peers' bills", display.Size(float64(f.Link+f.Unidentified+f.CarriedOver)), display.Size(float64(f.Link)))
+	fmt.Fprintf(w, "  the total of %s is %s on the peers' bills",
+		display.Size(float64(f.Link+f.Unidentified+f.CarriedOver)), display.Size(float64(f.Link)))
 	if f.Unidentified > 0 {
 		fmt.Fprintf(w, ", %s of joins and other connection attempts", display.Size(float64(f.Unidentified)))
 	}
@@ -125,10 +128,12 @@ func writeBill(w io.Writer, s *engine.Status, p *engine.PeerStatus) {
 	}
 	if b := &p.Bill; b.Link > 0 && b.Month != "" {
 		fmt.Fprintf(w, "  bill for %s: %s%s; forecast %s\n",
-			display.Escape(b.Month), Monthly(b.Link, b.Tariff), countedSince(&s.Bills.Current), qualifyForecast(Priced(b.Forecast, b.Tariff), b.Usage))
+			display.Escape(b.Month), Monthly(b.Link, b.Tariff), countedSince(&s.Bills.Current),
+			qualifyForecast(Priced(b.Forecast, b.Tariff), b.Usage))
 	}
 	if b := &p.PreviousBill; b.Link > 0 {
-		fmt.Fprintf(w, "  bill for %s: %s%s\n", display.Escape(b.Month), Monthly(b.Link, b.Tariff), countedSince(&s.Bills.Previous))
+		fmt.Fprintf(w, "  bill for %s: %s%s\n",
+			display.Escape(b.Month), Monthly(b.Link, b.Tariff), countedSince(&s.Bills.Previous))
 	}
 }
 
@@ -141,5 +146,6 @@ func (l *warnings) addForecast(subject string, forecast, budget uint64, pending 
 	if pending {
 		figure = "at least " + figure
 	}
-	l.add(TopicBudget, "%s: the month's forecast of %s exceeds the budget of %s", subject, figure, display.Size(float64(budget)))
+	l.add(TopicBudget, "%s: the month's forecast of %s exceeds the budget of %s",
+		subject, figure, display.Size(float64(budget)))
 }

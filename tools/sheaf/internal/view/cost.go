@@ -34,7 +34,8 @@ func Monthly(bytes uint64, t bill.Tariff) string {
 	if t.Budget == 0 {
 		return Priced(bytes, t)
 	}
-	return fmt.Sprintf("%s, %.0f%% of the budget of %s", Priced(bytes, t), math.Floor(100*float64(bytes)/float64(t.Budget)), display.Size(float64(t.Budget)))
+	return fmt.Sprintf("%s, %.0f%% of the budget of %s",
+		Priced(bytes, t), math.Floor(100*float64(bytes)/float64(t.Budget)), display.Size(float64(t.Budget)))
 }
 
 // DescribeTariff returns a line with the configured price and budget, or "" if there are none.
@@ -59,7 +60,8 @@ func writeMonth(w io.Writer, s *engine.Status, allPeers bool) {
 	link := s.Link.Sent + s.Link.Received
 	peers := bothWays(sumPeers(s.Peers))
 	if allPeers && link > peers.BytesWire {
-		fmt.Fprintf(w, "  %s exchanged in joins, in other connection attempts or with removed peers\n", display.Size(float64(link-peers.BytesWire)))
+		fmt.Fprintf(w, "  %s exchanged in joins, in other connection attempts or with removed peers\n",
+			display.Size(float64(link-peers.BytesWire)))
 	}
 	m := s.Month
 	if m == nil {
@@ -69,7 +71,8 @@ func writeMonth(w io.Writer, s *engine.Status, allPeers bool) {
 		fmt.Fprintf(w, "  since start-up, including set-up, for all peers: %s\n", Priced(link, m.Tariff))
 		return
 	}
-	fmt.Fprintf(w, "  since start-up, including set-up: %s; without sheaf %s\n", Priced(link, m.Tariff), Priced(peers.Bytes, m.Tariff))
+	fmt.Fprintf(w, "  since start-up, including set-up: %s; without sheaf %s\n",
+		Priced(link, m.Tariff), Priced(peers.Bytes, m.Tariff))
 	if s.Bills != nil {
 		writeRest(w, &s.Bills.Current)
 	}
@@ -85,14 +88,16 @@ func writeLink(w io.Writer, p *engine.PeerStatus) {
 	total := p.Sent.BytesWire + p.Received.BytesWire
 	for kind, n := range p.Sent.Link.All {
 		if both := n + back[kind]; both > 0 {
-			t.Add(kind, display.Size(float64(n)), display.Size(float64(back[kind])), fmt.Sprintf("%.0f%%", 100*float64(both)/float64(max(total, 1))))
+			t.Add(kind, display.Size(float64(n)), display.Size(float64(back[kind])),
+				fmt.Sprintf("%.0f%%", 100*float64(both)/float64(max(total, 1))))
 		}
 	}
 	if len(t.Rows) > 0 {
 		t.Write(w)
 	}
 	if d := p.Datagrams; d.Sent > 0 {
-		fmt.Fprintf(w, "\n  thin datagrams: %s sent, %s resent, %s lost\n", display.Number(d.Sent), display.Number(d.Repeated), display.Number(d.Losses))
+		fmt.Fprintf(w, "\n  thin datagrams: %s sent, %s resent, %s lost\n",
+			display.Number(d.Sent), display.Number(d.Repeated), display.Number(d.Losses))
 	}
 }
 

@@ -42,7 +42,8 @@ func writeGuests(w io.Writer, s *engine.Status, now time.Time, v *Options) {
 				lost += n
 			}
 		}
-		t.Add(display.Escape(p.Name), PortState(p), since, display.OrDash(display.List(p.Addresses)), display.OrDash(p.MAC), display.Number(from), display.Number(to), display.Number(lost), display.Escape(p.At))
+		t.Add(display.Escape(p.Name), PortState(p), since, display.OrDash(display.List(p.Addresses)),
+			display.OrDash(p.MAC), display.Number(from), display.Number(to), display.Number(lost), display.Escape(p.At))
 	}
 	t.Write(w)
 }

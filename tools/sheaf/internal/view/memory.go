@@ -46,6 +46,10 @@ func (l *warnings) addMemory(m status.Memory) {
 		problem, fix = MemoryCost(m)
 	}
 	if problem != "" {
-		*l = append(*l, Warning{Topic: TopicExamined, Text: advice.Textf("memory is full: %s", problem), Fix: advice.Plain(fix)})
+		*l = append(*l, Warning{
+			Topic: TopicExamined,
+			Text:  advice.Textf("memory is full: %s", problem),
+			Fix:   advice.Plain(fix),
+		})
 	}
 }

@@ -14,8 +14,9 @@ import (
 	"sheaf/tools/sheaf/internal/base/display"
 )
 
-// This file is the only place in which status and doctor parse a gateway's texts. The released JSON and API have these facts
-// in no other form, and the running gateway may be of an earlier release, so the wording that is matched here must stay.
+// This file is the only place in which status and doctor parse a gateway's texts.
+// The released JSON and API have these facts in no other form, and the running gateway may be of an earlier release,
+// so the wording that is matched here must stay.
 
 // PeerError formats an error as one line, without the prefix that repeats the peer's name.
 func PeerError(peer, err string) string {
@@ -57,7 +58,8 @@ func Fault(words string) advice.Text {
 	return t
 }
 
-// FixWithWords returns the fix of a client or a bridge. Only the verdict that repeats it has its commands. s may be nil.
+// FixWithWords returns the fix of a client or a bridge. Only the verdict that repeats it
+// has its commands. s may be nil.
 func FixWithWords(s *engine.Status, words string) advice.Text {
 	for i := 0; s != nil && i < len(s.Peers); i++ {
 		for _, v := range s.Peers[i].Verdicts {

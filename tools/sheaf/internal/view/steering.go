@@ -41,7 +41,8 @@ func describeNewConnections(s *engine.Status, t *status.Steering) string {
 	case t.Tunnel && len(t.From) == 0:
 		return fmt.Sprintf("%v uses the tunnel, because %s", t.Server, t.Why)
 	case t.Tunnel && t.Why != "":
-		return fmt.Sprintf("%v uses the tunnel only from %s, because %s%s", t.Server, display.List(t.From), t.Why, describeNextTry(s, t))
+		return fmt.Sprintf("%v uses the tunnel only from %s, because %s%s",
+			t.Server, display.List(t.From), t.Why, describeNextTry(s, t))
 	case t.Tunnel:
 		return fmt.Sprintf("%v uses the tunnel, from %s", t.Server, display.List(t.From))
 	}

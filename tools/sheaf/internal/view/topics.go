@@ -16,7 +16,9 @@ func writeMessages(w io.Writer, direction string, rows []engine.EventStatus, v *
 		e.Rest = false
 	})
 	writeSums(w, direction+" by type", kinds, len(kinds), false)
-	events := slices.DeleteFunc(sumEvents(rows, v.Sort, nil), func(e engine.EventStatus) bool { return e.Event == "" && !e.Rest })
+	events := slices.DeleteFunc(sumEvents(rows, v.Sort, nil), func(e engine.EventStatus) bool {
+		return e.Event == "" && !e.Rest
+	})
 	writeSums(w, direction+" by topic", events, v.Topics, true)
 }
 
@@ -42,7 +44,12 @@ func sumEvents(rows []engine.EventStatus, order string, simplify func(*engine.Ev
 		all = append(all, e)
 	}
 	all = ranked(all, order, func(e *engine.EventStatus) Portion {
-		return Portion{Name: e.Event + " " + e.Protocol + " " + e.Message, Count: e.Messages, In: e.BytesIn, Link: e.BytesLink}
+		return Portion{
+			Name:  e.Event + " " + e.Protocol + " " + e.Message,
+			Count: e.Messages,
+			In:    e.BytesIn,
+			Link:  e.BytesLink,
+		}
 	})
 	last := map[bool]int{true: 1}
 	slices.SortStableFunc(all, func(a, b engine.EventStatus) int { return last[a.Rest] - last[b.Rest] })
@@ -58,7 +65,8 @@ func writeSums(w io.Writer, title string, all []engine.EventStatus, limit int, e
 	if events {
 		heading = append(heading, "topic")
 	}
-	t := display.NewTable(append(heading, "\tmessages", "\twithout sheaf", "\twith sheaf", "\tper message", "\tratio")...)
+	t := display.NewTable(append(heading, "\tmessages", "\twithout sheaf",
+		"\twith sheaf", "\tper message", "\tratio")...)
 	if events {
 		t.SetKeys(2)
 	} else {
@@ -74,7 +82,10 @@ func writeSums(w io.Writer, title string, all []engine.EventStatus, limit int, e
 	}
 	shown := min(limit, listed)
 	for i := range all[:shown] {
-		cells := []string{ProtocolLabel(display.Escape(all[i].Protocol), IsCiphertext(all[i].Encrypted, all[i].Message)), cmp.Or(display.Escape(all[i].Message), "-")}
+		cells := []string{
+			ProtocolLabel(display.Escape(all[i].Protocol), IsCiphertext(all[i].Encrypted, all[i].Message)),
+			cmp.Or(display.Escape(all[i].Message), "-"),
+		}
 		if events {
 			cells = append(cells, display.Shorten(display.Escape(all[i].Event), MaxTopicWidth))
 		}

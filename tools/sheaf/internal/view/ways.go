@@ -34,6 +34,7 @@ func writeWays(w io.Writer, peers []engine.PeerStatus, shell advice.Shell) {
 		label = ""
 	}
 	if more := len(all) - maxWays; more > 0 {
-		writeField(w, "", fmt.Sprintf("and %s; name a site to see only its own", display.Count(uint64(more), "further reason")))
+		writeField(w, "", fmt.Sprintf("and %s; name a site to see only its own",
+			display.Count(uint64(more), "further reason")))
 	}
 }

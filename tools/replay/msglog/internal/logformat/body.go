@@ -18,7 +18,8 @@ func detectBodies(t *text, lines []string) *bodyFormat {
 	fitting := 0
 	for i, line := range lines {
 		_, payload, ok := cutJSON(line)
-		ok = ok && (json.Valid([]byte(payload)) || strings.HasPrefix(payload, `{"`)) // The sample may end within a line.
+		// The sample may end within a line.
+		ok = ok && (json.Valid([]byte(payload)) || strings.HasPrefix(payload, `{"`))
 		if t.names.denies(roleTopic) {
 			_, _, ok = cutBody(line)
 		}

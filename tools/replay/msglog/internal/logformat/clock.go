@@ -59,14 +59,16 @@ func (c *clock) stamp(f *fields) (Stamp, error) {
 		date = ""
 	}
 	if text == "" {
-		return Stamp{}, fmt.Errorf("no time: give the messages per second with --rate, or %s", cmp.Or(f.untimed, "name the field that has the time with --fields time=NAME"))
+		return Stamp{}, fmt.Errorf("no time: give the messages per second with --rate, or %s",
+			cmp.Or(f.untimed, "name the field that has the time with --fields time=NAME"))
 	}
 	if date != "" && onlyClock().MatchString(text) {
 		text = date + " " + text
 	}
 	s, err := c.parse(text, v.unit, f.spreadsheet)
 	if err != nil {
-		return s, fmt.Errorf("bad time %.40q: %w; name another field with --fields time=NAME, or give the messages per second with --rate", text, err)
+		return s, fmt.Errorf("bad time %.40q: %w; name another field with --fields time=NAME, or give the messages per second with --rate",
+			text, err)
 	}
 	return s, nil
 }
@@ -113,7 +115,8 @@ func parseNumber(text string) (float64, error) {
 		return n, nil
 	}
 	if m := grouped().FindStringSubmatch(text); m != nil {
-		text = strings.Join(strings.FieldsFunc(m[1]+m[3]+m[5], func(r rune) bool { return r < '0' || r > '9' }), "") + m[2] + m[4] + m[6]
+		text = strings.Join(strings.FieldsFunc(m[1]+m[3]+m[5], func(r rune) bool { return r < '0' || r > '9' }), "") +
+			m[2] + m[4] + m[6]
 	}
 	return strconv.ParseFloat(strings.Replace(text, ",", ".", 1), 64)
 }
@@ -124,7 +127,11 @@ var epochUnits = []struct {
 	from float64
 	unit time.Duration
 	name string
-}{{1e17, time.Nanosecond, "nanoseconds"}, {1e14, time.Microsecond, "microseconds"}, {1e11, time.Millisecond, "milliseconds"}}
+}{
+	{1e17, time.Nanosecond, "nanoseconds"},
+	{1e14, time.Microsecond, "microseconds"},
+	{1e11, time.Millisecond, "milliseconds"},
+}
 
 func (c *clock) fromNumber(text string, n float64, unit time.Duration, spreadsheet bool) (Stamp, error) {
 	const (

@@ -235,7 +235,8 @@ func (j *jsonFormat) key(c byte) (string, error) {
 		return "", err
 	}
 	if c != ':' {
-		return "", fmt.Errorf("invalid JSON: expected a colon after %.40q; if a payload has unescaped quotes, %s", key, recordJSON)
+		return "", fmt.Errorf("invalid JSON: expected a colon after %.40q; if a payload has unescaped quotes, %s",
+			key, recordJSON)
 	}
 	j.in.Discard(1)
 	return key, nil
@@ -386,7 +387,9 @@ func (j *jsonFormat) decodePayload(f *fields, raw string) {
 		if stated && length == len(raw) && (j.embedded || raw == "null") {
 			v.text = raw
 			j.embedded = true
-		} else if strings.EqualFold(f.values[roleTopic].name, "subject") && strings.EqualFold(v.name, "data") && !f.has(roleEncoding) {
+		} else if strings.EqualFold(f.values[roleTopic].name, "subject") &&
+			strings.EqualFold(v.name, "data") &&
+			!f.has(roleEncoding) {
 			if _, err := base64.StdEncoding.DecodeString(v.text); err == nil {
 				j.notes.add(`"data" was read as base64 where it is valid, as NATS tools write it`)
 				f.set(column{role: roleEncoding}, "base64")
@@ -421,9 +424,12 @@ func (j *jsonFormat) decodePayload(f *fields, raw string) {
 // noteLosses reports what the format %J has done to the payloads.
 func (j *jsonFormat) noteLosses() {
 	if j.embedded && j.blank > 0 {
-		j.notes.add(fmt.Sprintf("the recorder dropped payloads that were not JSON, and left blank lines for %d; %s instead of %%J", j.blank, recordJSON))
+		j.notes.add(fmt.Sprintf(
+			"the recorder dropped payloads that were not JSON, and left blank lines for %d; %s instead of %%J",
+			j.blank, recordJSON))
 	}
 	if j.reformatted > 0 {
-		j.notes.add(fmt.Sprintf("the recorder reformatted payloads, which changed the size of %d; %s instead of %%J", j.reformatted, recordJSON))
+		j.notes.add(fmt.Sprintf("the recorder reformatted payloads, which changed the size of %d; %s instead of %%J",
+			j.reformatted, recordJSON))
 	}
 }

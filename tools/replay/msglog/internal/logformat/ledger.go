@@ -31,7 +31,8 @@ func isLikeTopic(text string) bool {
 }
 
 // metadataWords end the names of fields whose values only resemble topics, such as "m/s" or a host's name.
-var metadataWords = strings.Fields("host hostname broker server unit units version firmware fw mac file logger caller timezone tz mime")
+var metadataWords = strings.Fields(
+	"host hostname broker server unit units version firmware fw mac file logger caller timezone tz mime")
 
 func isMetadata(name string) bool {
 	words := word().FindAllString(name, -1)
@@ -220,13 +221,18 @@ func (l *ledger) account() []string {
 // notes returns the sentences about the records that were skipped or completed.
 func (l *ledger) notes() (all []string) {
 	if l.skipped > 0 {
-		all = append(all, fmt.Sprintf("records that were not read as messages were skipped, the first in line %d", l.firstSkipped))
+		all = append(all, fmt.Sprintf("records that were not read as messages were skipped, the first in line %d",
+			l.firstSkipped))
 	}
 	if l.withoutTopic > 0 && !l.names.states(roleTopic) {
-		all = append(all, fmt.Sprintf("no topic was found in %d of %d messages, so they were given the topic %q; if a field has it, add --fields topic=NAME", l.withoutTopic, l.used, assumedTopic))
+		all = append(all, fmt.Sprintf(
+			"no topic was found in %d of %d messages, so they were given the topic %q; if a field has it, add --fields topic=NAME",
+			l.withoutTopic, l.used, assumedTopic))
 	}
 	if l.whole > 0 && !l.names.states(rolePayload) {
-		all = append(all, fmt.Sprintf("the whole record was read as the payload of %d of %d messages; to use one field only, add --fields payload=NAME", l.whole, l.used))
+		all = append(all, fmt.Sprintf(
+			"the whole record was read as the payload of %d of %d messages; to use one field only, add --fields payload=NAME",
+			l.whole, l.used))
 	}
 	return all
 }
@@ -235,16 +241,19 @@ func (l *ledger) notes() (all []string) {
 func (l *ledger) doubts() (all []string) {
 	if float64(l.doubtful) > maxSkippedShare*float64(l.doubtful+l.usedWeight) {
 		all = append(all, fmt.Sprintf("%d of %d records were skipped, although they may be messages; "+
-			`add --fields payload= to replay every record that has a time in full, or name a field that only the messages have, as in --fields topic=NAME`, l.skipped, l.records()))
+			`add --fields payload= to replay every record that has a time in full, or name a field that only the messages have, as in --fields topic=NAME`,
+			l.skipped, l.records()))
 	}
 	if l.rivalBytes > l.payloadBytes+l.remarkBytes && !l.names.states(rolePayload) {
 		taken := l.namesOf(func(u *fieldUse) bool { return u.role.kind() == rolePayload })
-		all = append(all, fmt.Sprintf(`the payload may be in %s or in the larger field %q; add %s for the latter, or --fields payload= for the whole record`,
+		all = append(all, fmt.Sprintf(
+			`the payload may be in %s or in the larger field %q; add %s for the latter, or --fields payload= for the whole record`,
 			quoteAll(taken), l.rival, fieldsFlag(rolePayload, l.rival)))
 	}
 	mayHaveTopics := func(u *fieldUse) bool { return 2*u.topics > l.used && !isMetadata(u.name) }
 	if names := l.namesOf(mayHaveTopics); names != nil && !l.names.states(roleTopic) {
-		all = append(all, fmt.Sprintf(`the topics may be in the ignored field %s; add %s if they are, or --fields topic= if there are none`,
+		all = append(all, fmt.Sprintf(
+			`the topics may be in the ignored field %s; add %s if they are, or --fields topic= if there are none`,
 			quoteAll(names), fieldsFlag(roleTopic, names...)))
 	}
 	return all

@@ -23,7 +23,12 @@ const (
 	timeAbsent
 )
 
-var layoutNames = [...]string{"time, topic and payload", "topic, time and payload", "topic, payload and time", "topic and payload"}
+var layoutNames = [...]string{
+	"time, topic and payload",
+	"topic, time and payload",
+	"topic, payload and time",
+	"topic and payload",
+}
 
 // layoutRoles has the parts of a line in their order.
 var layoutRoles = [...][]role{
@@ -180,7 +185,8 @@ func (l *linesFormat) split(line string) (at, topic, payload string, ok bool) {
 		topic = unquote(strings.TrimSpace(topic))
 		payload = unquote(strings.TrimLeft(payload, " "))
 	}
-	return at, topic, payload, ok && topic != "" && utf8.ValidString(topic) && !strings.ContainsFunc(topic, unicode.IsControl)
+	return at, topic, payload, ok && topic != "" && utf8.ValidString(topic) &&
+		!strings.ContainsFunc(topic, unicode.IsControl)
 }
 
 // cutTime cuts off the longest time at the start of a line. The time may contain the separator.
@@ -192,7 +198,8 @@ func cutTime(line, separator string) (at, rest string, ok bool) {
 			break
 		}
 		end += i + 1
-		if text := strings.Trim(line[:end-1], `[]": `); isTime(text) && (!ok || !strings.Contains(line[len(at):end], "/")) {
+		if text := strings.Trim(line[:end-1], `[]": `); isTime(text) &&
+			(!ok || !strings.Contains(line[len(at):end], "/")) {
 			at = text
 			rest = strings.TrimLeft(line[end:], " ")
 			ok = true
@@ -232,10 +239,13 @@ func (l *linesFormat) next() (*fields, error) {
 	}
 	at, topic, payload, ok := l.split(line)
 	if !ok || strings.Contains(payload, "\r") {
-		return nil, fmt.Errorf("expected %s, separated by %q; for binary or multi-line payloads, %s", layoutNames[l.time], l.separator, recordHex)
+		return nil, fmt.Errorf("expected %s, separated by %q; for binary or multi-line payloads, %s",
+			layoutNames[l.time], l.separator, recordHex)
 	}
 	if _, err := parseNumber(topic); err == nil && l.time != timeAbsent {
-		return nil, fmt.Errorf(`found the number %.40q in place of the topic; add a header row such as "time,qos,topic,payload" to CSV, or %s`, topic, recordJSON)
+		return nil, fmt.Errorf(
+			`found the number %.40q in place of the topic; add a header row such as "time,qos,topic,payload" to CSV, or %s`,
+			topic, recordJSON)
 	}
 	if l.separator == " " && strings.Contains(payload, ` {"`) {
 		if m := spacedTopic().FindStringSubmatch(payload); m != nil {

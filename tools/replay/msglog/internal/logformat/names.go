@@ -41,7 +41,8 @@ func ParseNames(entries []string) (Names, error) {
 		r := role(slices.Index(roleLabels[:], usertext.Keyword(label)))
 		switch {
 		case !hasName || r <= roleNone:
-			return nil, fmt.Errorf("%.80q: expected ROLE=NAME, where ROLE is one of %s", entry, strings.Join(roleLabels[roleNone+1:], ", "))
+			return nil, fmt.Errorf("%.80q: expected ROLE=NAME, where ROLE is one of %s",
+				entry, strings.Join(roleLabels[roleNone+1:], ", "))
 		case n.states(r):
 			return nil, fmt.Errorf("%.80q: the %s is named twice", entry, roleLabels[r.kind()])
 		case n.roleOf(name) != roleNone:
@@ -156,7 +157,8 @@ func (n Names) appearIn(text []byte) bool {
 // missingError says that the log has the given fields, but not the one that was named for a role.
 func (n Names) missingError(r role, fields []string) error {
 	if len(fields) == 0 {
-		return fmt.Errorf("--fields names %.80q as the %s, but the fields of this log have no names", n[r], roleLabels[r])
+		return fmt.Errorf("--fields names %.80q as the %s, but the fields of this log have no names",
+			n[r], roleLabels[r])
 	}
 	return fmt.Errorf("--fields names %.80q as the %s, but the log has only %s", n[r], roleLabels[r], quoteAll(fields))
 }

@@ -15,7 +15,8 @@ import (
 var (
 	// natsHeading matches the line before each message. The groups are the time that the old
 	// program nats-sub puts first, the time of --timestamp or --delta-time, and the description.
-	natsHeading   = lazyregexp.New(`^([\d/:. ]+ )?\[#\d+\](?: @ (.*?))? (?:Received|Matched reply) ((?:on|JetStream message)\b.*)`)
+	natsHeading = lazyregexp.New(
+		`^([\d/:. ]+ )?\[#\d+\](?: @ (.*?))? (?:Received|Matched reply) ((?:on|JetStream message)\b.*)`)
 	natsCounter   = lazyregexp.New(`^\S*\[#\d+\]`)
 	natsSubject   = lazyregexp.New(`^on ("(?:[^"\\]|\\.)*")`)
 	natsInline    = lazyregexp.New(`^on \[(\S+)\].*?: '(.*)'$`)

@@ -159,7 +159,9 @@ func (t *text) toUTF8(s string) string {
 }
 
 // codePages lists the usual encodings of a Windows console.
-var codePages = []*charmap.Charmap{charmap.CodePage437, charmap.CodePage850, charmap.Windows1252, charmap.CodePage852, charmap.CodePage866}
+var codePages = []*charmap.Charmap{
+	charmap.CodePage437, charmap.CodePage850, charmap.Windows1252, charmap.CodePage852, charmap.CodePage866,
+}
 
 // restore undoes the redirection of Windows PowerShell, which decodes a program's UTF-8 with
 // the console's code page. Other text is very unlikely to be UTF-8 in such a code page.

@@ -26,5 +26,6 @@ func PublicSubnetCaution(atHub netip.Prefix) string {
 		return ""
 	}
 	return fmt.Sprintf("Devices in %v can now reach this host only through the tunnel, unless the site has NAT. "+
-		"To keep their direct path, use --map %v instead. %s.\n", atHub, addrscope.MapRange(atHub), addrscope.MapCaution)
+		"To keep their direct path, use --map %v instead. %s.\n",
+		atHub, addrscope.MapRange(atHub), addrscope.MapCaution)
 }

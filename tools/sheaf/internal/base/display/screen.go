@@ -55,7 +55,8 @@ func clip(text string, width, height int) string {
 		return text
 	}
 	if more := len(lines) - (height - 1); more > 0 {
-		lines = append(lines[:height-2], fmt.Sprintf("(%s more; enlarge the window or omit --watch)", Count(uint64(more+1), "line")))
+		lines = append(lines[:height-2], fmt.Sprintf("(%s more; enlarge the window or omit --watch)",
+			Count(uint64(more+1), "line")))
 	}
 	for i, line := range lines {
 		if columns(line) > width {

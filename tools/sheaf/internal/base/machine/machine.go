@@ -140,7 +140,8 @@ func Resolve(path string) string {
 	return controlpath.Canonical(path)
 }
 
-// UnitRuns reports whether a systemd unit is installed, and runs a configuration. A drop-in can give the unit another one.
+// UnitRuns reports whether a systemd unit is installed, and runs a configuration.
+// A drop-in can give the unit another one.
 func (m Machine) UnitRuns(ctx context.Context, unit, config string) bool {
 	return m.HasSystemd() && m.Query(ctx, "systemctl show -P LoadState "+unit) == "loaded" &&
 		m.Starts(m.Query(ctx, "systemctl show -P ExecStart "+unit), config)

@@ -40,7 +40,9 @@ type Neighbours []Neighbour
 func (m Machine) Neighbours(file, key string) (all Neighbours) {
 	file, _ = filepath.Abs(file) // The caller has read the file.
 	candidates := append(siblings.Candidates(file), Matching(filepath.Dir(key), `.*\.toml`)...)
-	for _, pattern := range []string{"/etc/*.toml", "/etc/*/*.toml", "/etc/sheaf/*/*.toml", "/usr/local/etc/*.toml", "/usr/local/etc/*/*.toml"} {
+	for _, pattern := range []string{
+		"/etc/*.toml", "/etc/*/*.toml", "/etc/sheaf/*/*.toml", "/usr/local/etc/*.toml", "/usr/local/etc/*/*.toml",
+	} {
 		found, _ := filepath.Glob(m.Root + pattern) // The patterns are valid.
 		candidates = append(candidates, found...)
 	}
@@ -100,7 +102,9 @@ func (all Neighbours) MayKeepStateIn(dir string) bool {
 
 // Any reports whether a condition holds for a neighbour in this network namespace whose configuration is valid.
 func (all Neighbours) Any(holds func(*Gateway) bool) bool {
-	return slices.ContainsFunc(all, func(n Neighbour) bool { return n.Gateway != nil && !n.hasOwnNetwork && holds(n.Gateway) })
+	return slices.ContainsFunc(all, func(n Neighbour) bool {
+		return n.Gateway != nil && !n.hasOwnNetwork && holds(n.Gateway)
+	})
 }
 
 // MayHaveTUN reports whether a neighbour can have a TUN interface in this network namespace.
@@ -116,11 +120,13 @@ func (all Neighbours) MayOwn(route Entry) bool {
 	return slices.ContainsFunc(all, func(n Neighbour) bool {
 		key, err := tunnel.LoadKey(siblings.KeyOf(n.File))
 		isHidden := errors.Is(err, fs.ErrPermission) || errors.Is(err, tunnel.ErrOwner)
-		return n.mayHaveTUN() && (isHidden || (err == nil && route.Metric == int(engine.FallbackMetric(key.Fingerprint()))))
+		return n.mayHaveTUN() &&
+			(isHidden || (err == nil && route.Metric == int(engine.FallbackMetric(key.Fingerprint()))))
 	})
 }
 
-// UserOf returns a configuration that uses a path, or "". An invalid one also uses the content of the directories that it names.
+// UserOf returns a configuration that uses a path, or "". An invalid one also uses the content
+// of the directories that it names.
 func (all Neighbours) UserOf(path string) string {
 	path = Resolve(path)
 	dir := filepath.Dir(path)

@@ -21,7 +21,8 @@ type Network struct {
 	index *prefixtable.Table[[]Entry] // index is built from Routes on first use.
 }
 
-// ReadAddresses returns the interfaces and addresses that it can read. It leaves out the routes, of which a router can have a million.
+// ReadAddresses returns the interfaces and addresses that it can read. It leaves out the routes,
+// of which a router can have a million.
 func ReadAddresses() *Network {
 	n := new(Network)
 	interfaces, _ := net.Interfaces()
@@ -51,7 +52,13 @@ type Interface struct {
 }
 
 func newInterface(name string, mtu int, flags net.Flags) Interface {
-	return Interface{Name: name, MTU: mtu, IsUp: flags&net.FlagUp != 0, IsLoopback: flags&net.FlagLoopback != 0, IsPointToPoint: flags&net.FlagBroadcast == 0}
+	return Interface{
+		Name:           name,
+		MTU:            mtu,
+		IsUp:           flags&net.FlagUp != 0,
+		IsLoopback:     flags&net.FlagLoopback != 0,
+		IsPointToPoint: flags&net.FlagBroadcast == 0,
+	}
 }
 
 // An Entry is either an interface address with its prefix length, or a route.

@@ -32,10 +32,15 @@ func ReadNetwork() (*Network, error) {
 	for _, a := range addresses {
 		if ip, ok := netip.AddrFromSlice(a.IP); ok {
 			ones, _ := a.Mask.Size()
-			n.Addresses = append(n.Addresses, Entry{Prefix: netip.PrefixFrom(ip.Unmap(), ones), Interface: names[a.LinkIndex], Age: ages[ip.Unmap()]})
+			n.Addresses = append(n.Addresses, Entry{
+				Prefix:    netip.PrefixFrom(ip.Unmap(), ones),
+				Interface: names[a.LinkIndex],
+				Age:       ages[ip.Unmap()],
+			})
 		}
 	}
-	routes, routesErr := netlink.RouteListFiltered(netlink.FAMILY_ALL, &netlink.Route{Table: unix.RT_TABLE_UNSPEC}, netlink.RT_FILTER_TABLE)
+	routes, routesErr := netlink.RouteListFiltered(netlink.FAMILY_ALL,
+		&netlink.Route{Table: unix.RT_TABLE_UNSPEC}, netlink.RT_FILTER_TABLE)
 	for i := range routes {
 		n.addRoute(&routes[i], names)
 	}

@@ -33,7 +33,8 @@ func (m Machine) Command(subcommand, config string) string {
 	return m.Shell(config).Here("sudo sheaf " + subcommand)
 }
 
-// IsRootless reports whether an ordinary user runs this command, and can read the key of a gateway without a TUN interface.
+// IsRootless reports whether an ordinary user runs this command, and can read the key of a
+// gateway without a TUN interface.
 func IsRootless(file string) bool {
 	// The command has read a pipe or a terminal to its end, so a second read would wait forever.
 	if info, err := os.Stat(file); os.Geteuid() == 0 || err != nil || !info.Mode().IsRegular() {

@@ -127,7 +127,8 @@ func (c *command) addBrokerCA(r *mosquitto.Recipe, plan *hostsetup.BridgePlan) e
 
 // adviseCertificate names the flags that a bridge may lack. Only the hub knows whether the site has strict_identities.
 func (c *command) adviseCertificate(s *site, r mosquitto.Recipe) {
-	if r.Managed && r.Certificate == "" && r.Password == "" && s.tlsServerFor(s.backendOf(s.serverAt(r.Address))).IsValid() {
+	if r.Managed && r.Certificate == "" && r.Password == "" &&
+		s.tlsServerFor(s.backendOf(s.serverAt(r.Address))).IsValid() {
 		c.warn("at a site that has joined with --tls, the hub may present a certificate only for a client that has its key; " +
 			"if the broker needs one, add --certificate and --key")
 	}

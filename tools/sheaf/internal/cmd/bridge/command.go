@@ -81,13 +81,18 @@ and 2 after any other error.`,
 	f.BoolVarP(&c.yes, "yes", "y", false, "with --remove, drop undelivered messages without asking")
 	f.StringVar(&c.given.User, "user", "", "log in to the central broker as `NAME`")
 	f.StringVar(&c.passwordFile, "password-file", "", "read the password for the central broker from `FILE`")
-	f.StringVar(&c.devicePasswordFile, "device-password-file", "", "with --install, read the devices' password from `FILE`")
+	f.StringVar(&c.devicePasswordFile, "device-password-file", "",
+		"with --install, read the devices' password from `FILE`")
 	f.StringVar(&c.given.ClientID, "client-id", "", "connect with this client `ID` (default: the site's name)")
 	f.StringArrayVar(&c.given.Out, "out", nil, "forward only the topics that match `FILTER`; may be repeated")
-	f.StringArrayVar(&c.given.In, "in", nil, "receive the topics that match `FILTER` instead, or none if it is empty; may be repeated")
-	f.Var(cli.Size(&c.given.MaxSize, 0), "max-size", "largest packet that the central broker accepts (default: 2MB, or 128KiB for a managed broker)")
-	f.StringVar(&c.given.CA, "broker-ca", "", "verify an mqtts broker with the CA in this PEM `FILE` (default: the public CAs)")
-	f.StringVar(&c.given.Certificate, "certificate", "", "log in with the client certificate in `FILE`, through this site's TLS server or to an mqtts broker")
+	f.StringArrayVar(&c.given.In, "in", nil,
+		"receive the topics that match `FILTER` instead, or none if it is empty; may be repeated")
+	f.Var(cli.Size(&c.given.MaxSize, 0), "max-size",
+		"largest packet that the central broker accepts (default: 2MB, or 128KiB for a managed broker)")
+	f.StringVar(&c.given.CA, "broker-ca", "",
+		"verify an mqtts broker with the CA in this PEM `FILE` (default: the public CAs)")
+	f.StringVar(&c.given.Certificate, "certificate", "",
+		"log in with the client certificate in `FILE`, through this site's TLS server or to an mqtts broker")
 	f.StringVar(&c.given.Key, "key", "", "`FILE` with that certificate's private key")
 	f.StringVarP(&c.config, "config", "c", cli.DefaultConfig(), "configuration `FILE`")
 	return c.Command
@@ -152,11 +157,13 @@ func (c *command) warnOfLimits(r mosquitto.Recipe, s mosquitto.Setting) {
 	switch {
 	case r.SendsSingly(s):
 		c.warn("with mosquitto %v and a managed broker, the bridge sends one message at a time, devices cannot use QoS 2, "+
-			"and the broker must permit retained messages on %s; for a lower bill, %s", s.Release, r.StateTopic(), upgrade)
+			"and the broker must permit retained messages on %s; for a lower bill, %s",
+			s.Release, r.StateTopic(), upgrade)
 	case r.OutrunsQuota(s):
 		c.warn("mosquitto %v sends a backlog faster than a managed broker may accept it; %s", s.Release, upgrade)
 	case r.CanStall(s):
-		c.warn("mosquitto %v stalls once it has max_inflight_messages retained messages; remove that option, or %s", s.Release, upgrade)
+		c.warn("mosquitto %v stalls once it has max_inflight_messages retained messages; remove that option, or %s",
+			s.Release, upgrade)
 	}
 	if r.BlocksOnLargeCommand(s) {
 		c.warn("one command above mosquitto's own max_packet_size would block the bridge; remove that option, and repeat this command")
@@ -200,12 +207,15 @@ func (c *command) recipe(s *site, plan *hostsetup.BridgePlan, argument string) (
 	r.MaxSize = cmp.Or(c.given.MaxSize, r.MaxSize)
 	c.applyTopics(&r, plan.Previous, isSameBroker)
 	if r.Identifier() == "" {
-		return r, fmt.Errorf("%s does not say what the hub calls this site; add --client-id with a name that no other site has", c.config)
+		return r, fmt.Errorf(
+			"%s does not say what the hub calls this site; add --client-id with a name that no other site has",
+			c.config)
 	}
 	return r, r.Check()
 }
 
-// print writes the file to standard output. If it holds a password and goes to a file, other users lose their access to that.
+// print writes the file to standard output. If it holds a password and goes to a file,
+// other users lose their access to that.
 func (c *command) print(text string, hasPassword bool) error {
 	out := display.Raw(c.OutOrStdout()) // An escape would change a value, and the values have no control characters.
 	if f, isFile := out.(*os.File); isFile && hasPassword {

@@ -23,7 +23,8 @@ import (
 //
 //  1. It installs the recipe, unless that is running and works.
 //  2. If the central broker objects, it finds out what that refuses, and leaves it out.
-//  3. Once a bridge with retired topics is connected, it ends their subscriptions, and installs the recipe without them.
+//  3. Once a bridge with retired topics is connected, it ends their subscriptions,
+//     and installs the recipe without them.
 type installer struct {
 	*command
 	site   *site
@@ -56,7 +57,8 @@ func (c *command) installRecipe(s *site, plan *hostsetup.BridgePlan, r mosquitto
 	outcome, err := in.run(ctx, devicePassword)
 	c.warnOfLimits(in.recipe, plan.Setting)
 	if errors.Is(err, hostsetup.ErrNoService) {
-		cli.PrintError(c.ErrOrStderr(), fmt.Errorf("%w; restart it yourself with -c %s, and then run: %s", err, mosquitto.MainFile, c.host.Command("doctor", c.config)))
+		cli.PrintError(c.ErrOrStderr(), fmt.Errorf("%w; restart it yourself with -c %s, and then run: %s",
+			err, mosquitto.MainFile, c.host.Command("doctor", c.config)))
 		return cli.ExitCode(cli.ExitFailing)
 	} else if err != nil {
 		return err
@@ -105,10 +107,12 @@ func (in *installer) ensure(ctx context.Context, devicePassword string) (doctor.
 	}
 	change := hostsetup.BridgeChange{Recipe: in.recipe, DevicePassword: devicePassword}
 	if in.plan.Previous.Address != "" || in.plan.HasQueue(in.recipe.Queue()) {
-		wasGuarded := in.plan.Previous.Address != "" && in.check.Record != nil && in.check.Record.Relay != nil && !in.plan.RenamesCommands()
+		wasGuarded := in.plan.Previous.Address != "" && in.check.Record != nil &&
+			in.check.Record.Relay != nil && !in.plan.RenamesCommands()
 		change.Tidy = func(db hostsetup.Database) error {
 			pruning := in.pruning()
-			// The gateway knows only the copies that it has relayed. The central broker sends the commands again when the bridge connects.
+			// The gateway knows only the copies that it has relayed. The central broker sends the commands
+			// again when the bridge connects.
 			if in.recipe.IsGuarded(in.plan.Setting) && !wasGuarded {
 				pruning.IsWanted = func(string) bool { return false }
 			}
@@ -124,10 +128,14 @@ func (in *installer) ensure(ctx context.Context, devicePassword string) (doctor.
 // pruning selects the site's copies of the commands that no longer come in. The bridge would send them back.
 func (in *installer) pruning() mosquitto.Pruning {
 	arriving := in.recipe.Arriving()
-	return mosquitto.Pruning{QueueID: in.recipe.Queue(), IsWanted: func(topic string) bool { return mqttpacket.AnyCovers(arriving, topic) }}
+	return mosquitto.Pruning{
+		QueueID:  in.recipe.Queue(),
+		IsWanted: func(topic string) bool { return mqttpacket.AnyCovers(arriving, topic) },
+	}
 }
 
-// adapt is the second step. It returns the earlier outcome if it changes nothing, because the new connection hides what that has shown.
+// adapt is the second step. It returns the earlier outcome if it changes nothing, because the new
+// connection hides what that has shown.
 func (in *installer) adapt(ctx context.Context, earlier doctor.BridgeOutcome) (doctor.BridgeOutcome, error) {
 	refused, isKnown := in.findRefusals(ctx, in.recipe, in.plan.Setting)
 	if isKnown && refused != in.recipe.Refused {
@@ -151,7 +159,8 @@ func (in *installer) adapt(ctx context.Context, earlier doctor.BridgeOutcome) (d
 func (in *installer) retire(ctx context.Context) (doctor.BridgeOutcome, error) {
 	r := in.recipe
 	if r.Managed {
-		fmt.Fprintln(in.OutOrStdout(), "Starting a new session at the managed broker. Commands that it receives in the next seconds are dropped.")
+		fmt.Fprintln(in.OutOrStdout(),
+			"Starting a new session at the managed broker. Commands that it receives in the next seconds are dropped.")
 	}
 	change := hostsetup.BridgeChange{Recipe: r, Tidy: func(db hostsetup.Database) error {
 		if err := db.Prune(in.pruning()); err != nil || !r.Managed {
@@ -170,7 +179,9 @@ func (in *installer) retire(ctx context.Context) (doctor.BridgeOutcome, error) {
 // apply installs a change, and waits for the central broker's answer.
 func (in *installer) apply(ctx context.Context, change hostsetup.BridgeChange) (o doctor.BridgeOutcome, err error) {
 	if err := in.plan.CheckRestart(ctx); err != nil {
-		return o, fmt.Errorf("%w; a restart would lose it, so nothing was changed; make room on that disk, and let mosquitto's user write there", err)
+		return o, fmt.Errorf(
+			"%w; a restart would lose it, so nothing was changed; make room on that disk, and let mosquitto's user write there",
+			err)
 	}
 	record, err := in.tellGateway(ctx, change.Recipe)
 	if err != nil {

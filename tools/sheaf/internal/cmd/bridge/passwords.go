@@ -27,7 +27,8 @@ func (c *command) readAccount(r *mosquitto.Recipe) (err error) {
 	if c.Flags().Changed("user") {
 		user = c.given.User
 	} else if asks {
-		if user, err = c.ask(fmt.Sprintf("User name at the central broker [%s]: ", cmp.Or(r.User, "none")), readLine); err != nil {
+		if user, err = c.ask(fmt.Sprintf("User name at the central broker [%s]: ", cmp.Or(r.User, "none")),
+			readLine); err != nil {
 			return err
 		}
 		user = cmp.Or(strings.TrimSpace(user), r.User)
@@ -63,10 +64,14 @@ func (c *command) readDevicePassword(plan *hostsetup.BridgePlan) (string, error)
 	case !plan.NeedsDevicePassword():
 		return "", nil
 	case !cli.IsTerminal(c.InOrStdin()):
-		return "", errors.New("the devices need a password for this site's broker; run the command at a terminal, or add --device-password-file")
+		return "",
+			errors.New("the devices need a password for this site's broker; run the command at a terminal, or add --device-password-file")
 	}
 	for {
-		password, err := c.ask(fmt.Sprintf("Choose a password for the devices, whose user name is %q: ", mosquitto.DeviceUser), c.readHidden)
+		password, err := c.ask(
+			fmt.Sprintf("Choose a password for the devices, whose user name is %q: ", mosquitto.DeviceUser),
+			c.readHidden,
+		)
 		if err != nil {
 			return "", err
 		}
@@ -88,7 +93,8 @@ func readPasswordFile(flag, path string) (string, error) {
 	case password == "":
 		return "", fmt.Errorf("%s: %s is empty", flag, path)
 	case strings.ContainsAny(password, "\r\n\x00") || len(password) > maxPassword:
-		return "", fmt.Errorf("%s: %s must hold only the password, on one line of at most %d bytes", flag, path, maxPassword)
+		return "", fmt.Errorf("%s: %s must hold only the password, on one line of at most %d bytes",
+			flag, path, maxPassword)
 	}
 	return password, nil
 }

@@ -11,7 +11,9 @@ import (
 )
 
 // PlanRemoval plans the removal of a site's bridge for "sheaf down --purge".
-func PlanRemoval(cmd *cobra.Command, host *hostsetup.Host, config string, isClaimed bool) (*hostsetup.BridgeRemoval, error) {
+func PlanRemoval(
+	cmd *cobra.Command, host *hostsetup.Host, config string, isClaimed bool,
+) (*hostsetup.BridgeRemoval, error) {
 	ctx := cmd.Context()
 	s, err := loadSite(ctx, config)
 	if err != nil {
@@ -34,7 +36,8 @@ func PlanRemoval(cmd *cobra.Command, host *hostsetup.Host, config string, isClai
 		return nil, nil
 	}
 	// A bridge has no record if the gateway could not serve it.
-	isRecorded := record != nil && record.ClientID == plan.Previous.Identifier() && record.Broker == plan.Previous.Address
+	isRecorded := record != nil && record.ClientID == plan.Previous.Identifier() &&
+		record.Broker == plan.Previous.Address
 	isNamed := !isClaimed && s.facts.Name == plan.Previous.Identifier()
 	if !isRecorded && !isNamed && !slices.ContainsFunc(host.Resolve(ctx, plan.Previous.Address), s.carries) {
 		return nil, nil

@@ -53,7 +53,8 @@ func (c *command) removeBridge(s *site, plan *hostsetup.BridgePlan) error {
 	}
 	err = c.uninstall(s, plan, acceptsLosses)
 	if err == nil && plan.Setting.Port != 0 {
-		fmt.Fprintf(w, "The devices' listener was part of the bridge, so point them at the central broker. Their accounts stay in %s.\n", mosquitto.DevicePasswordFile)
+		fmt.Fprintf(w, "The devices' listener was part of the bridge, so point them at the central broker. Their accounts stay in %s.\n",
+			mosquitto.DevicePasswordFile)
 	}
 	return err
 }
@@ -75,30 +76,37 @@ func (c *command) uninstall(s *site, plan *hostsetup.BridgePlan, acceptsLosses b
 func (c *command) foreseeLosses(ctx context.Context, s *site, plan *hostsetup.BridgePlan) (losses []string) {
 	switch q, err := plan.Queue(ctx); {
 	case err != nil:
-		losses = append(losses, fmt.Sprintf("any undelivered messages are dropped, and their number is unknown (%v)", err))
+		losses = append(losses,
+			fmt.Sprintf("any undelivered messages are dropped, and their number is unknown (%v)", err))
 	case q.Undelivered() > 0:
-		losses = append(losses, "the queue is dropped, with "+display.Count(uint64(q.Undelivered()), "undelivered message"))
+		losses = append(losses,
+			"the queue is dropped, with "+display.Count(uint64(q.Undelivered()), "undelivered message"))
 	}
 	if !s.bridgeCheck(c.host, plan).IsConnected(ctx) {
-		losses = append(losses, "the bridge is not connected, so its session at "+plan.Previous.Address+" either stays, or is dropped with the commands in it")
+		losses = append(losses, "the bridge is not connected, so its session at "+
+			plan.Previous.Address+" either stays, or is dropped with the commands in it")
 	}
 	return losses
 }
 
-// confirmLosses says what would be lost, and returns an error unless the user accepts that. It reports whether the user has.
+// confirmLosses says what would be lost, and returns an error unless the user accepts that.
+// It reports whether the user has.
 func (c *command) confirmLosses(losses []string) (bool, error) {
 	if len(losses) == 0 {
 		return c.yes, nil
 	}
 	c.warn("if the bridge is removed now, %s", strings.Join(losses, "; and "))
-	if c.yes || (cli.IsTerminal(c.InOrStdin()) && cli.Prompt(c.InOrStdin(), c.ErrOrStderr(), cli.DefaultNo)("Remove it?")) {
+	if c.yes ||
+		(cli.IsTerminal(c.InOrStdin()) && cli.Prompt(c.InOrStdin(), c.ErrOrStderr(), cli.DefaultNo)("Remove it?")) {
 		return true, nil
 	}
 	return false, errors.New("nothing was changed; " + adviceOnLosses)
 }
 
 // dropSessions deletes the bridge's sessions at both brokers, while the site's is stopped.
-func (c *command) dropSessions(ctx context.Context, db hostsetup.Database, r mosquitto.Recipe, hasState, acceptsLosses bool) error {
+func (c *command) dropSessions(
+	ctx context.Context, db hostsetup.Database, r mosquitto.Recipe, hasState, acceptsLosses bool,
+) error {
 	if err := db.Err(); err != nil {
 		return err
 	}
@@ -120,7 +128,11 @@ func (c *command) dropSessions(ctx context.Context, db hostsetup.Database, r mos
 		c.warn("the queue was not deleted: %v", queueErr)
 		return nil
 	}
-	if err := db.Prune(mosquitto.Pruning{QueueID: r.Queue(), IsWanted: func(string) bool { return false }, DropsSession: true}); err != nil {
+	if err := db.Prune(mosquitto.Pruning{
+		QueueID:      r.Queue(),
+		IsWanted:     func(string) bool { return false },
+		DropsSession: true,
+	}); err != nil {
 		return err
 	}
 	if q.Undelivered() > 0 {

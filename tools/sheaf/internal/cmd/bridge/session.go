@@ -82,7 +82,8 @@ func (c *command) tlsConfig(r mosquitto.Recipe) (*tls.Config, error) {
 		for _, issuer := range state.PeerCertificates[1:] {
 			options.Intermediates.AddCert(issuer)
 		}
-		isNamedInSubject := len(leaf.DNSNames)+len(leaf.IPAddresses) == 0 && strings.EqualFold(leaf.Subject.CommonName, host)
+		isNamedInSubject := len(leaf.DNSNames)+len(leaf.IPAddresses) == 0 &&
+			strings.EqualFold(leaf.Subject.CommonName, host)
 		if !r.IsLocalTLS && !isNamedInSubject {
 			options.DNSName = host
 		}
@@ -109,7 +110,13 @@ func (s *session) login(flags uint8) error {
 	if flags&mqttpacket.FlagClean != 0 { // In MQTT 3.1.1, mosquitto refuses a keepalive above its max_keepalive.
 		keepalive = 10
 	}
-	c := mqttpacket.Connect{Level: s.level, Flags: flags, Keepalive: keepalive, ClientID: r.Identifier(), Properties: mqttpacket.Properties{mqttpacket.KeepSession()}}
+	c := mqttpacket.Connect{
+		Level:      s.level,
+		Flags:      flags,
+		Keepalive:  keepalive,
+		ClientID:   r.Identifier(),
+		Properties: mqttpacket.Properties{mqttpacket.KeepSession()},
+	}
 	if flags&mqttpacket.FlagWill != 0 {
 		c.Rest = mqttpacket.AppendString(mqttpacket.AppendString(s.appendNoProperties(nil), r.StateTopic()), "0")
 	}
@@ -217,7 +224,9 @@ func (c *command) try(ctx context.Context, r mosquitto.Recipe, setting mosquitto
 
 // findRefusals returns the fewest refusals with which the central broker accepts a bridge. It reports false if it has
 // not connected for lack of a choice, or if the broker does not even accept the plainest bridge.
-func (c *command) findRefusals(ctx context.Context, r mosquitto.Recipe, setting mosquitto.Setting) (mosquitto.Refusals, bool) {
+func (c *command) findRefusals(
+	ctx context.Context, r mosquitto.Recipe, setting mosquitto.Setting,
+) (mosquitto.Refusals, bool) {
 	type features struct{ mqtt5, state bool }
 	var choices []mosquitto.Recipe
 	seen := map[features]bool{}

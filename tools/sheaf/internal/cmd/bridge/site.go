@@ -29,7 +29,16 @@ import (
 
 // otherPorts names the protocols whose standard ports a bridge without TLS cannot use.
 var otherPorts = map[uint16]string{
-	22: "SSH", 80: "HTTP", 443: "TLS", 4222: "NATS", 5671: "AMQP", 5672: "AMQP", 5683: "CoAP", 6379: "Redis", 9092: "Kafka", mosquitto.TLSPort: "TLS",
+	22:                "SSH",
+	80:                "HTTP",
+	443:               "TLS",
+	4222:              "NATS",
+	5671:              "AMQP",
+	5672:              "AMQP",
+	5683:              "CoAP",
+	6379:              "Redis",
+	9092:              "Kafka",
+	mosquitto.TLSPort: "TLS",
 }
 
 // A site is what this host's gateway knows about the central broker.
@@ -107,7 +116,8 @@ func (s *site) carries(server netip.AddrPort) bool {
 			subnets = append(subnets, subnet)
 		}
 	}
-	return slices.Contains(s.adopted(), server) || slices.ContainsFunc(subnets, func(p netip.Prefix) bool { return p.Contains(server.Addr()) })
+	return slices.Contains(s.adopted(), server) ||
+		slices.ContainsFunc(subnets, func(p netip.Prefix) bool { return p.Contains(server.Addr()) })
 }
 
 func (s *site) adopted() (servers []netip.AddrPort) {
@@ -146,7 +156,8 @@ func (s *site) serverAt(address string) netip.AddrPort {
 	return server
 }
 
-// route returns how mosquitto dials a broker. To present a certificate, it uses the site's own TLS server for that broker.
+// route returns how mosquitto dials a broker. To present a certificate, it uses the site's
+// own TLS server for that broker.
 func (s *site) route(b broker, hasCertificate bool) (broker, error) {
 	host, _, _ := net.SplitHostPort(b.address)
 	server := s.serverAt(b.address)
@@ -166,7 +177,9 @@ func (s *site) route(b broker, hasCertificate bool) (broker, error) {
 	if i := slices.IndexFunc(s.forwards, func(f forward) bool { return f.to == server }); i >= 0 {
 		b.address = s.forwards[i].from.String()
 	} else if s.cfg.TUN == nil {
-		return b, fmt.Errorf("this site has no TUN interface, and forwards no port to %s; add a [[forward]] table for it", b.address)
+		return b, fmt.Errorf(
+			"this site has no TUN interface, and forwards no port to %s; add a [[forward]] table for it",
+			b.address)
 	}
 	b.managed = slices.Contains(s.facts.Invited().Managed, backend) || brokeraddr.Provider(host) != ""
 	return b, nil
@@ -230,7 +243,9 @@ func (s *site) candidates() (servers []netip.AddrPort) {
 	for i := range s.status.Peers { // The site's clients have used these.
 		servers = append(servers, s.status.Peers[i].Servers...)
 	}
-	return slices.DeleteFunc(servers, func(server netip.AddrPort) bool { return server.Port() != mosquitto.Port || !s.carries(server) })
+	return slices.DeleteFunc(servers, func(server netip.AddrPort) bool {
+		return server.Port() != mosquitto.Port || !s.carries(server)
+	})
 }
 
 // onlyBroker returns the address of the site's MQTT broker, if there is no doubt about it.
@@ -244,11 +259,13 @@ func (s *site) onlyBroker(hasCertificate bool) (string, error) {
 	slices.SortFunc(all, netip.AddrPort.Compare)
 	all = slices.Compact(all)
 	if len(all) == 0 {
-		return "", advice.Errorf("the hub has named no broker; give its address, as in: %s", advice.Here("sheaf bridge 10.2.0.10:1883"))
+		return "", advice.Errorf("the hub has named no broker; give its address, as in: %s",
+			advice.Here("sheaf bridge 10.2.0.10:1883"))
 	}
 	usable := slices.DeleteFunc(slices.Clone(all), func(b netip.AddrPort) bool { return otherPorts[b.Port()] != "" })
 	if len(usable) == 0 {
-		return "", fmt.Errorf("the port of %v is usually for %s, and a bridge needs MQTT; name the broker as HOST:PORT, or as mqtts://NAME:PORT with the name in its certificate",
+		return "", fmt.Errorf("the port of %v is usually for %s, and a bridge needs MQTT; "+
+			"name the broker as HOST:PORT, or as mqtts://NAME:PORT with the name in its certificate",
 			all[0], otherPorts[all[0].Port()])
 	}
 	// A hub can have its own broker at an address of each IP version.
@@ -256,7 +273,8 @@ func (s *site) onlyBroker(hasCertificate bool) (string, error) {
 		usable = usable[:1]
 	}
 	if len(usable) > 1 {
-		return "", advice.Errorf("this site can reach several brokers (%s); name one, as in: %s", display.List(usable), advice.Here("sheaf bridge", usable[0].String()))
+		return "", advice.Errorf("this site can reach several brokers (%s); name one, as in: %s",
+			display.List(usable), advice.Here("sheaf bridge", usable[0].String()))
 	}
 	return usable[0].String(), nil
 }
@@ -272,7 +290,8 @@ func (s *site) servedBridge(ctx context.Context) (*status.Bridge, error) {
 	case err != nil:
 		return nil, nil
 	case gateway.Bridge == nil:
-		return nil, errors.New("the running gateway is of an older release, or has another configuration; restart it, and repeat this command")
+		return nil,
+			errors.New("the running gateway is of an older release, or has another configuration; restart it, and repeat this command")
 	case gateway.Bridge.Fault != "":
 		return nil, errors.New(gateway.Bridge.Fault)
 	}
@@ -282,12 +301,19 @@ func (s *site) servedBridge(ctx context.Context) (*status.Bridge, error) {
 // bridgeCheck returns the check for the bridge that is installed now.
 func (s *site) bridgeCheck(host *hostsetup.Host, plan *hostsetup.BridgePlan) doctor.BridgeCheck {
 	record, _ := bridgerecord.Read(s.cfg.BridgePath()) // The command replaces one that it cannot read.
-	return doctor.BridgeCheck{Host: host, Shell: host.Shell(s.cfg.File()), Gateway: s.gateway, File: plan.File, Record: record}
+	return doctor.BridgeCheck{
+		Host:    host,
+		Shell:   host.Shell(s.cfg.File()),
+		Gateway: s.gateway,
+		File:    plan.File,
+		Record:  record,
+	}
 }
 
 // storeFacts moves what an earlier join has left only in comments to its file.
 func (s *site) storeFacts(configFile string) {
-	if _, err := os.Stat(configedit.JoinFactsPath(configFile)); errors.Is(err, fs.ErrNotExist) && s.facts.Invitation != "" {
+	if _, err := os.Stat(configedit.JoinFactsPath(configFile)); errors.Is(err, fs.ErrNotExist) &&
+		s.facts.Invitation != "" {
 		_ = s.facts.Store(configFile) // The comments still have them.
 	}
 }

@@ -24,10 +24,13 @@ func (c *command) applyTopics(r *mosquitto.Recipe, previous mosquitto.Recipe, is
 	switch {
 	case previous.Address == "":
 	case isSameBroker && previous.Identifier() == r.Identifier():
-		retired := slices.DeleteFunc(slices.Concat(previous.Retired, earlier), func(filter string) bool { return slices.Contains(in, filter) })
+		retired := slices.DeleteFunc(slices.Concat(previous.Retired, earlier), func(filter string) bool {
+			return slices.Contains(in, filter)
+		})
 		r.Retired = append(r.Retired, retired...)
 	case c.install && len(earlier) > 0:
-		c.warn("%s keeps the session of %q, and the commands for it; --remove before such a change ends a session", previous.Address, previous.Identifier())
+		c.warn("%s keeps the session of %q, and the commands for it; --remove before such a change ends a session",
+			previous.Address, previous.Identifier())
 	}
 }
 
@@ -44,7 +47,8 @@ func (c *command) readFilters(flag string, values []string) []string {
 		parts = slices.DeleteFunc(parts, func(part string) bool { return part == "" })
 		switch {
 		case value == "":
-		case strings.Contains(value, ",") && isInvalid(value) && len(parts) > 0 && !slices.ContainsFunc(parts, isInvalid):
+		case strings.Contains(value, ",") && isInvalid(value) &&
+			len(parts) > 0 && !slices.ContainsFunc(parts, isInvalid):
 			filters = append(filters, parts...)
 		case strings.Contains(value, ",") && !isInvalid(value):
 			c.warn("%s %q is one filter with a comma in it; for several filters, repeat %[1]s", flag, value)
@@ -56,7 +60,8 @@ func (c *command) readFilters(flag string, values []string) []string {
 	return filters
 }
 
-// withoutCovered leaves out the filters that another one covers. In MQTT 5, a message arrives once for each filter that it matches.
+// withoutCovered leaves out the filters that another one covers. In MQTT 5, a message arrives once
+// for each filter that it matches.
 func withoutCovered(filters []string) []string {
 	if slices.ContainsFunc(filters, func(filter string) bool { return mosquitto.CheckFilter(filter) != nil }) {
 		return filters // The recipe's check names it.

@@ -74,8 +74,9 @@ var (
 	secretPaths = []string{"key", "private_key", "keylog", "http_token_file"}
 	// secretShapes are a PEM block; a line of one, or a secret of a key log; and an error that
 	// quotes what http_token_file is, or once was.
-	secretShapes = regexp.MustCompile(`(?s:-----BEGIN .*?-----END [A-Z ]*-----)|[A-Za-z0-9+/]{64,}|\bhttp_token_file = \\?".*`)
-	eventNames   = regexp.MustCompile(`("event": )".+"`)
+	secretShapes = regexp.MustCompile(
+		`(?s:-----BEGIN .*?-----END [A-Z ]*-----)|[A-Za-z0-9+/]{64,}|\bhttp_token_file = \\?".*`)
+	eventNames = regexp.MustCompile(`("event": )".+"`)
 )
 
 func (r *bugreport) section(title, text string) {
@@ -116,7 +117,9 @@ func (r *bugreport) configuration() (string, error) {
 	}
 	var tables map[string]any
 	if _, err := cli.LoadConfig(r.path); err != nil || toml.Unmarshal(b, &tables) != nil {
-		return "", advice.Errorf(`%s is invalid, so it and all output that may quote it are omitted; run "%s" for details`, r.path, advice.Here("sheaf up --check"))
+		return "", advice.Errorf(
+			`%s is invalid, so it and all output that may quote it are omitted; run "%s" for details`,
+			r.path, advice.Here("sheaf up --check"))
 	}
 	b, err = toml.Marshal(r.withhold("", tables))
 	return string(b), err

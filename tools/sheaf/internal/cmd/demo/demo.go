@@ -62,7 +62,8 @@ The slim packages and the container image do not include that program.`,
 		RunE: func(cmd *cobra.Command, command []string) error {
 			path, err := findDemo()
 			if err != nil {
-				return fmt.Errorf(`%s was not found beside sheaf or in PATH: install the full sheaf package, or run "make build" in the source tree and use bin/sheaf`, demoProgram)
+				return fmt.Errorf(`%s was not found beside sheaf or in PATH: install the full sheaf package, or run "make build" in the source tree and use bin/sheaf`,
+					demoProgram)
 			}
 			if tun {
 				return execTUNDemo(path, command)

@@ -60,6 +60,7 @@ a running gateway, that is its only finding, and a failure.`,
 	cli.ConfigFlag(cmd, &o.Config)
 	cmd.Flags().BoolVarP(&o.Verbose, "verbose", "v", false, "list the passed checks of the host on a terminal too")
 	cmd.Flags().BoolVar(&o.All, "all", false, "list every finding instead of summarising similar ones")
-	cmd.Flags().Var(cli.Duration(&o.Timeout, doctor.DefaultTimeout), "timeout", "maximum time to wait for DNS and for the peers")
+	cmd.Flags().Var(cli.Duration(&o.Timeout, doctor.DefaultTimeout), "timeout",
+		"maximum time to wait for DNS and for the peers")
 	return cmd
 }

@@ -31,7 +31,8 @@ their new hub for as long as it works.`,
 			if err := client.SetDraining(cmd.Context(), !undo); err != nil {
 				return err
 			}
-			result := "the hub is drained and refuses its sites; to end that, run: " + cli.Shell(cmd).Here("sudo sheaf drain --undo")
+			result := "the hub is drained and refuses its sites; to end that, run: " +
+				cli.Shell(cmd).Here("sudo sheaf drain --undo")
 			if undo {
 				result = "the hub is no longer drained"
 			}

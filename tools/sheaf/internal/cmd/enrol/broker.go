@@ -46,7 +46,8 @@ func parseBroker(text string) (b broker, err error) {
 		return b, err
 	}
 	if (isURL && b.host == "") || !b.hasValidHost() {
-		return b, errors.New("expected a port, a host name or an IP address with an optional port, or a URL such as mqtts://broker.example.com")
+		return b,
+			errors.New("expected a port, a host name or an IP address with an optional port, or a URL such as mqtts://broker.example.com")
 	}
 	if implied, ok := protocolOfPort[b.port]; ok && s.Generic {
 		s.Port = implied

@@ -17,7 +17,8 @@ import (
 	"sheaf/tools/sheaf/internal/cli"
 )
 
-var errBadForward = errors.New("expected a local port, and optionally the server's IP address and port, such as 1883 or 1883=10.2.0.10:1883")
+var errBadForward = errors.New(
+	"expected a local port, and optionally the server's IP address and port, such as 1883 or 1883=10.2.0.10:1883")
 
 // addForward parses a value of --forward. It runs before the enrolment, so a mistake does not use up the token.
 func (c *joinCommand) addForward(value string) error {
@@ -59,7 +60,9 @@ func (c *joinCommand) checkForwards(cmd *cobra.Command) {
 	for _, f := range c.forward {
 		matches := func(have engine.Forward) bool { return have.From == f.From && have.To == cmp.Or(f.To, have.To) }
 		if !slices.ContainsFunc(cfg.Forward, matches) {
-			cmd.PrintErrf("sheaf: warning: --forward applies only to the first join: add or edit the [[forward]] table with from = %q in %s\n", f.From, c.config)
+			cmd.PrintErrf(
+				"sheaf: warning: --forward applies only to the first join: add or edit the [[forward]] table with from = %q in %s\n",
+				f.From, c.config)
 		}
 	}
 }

@@ -106,9 +106,11 @@ only prints them.`,
   sheaf init --userspace -c hub/sheaf.toml --broker --endpoint gw.example.net`,
 	}
 	f := cmd.Flags()
-	f.StringSliceVar(&c.brokers, "broker", nil, "let sites reach a broker on this host's `PORT`, at ADDR:PORT in its LAN, or at a URL such as mqtts://NAME")
+	f.StringSliceVar(&c.brokers, "broker", nil,
+		"let sites reach a broker on this host's `PORT`, at ADDR:PORT in its LAN, or at a URL such as mqtts://NAME")
 	f.Lookup("broker").NoOptDefVal = fmt.Sprint(mqttPort)
-	f.StringVar(&c.relay.ca, "broker-ca", "", "verify the broker with the CA in this PEM `FILE` (default: the public CAs)")
+	f.StringVar(&c.relay.ca, "broker-ca", "",
+		"verify the broker with the CA in this PEM `FILE` (default: the public CAs)")
 	f.StringSliceVar(&c.relay.alpn, "broker-alpn", nil, "offer the broker this ALPN protocol `NAME`")
 	f.BoolVar(&c.relay.noCheck, "no-check", false, "do not test the connection to the broker")
 	f.Var(&c.subnets, "subnet", "let sites reach this `PREFIX` behind the hub; may be repeated")
@@ -116,10 +118,13 @@ only prints them.`,
 	f.StringVar(&c.listen, "listen", "", "`[ADDR:]PORT` to listen on (default: the endpoint's port, or 4747)")
 	f.Var(&c.pool, "pool", "`PREFIX` for tunnel addresses, one per IP version (default "+defaultPool+")")
 	f.StringVar(&c.name, "name", "hub", "`NAME` by which sites know this hub")
-	f.BoolVar(&c.metered, "metered", false, "save most on paid links: use split mode and the metered profile, here and at all sites")
-	f.BoolVar(&c.split, "split", false, "use split mode, here and at the sites that join; it saves most at sites with few devices")
+	f.BoolVar(&c.metered, "metered", false,
+		"save most on paid links: use split mode and the metered profile, here and at all sites")
+	f.BoolVar(&c.split, "split", false,
+		"use split mode, here and at the sites that join; it saves most at sites with few devices")
 	f.BoolVar(&c.userspace, "userspace", false, "run without a TUN interface, so that the hub needs no root")
-	f.StringVar(&c.metrics, "metrics", "", "serve metrics and health checks at `[ADDR:]PORT`; a port alone is on loopback")
+	f.StringVar(&c.metrics, "metrics", "",
+		"serve metrics and health checks at `[ADDR:]PORT`; a port alone is on loopback")
 	f.BoolVar(&c.up, "up", false, "run the hub, and create it first unless its configuration exists")
 	f.BoolVarP(&c.yes, "yes", "y", false, yesUsage)
 	cmd.MarkFlagsMutuallyExclusive("up", "yes")
@@ -155,7 +160,15 @@ func (c *initCommand) create(cmd *cobra.Command, args []string) error {
 	if c.pool == nil {
 		c.pool = cli.PrefixList{netip.MustParsePrefix(defaultPool)}
 	}
-	o := engine.InitOptions{Config: c.config, StateDir: c.host.StateDir(c.config), Name: c.name, Pool: c.pool, Subnets: c.subnets, Split: c.split, Attached: c.host.Attached}
+	o := engine.InitOptions{
+		Config:   c.config,
+		StateDir: c.host.StateDir(c.config),
+		Name:     c.name,
+		Pool:     c.pool,
+		Subnets:  c.subnets,
+		Split:    c.split,
+		Attached: c.host.Attached,
+	}
 	g := hostsetup.Gateway{Config: c.config, LANs: slices.Clone(c.subnets), Remote: c.pool}
 	brokers, err := c.parseBrokers(args)
 	if err != nil {
@@ -169,7 +182,8 @@ func (c *initCommand) create(cmd *cobra.Command, args []string) error {
 	if o.Metrics, err = parseMetrics(c.metrics); err != nil {
 		return cli.UsageError(cmd, fmt.Errorf("--metrics %q: %w", c.metrics, err))
 	}
-	if i := slices.IndexFunc(c.pool, func(p netip.Prefix) bool { return p.Addr().Is6() }); i >= 0 && !c.userspace && c.host.LacksIPv6() {
+	if i := slices.IndexFunc(c.pool, func(p netip.Prefix) bool { return p.Addr().Is6() }); i >= 0 &&
+		!c.userspace && c.host.LacksIPv6() {
 		return fmt.Errorf("--pool %v needs IPv6, which is turned off on this host", c.pool[i])
 	}
 	if err := c.relay.addUpstreams(cmd, brokers, &o); err != nil {
@@ -226,7 +240,8 @@ Are the sites' links billed by volume, as cellular and satellite links are?`
 // isMetered returns the value of --metered. If the flags leave it open in a terminal, it asks, or takes the
 // earlier answer from the configuration.
 func (c *initCommand) isMetered(cmd *cobra.Command) bool {
-	if slices.ContainsFunc([]string{"metered", "split", "yes"}, cmd.Flags().Changed) || !cli.IsTerminal(cmd.InOrStdin()) {
+	if slices.ContainsFunc([]string{"metered", "split", "yes"}, cmd.Flags().Changed) ||
+		!cli.IsTerminal(cmd.InOrStdin()) {
 		return c.metered
 	}
 	if cfg, err := engine.LoadConfig(c.config); err == nil {
@@ -289,10 +304,13 @@ func (c *initCommand) adaptBrokers(cmd *cobra.Command, brokers []broker) {
 			cmd.PrintErrln("sheaf: warning: the user name and password in --broker are ignored: each client sends its own")
 		}
 		if name := binding.UDPProtocol(nil, b.port); name != "" && b.isRelayed() && b.tls == brokeraddr.TLSIfRequired {
-			cmd.PrintErrf("sheaf: warning: the hub relays only TCP to a broker that has a name: for %s over UDP, give its IP address\n", name)
+			cmd.PrintErrf("sheaf: warning: the hub relays only TCP to a broker that has a name: for %s over UDP, give its IP address\n",
+				name)
 		}
 		if !b.isRelayed() && !b.isLocal() && c.isEndpoint(cmd.Context(), b.addr()) {
-			cmd.PrintErrf("sheaf: warning: sites dial the hub at %s, so they cannot route that address into the tunnel: clients must use the hub's tunnel address\n", b.host)
+			cmd.PrintErrf("sheaf: warning: sites dial the hub at %s, "+
+				"so they cannot route that address into the tunnel: clients must use the hub's tunnel address\n",
+				b.host)
 			brokers[i].host = ""
 		}
 	}
@@ -349,7 +367,8 @@ func (c *initCommand) parseAddresses(o *engine.InitOptions, g *hostsetup.Gateway
 	return nil
 }
 
-// parseMetrics returns the value of the metrics key. A port alone is on loopback, because metrics have no authentication.
+// parseMetrics returns the value of the metrics key. A port alone is on loopback,
+// because metrics have no authentication.
 func parseMetrics(text string) (string, error) {
 	if text == "" {
 		return "", nil
@@ -383,12 +402,16 @@ func guessAddress(attached, tunnelled []netip.Prefix) (best string) {
 }
 
 func (c *initCommand) describe(w io.Writer, o *engine.InitOptions) {
-	fmt.Fprintf(w, "Sites will dial %s. Any firewall or NAT in front of this host must pass that port for UDP and TCP.\n", o.Endpoint)
+	fmt.Fprintf(w,
+		"Sites will dial %s. Any firewall or NAT in front of this host must pass that port for UDP and TCP.\n",
+		o.Endpoint)
 	if c.endpoint == "" {
-		fmt.Fprintln(w, "That address is a guess. If sites cannot reach it, change endpoint in the file before you invite them.")
+		fmt.Fprintln(w,
+			"That address is a guess. If sites cannot reach it, change endpoint in the file before you invite them.")
 	}
 	if o.Metered {
-		fmt.Fprintf(w, "The hub and its sites use split mode and the metered profile. To see or change that, run: %s\n", c.host.Command("set", c.config))
+		fmt.Fprintf(w, "The hub and its sites use split mode and the metered profile. To see or change that, run: %s\n",
+			c.host.Command("set", c.config))
 	}
 	if len(o.Brokers)+len(o.Upstreams)+len(o.Subnets) == 0 {
 		// This is the next step and not a warning, because every existing fleet begins with such a hub.
@@ -409,6 +432,7 @@ func (c *initCommand) describe(w io.Writer, o *engine.InitOptions) {
 		if u.Plaintext {
 			security = "without encryption"
 		}
-		fmt.Fprintf(w, "Clients will find the broker at %s, without TLS. The hub relays them to %s %s.\n", u.Servers[0], u.To, security)
+		fmt.Fprintf(w, "Clients will find the broker at %s, without TLS. The hub relays them to %s %s.\n",
+			u.Servers[0], u.To, security)
 	}
 }

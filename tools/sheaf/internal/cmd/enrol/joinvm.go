@@ -26,17 +26,22 @@ func (c *joinCommand) withoutGuests(subnets []netip.Prefix) []netip.Prefix {
 	if err != nil || cfg.VM == nil {
 		return subnets
 	}
-	return slices.DeleteFunc(slices.Clone(subnets), func(p netip.Prefix) bool { return cidr.AnyCovers(config.GuestNetworks(cfg.VM), p) })
+	return slices.DeleteFunc(slices.Clone(subnets), func(p netip.Prefix) bool {
+		return cidr.AnyCovers(config.GuestNetworks(cfg.VM), p)
+	})
 }
 
-// addGuests applies --vm to the configuration of a site that has joined. It returns the [vm] table, or nil without the flag.
+// addGuests applies --vm to the configuration of a site that has joined. It returns the [vm]
+// table, or nil without the flag.
 func (c *joinCommand) addGuests(w io.Writer, g *engine.Grant) (*config.VM, error) {
 	if !netstack.HasStack || !c.vm.isSet {
 		return nil, nil
 	}
 	table, err := c.writeGuests(w, g)
 	if err != nil {
-		return nil, fmt.Errorf("this site has joined as %s, but --vm was not applied: %w; then repeat this command without the token", g.Name, err)
+		return nil, fmt.Errorf(
+			"this site has joined as %s, but --vm was not applied: %w; then repeat this command without the token",
+			g.Name, err)
 	}
 	return table, nil
 }
@@ -75,7 +80,8 @@ func (c *joinCommand) writeGuests(w io.Writer, g *engine.Grant) (*config.VM, err
 	return cfg.VM, nil
 }
 
-// withGuests returns a configuration's text with the guests' networks, and with the host's resolvers unless it names its own.
+// withGuests returns a configuration's text with the guests' networks, and with the host's
+// resolvers unless it names its own.
 func (c *joinCommand) withGuests(text string, g *engine.Grant) (string, error) {
 	cfg, err := config.Parse([]byte(text))
 	if err != nil {
@@ -112,9 +118,11 @@ func (c *joinCommand) explainGuests(w io.Writer, table *config.VM) {
 	if table == nil {
 		return
 	}
-	fmt.Fprintf(w, "Virtual machines get their addresses in %s from the gateway.\n", display.List(config.GuestNetworks(table)))
+	fmt.Fprintf(w, "Virtual machines get their addresses in %s from the gateway.\n",
+		display.List(config.GuestNetworks(table)))
 	if len(table.DNS) > 0 {
 		fmt.Fprintf(w, "It forwards their DNS queries to %s.\n", display.List(table.DNS))
 	}
-	fmt.Fprintf(w, "When the gateway runs, attach each guest with: %s\n", c.host.Command("port add NAME --save", c.config))
+	fmt.Fprintf(w, "When the gateway runs, attach each guest with: %s\n",
+		c.host.Command("port add NAME --save", c.config))
 }

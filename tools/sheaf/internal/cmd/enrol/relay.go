@@ -72,7 +72,8 @@ func passthroughUpstreams(brokers []broker, o *engine.InitOptions) (all []engine
 	}
 	named := o.Upstreams[i]
 	name := named.Credentials().ServerName
-	if (broker{host: name}).isLocal() { // No device knows the broker by that name, and the hub's own ports must stay closed.
+	if (broker{host: name}).isLocal() {
+		// No device knows the broker by that name, and the hub's own ports must stay closed.
 		return nil
 	}
 	_, ownPort, _ := splitAddress(named.To, 0)
@@ -81,7 +82,12 @@ func passthroughUpstreams(brokers []broker, o *engine.InitOptions) (all []engine
 		if isTaken || (port == ownPort && len(named.ALPN) == 0) { // Without ALPN, nothing tells MQTT from HTTPS there.
 			continue
 		}
-		all = append(all, engine.Upstream{Servers: serversOnHub(o.Pool, port), To: joinAddress(name, port), CA: named.CA, Passthrough: true})
+		all = append(all, engine.Upstream{
+			Servers:     serversOnHub(o.Pool, port),
+			To:          joinAddress(name, port),
+			CA:          named.CA,
+			Passthrough: true,
+		})
 	}
 	return all
 }
@@ -102,12 +108,14 @@ func (f *relayFlags) usesTLS(b broker) bool {
 // checkFlags refuses TLS settings that nothing would use, and two brokers on one port of the hub.
 func (f *relayFlags) checkFlags(brokers []broker) error {
 	if f.impliesTLS() && !slices.ContainsFunc(brokers, f.usesTLS) {
-		return errors.New("--broker-ca and --broker-alpn need a broker with TLS, such as --broker mqtts://broker.example.com")
+		return errors.New(
+			"--broker-ca and --broker-alpn need a broker with TLS, such as --broker mqtts://broker.example.com")
 	}
 	for i, b := range brokers {
 		for j, other := range brokers {
 			if b.isRelayed() && i != j && other.takes(b.relayPort) {
-				return fmt.Errorf("--broker: %s and %s both need port %d of the hub's tunnel address: name one here, and add the other as an [[upstream]] (see examples/tls/upstream.toml)",
+				return fmt.Errorf("--broker: %s and %s both need port %d of the hub's tunnel address: "+
+					"name one here, and add the other as an [[upstream]] (see examples/tls/upstream.toml)",
 					b.address(), other.address(), b.relayPort)
 			}
 		}
@@ -156,12 +164,14 @@ func reportUpstream(cmd *cobra.Command, u *engine.Upstream, r brokercheck.Result
 		fmt.Fprintf(w, "%s has a valid certificate. It requires a client certificate, so %s.\n", u.To, invite)
 	case r.Outcome != brokercheck.Accepted:
 		problem, fix := r.Explain(u.To, flagTerms)
-		cmd.PrintErrf("sheaf: %s\nTo fix this, %s.\nNothing was written. To set up the hub without testing the broker, add --no-check.\n", problem, fix)
+		cmd.PrintErrf("sheaf: %s\nTo fix this, %s.\nNothing was written. To set up the hub without testing the broker, add --no-check.\n",
+			problem, fix)
 		return cli.ExitCode(cli.ExitFailing)
 	case u.Plaintext:
 		fmt.Fprintf(w, "%s accepts connections.\n", u.To)
 	case r.AsksForCertificate:
-		fmt.Fprintf(w, "%s has a valid certificate. If your devices log in with client certificates, %s.\n", u.To, invite)
+		fmt.Fprintf(w, "%s has a valid certificate. If your devices log in with client certificates, %s.\n",
+			u.To, invite)
 	default:
 		fmt.Fprintf(w, "%s has a valid certificate and accepts the TLS handshake.\n", u.To)
 	}

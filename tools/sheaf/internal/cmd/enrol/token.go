@@ -48,7 +48,8 @@ func (c *joinCommand) readToken(cmd *cobra.Command, args []string) (engine.Token
 	case c.extendsSite() && cli.IsTerminal(cmd.InOrStdin()):
 		return engine.Token{}, errNoToken
 	case c.up:
-		return engine.Token{}, fmt.Errorf("%w, and %s does not exist yet: set %s or %s", errNoToken, c.config, tokenVariable, tokenFileVariable)
+		return engine.Token{}, fmt.Errorf("%w, and %s does not exist yet: set %s or %s",
+			errNoToken, c.config, tokenVariable, tokenFileVariable)
 	}
 	return c.readStandardInput(cmd)
 }

@@ -68,7 +68,9 @@ func (v *vmFlag) choose(g *engine.Grant, attached, current []netip.Prefix) ([]ne
 			return nil, fmt.Errorf("the hub does not have %v for this site; %s %v", p, addSubnet, p)
 		}
 	}
-	free := slices.DeleteFunc(slices.Clone(g.Subnets), func(p netip.Prefix) bool { return isAttached(p) || p.IsSingleIP() })
+	free := slices.DeleteFunc(slices.Clone(g.Subnets), func(p netip.Prefix) bool {
+		return isAttached(p) || p.IsSingleIP()
+	})
 	switch {
 	case len(v.named) > 0:
 		return v.named, nil
@@ -77,9 +79,12 @@ func (v *vmFlag) choose(g *engine.Grant, attached, current []netip.Prefix) ([]ne
 	case len(g.Subnets) == 0:
 		return nil, fmt.Errorf("the hub has no subnet for this site; %s PREFIX", addSubnet)
 	case len(free) == 0:
-		return nil, fmt.Errorf("the guests need a network of their own that this host is not attached to, and the hub has only %s; %s PREFIX", display.List(g.Subnets), addSubnet)
+		return nil, fmt.Errorf(
+			"the guests need a network of their own that this host is not attached to, and the hub has only %s; %s PREFIX",
+			display.List(g.Subnets), addSubnet)
 	case len(free) > 2 || (len(free) == 2 && free[0].Addr().Is4() == free[1].Addr().Is4()):
-		return nil, fmt.Errorf("each of %s could be the guests' network; name it, as in --vm=%v", display.List(free), free[0])
+		return nil, fmt.Errorf("each of %s could be the guests' network; name it, as in --vm=%v",
+			display.List(free), free[0])
 	}
 	return free, nil
 }

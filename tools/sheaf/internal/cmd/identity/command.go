@@ -82,7 +82,9 @@ func (h *hub) find(site string) ([]siteidentity.Holder, error) {
 	all, err := identities.Holders(h.cfg)
 	all = slices.DeleteFunc(all, func(holder siteidentity.Holder) bool { return holder.Site != site })
 	if len(all) == 0 {
-		return nil, errors.Join(advice.Errorf(`there is no peer %q, and no open invitation for a single site of that name; see "%s"`, site, advice.Here("sheaf peer list")), err)
+		return nil, errors.Join(advice.Errorf(
+			`there is no peer %q, and no open invitation for a single site of that name; see "%s"`,
+			site, advice.Here("sheaf peer list")), err)
 	}
 	return all, nil
 }

@@ -93,7 +93,8 @@ add the new identity, update the device, and then remove the old identity.`,
 		if err != nil {
 			return err
 		}
-		_, err = fmt.Fprintf(cmd.OutOrStdout(), "Renewed the identity of %s. New connections use %v.\n", args[0], added[0])
+		_, err = fmt.Fprintf(cmd.OutOrStdout(), "Renewed the identity of %s. New connections use %v.\n",
+			args[0], added[0])
 		return err
 	})
 }
@@ -148,7 +149,8 @@ func without(all []siteidentity.Identity, site string, ids []string) ([]siteiden
 	case len(all) == 0:
 		return nil, advice.Errorf(`%s has no identity; see "%s"`, site, advice.Here("sheaf identity add"))
 	case len(ids) == 0 && len(all) > 1:
-		return nil, advice.Errorf(`%s has %d identities: name one with an ID from "%s"`, site, len(all), advice.Here("sheaf identity list", site))
+		return nil, advice.Errorf(`%s has %d identities: name one with an ID from "%s"`,
+			site, len(all), advice.Here("sheaf identity list", site))
 	case len(ids) == 0:
 		return nil, nil
 	}
@@ -158,7 +160,8 @@ func without(all []siteidentity.Identity, site string, ids []string) ([]siteiden
 		named := func(id siteidentity.Identity) bool { return strings.HasPrefix(id.Fingerprint().String(), prefix) }
 		switch i := slices.IndexFunc(all, named); {
 		case i < 0 || prefix == "":
-			return nil, advice.Errorf(`%s has no identity %q; see "%s"`, site, text, advice.Here("sheaf identity list", site))
+			return nil, advice.Errorf(`%s has no identity %q; see "%s"`,
+				site, text, advice.Here("sheaf identity list", site))
 		case slices.ContainsFunc(all[i+1:], named):
 			return nil, fmt.Errorf("several identities of %s start with %q: give more digits", site, text)
 		}

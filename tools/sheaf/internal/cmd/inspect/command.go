@@ -85,7 +85,8 @@ The exit code is 0 if the frames were shown, 1 if a packet was not rebuilt exact
   sheaf inspect --json monday.pcap.gz | jq 'select(.bytes_frame > 1000) | .frame'`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 {
-				return cli.UsageError(cmd, fmt.Errorf("expected one capture or message log, or - for standard input, and got %d", len(args)))
+				return cli.UsageError(cmd,
+					fmt.Errorf("expected one capture or message log, or - for standard input, and got %d", len(args)))
 			}
 			return nil
 		},
@@ -97,7 +98,8 @@ The exit code is 0 if the frames were shown, 1 if a packet was not rebuilt exact
 				return cli.UsageError(cmd, fmt.Errorf("--packet %d: packets are numbered from 1", in.OpenPacket))
 			}
 			if in.Open != 0 && in.OpenPacket != 0 {
-				return cli.UsageError(cmd, errors.New("--frame and --packet each open a frame, so give only one of them"))
+				return cli.UsageError(cmd,
+					errors.New("--frame and --packet each open a frame, so give only one of them"))
 			}
 			if in.topics, err = newTopicFilter(topics); err != nil {
 				return cli.UsageError(cmd, fmt.Errorf("--topic %w", err))
@@ -110,8 +112,10 @@ The exit code is 0 if the frames were shown, 1 if a packet was not rebuilt exact
 	f.SortFlags = false
 	f.Uint64Var(&in.Open, "frame", 0, "open the frame with this `NUMBER` in the list")
 	f.IntVar(&in.OpenPacket, "packet", 0, "open the frame of the packet with this `NUMBER` in the capture")
-	f.StringArrayVar(&topics, "topic", nil, "list the frames and explain the cost of this `TOPIC`, which may have wildcards; repeatable")
-	f.BoolVar(&in.AllBytes, "all-bytes", false, "also show logins and unrecognised bytes, which may hold passwords, and whole bodies")
+	f.StringArrayVar(&topics, "topic", nil,
+		"list the frames and explain the cost of this `TOPIC`, which may have wildcards; repeatable")
+	f.BoolVar(&in.AllBytes, "all-bytes", false,
+		"also show logins and unrecognised bytes, which may hold passwords, and whole bodies")
 	f.BoolVar(&in.json, "json", false, "print one line of JSON per frame")
 	play = newPlayer(cmd)
 	f.Lookup("profile").Usage = "profile `NAME` for --window, --ack-wait and --ping-wait: default or metered"
@@ -160,8 +164,9 @@ func (in *inspector) run(play frameview.Player, file string) error {
 		in.all.write(&in.out)
 	}
 	if in.pathless > 0 {
-		cli.PrintError(in.stderr, fmt.Errorf("--topic has left out %s: those carry no path, so give their token as replay prints it",
-			display.Count(in.pathless, "CoAP notification")))
+		cli.PrintError(in.stderr,
+			fmt.Errorf("--topic has left out %s: those carry no path, so give their token as replay prints it",
+				display.Count(in.pathless, "CoAP notification")))
 	}
 	return in.flush()
 }

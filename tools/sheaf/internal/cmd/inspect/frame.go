@@ -37,14 +37,17 @@ func (v frameView) write(w io.Writer, f *framedesc.Frame) {
 		if !v.topics.selectsGroup(*g) {
 			continue
 		}
-		fmt.Fprintf(w, "\ngroup %d: %s of %s in %.2f bytes\n", i+1, count(g.Packets, "packet"), count(g.BytesIn, "byte"), g.Cost)
+		fmt.Fprintf(w, "\ngroup %d: %s of %s in %.2f bytes\n",
+			i+1, count(g.Packets, "packet"), count(g.BytesIn, "byte"), g.Cost)
 		v.writeGroup(w, g)
-		hasHiddenBytes = hasHiddenBytes || slices.ContainsFunc(g.Messages, func(m framedesc.Message) bool { return m.Hidden })
+		hasHiddenBytes = hasHiddenBytes ||
+			slices.ContainsFunc(g.Messages, func(m framedesc.Message) bool { return m.Hidden })
 	}
 	fmt.Fprintf(w, "\nthe rest of the frame\n")
 	selected := v.topics.narrow(*f)
 	if others := len(f.Groups) - len(selected.Groups); others > 0 {
-		writeCost(w, selected.Overhead.OtherGroups, "other groups", count(others, "group")+" that --topic does not select")
+		writeCost(w, selected.Overhead.OtherGroups, "other groups",
+			count(others, "group")+" that --topic does not select")
 	}
 	o := &f.Overhead
 	writeCost(w, o.Framing, "framing", "the frame's length, and a digest that verifies its packets")

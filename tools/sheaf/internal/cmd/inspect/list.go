@@ -42,7 +42,8 @@ const lineFormat = "%6s %9s  %-11s %7s %9s %9s  %-14s  %s\n"
 const contentWidth = 36
 
 func writeHeading(w io.Writer) {
-	fmt.Fprintf(w, lineFormat, "frame", "seconds", "direction", "packets", "bytes in", "bytes out", "why sent", "content")
+	fmt.Fprintf(w, lineFormat, "frame", "seconds", "direction",
+		"packets", "bytes in", "bytes out", "why sent", "content")
 }
 
 func writeLine(w io.Writer, f *framedesc.Frame, topics topicFilter) {
@@ -115,7 +116,8 @@ const openHint = "Use --frame NUMBER to open one."
 // write writes the last lines of the list of all frames.
 func (t *totals) write(w io.Writer) {
 	fmt.Fprintf(w, "\n%s: %s of %s in %s, without the transport's overhead\n%s\n", display.Count(t.frames, "frame"),
-		display.Count(t.packets, "packet"), display.Count(t.bytesIn, "byte"), display.Count(t.bytesFrames, "byte"), openHint)
+		display.Count(t.packets, "packet"), display.Count(t.bytesIn, "byte"),
+		display.Count(t.bytesFrames, "byte"), openHint)
 }
 
 func number(n int) string { return display.Number(uint64(n)) }

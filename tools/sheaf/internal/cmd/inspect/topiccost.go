@@ -143,7 +143,8 @@ func (c *topicCost) shareLink(p *replay.Report) {
 func (c *topicCost) write(w io.Writer, shown, all uint64) {
 	var sum parts
 	var messages uint64
-	table := display.NewTable("bytes per message", "type", "\tmessages", "\tbody", "\theaders", "\tlink packets", "\tin all")
+	table := display.NewTable("bytes per message", "type", "\tmessages",
+		"\tbody", "\theaders", "\tlink packets", "\tin all")
 	for _, r := range c.rows {
 		sum.add(&r.parts)
 		messages += r.messages

@@ -34,7 +34,8 @@ The fingerprint goes to standard output, and the instructions to standard error.
   sudo sheaf keygen --next /etc/sheaf/key`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 {
-				return cli.UsageError(cmd, fmt.Errorf("%d files given: expected one, such as /etc/sheaf/key", len(args)))
+				return cli.UsageError(cmd, fmt.Errorf("%d files given: expected one, such as /etc/sheaf/key",
+					len(args)))
 			}
 			return nil
 		},

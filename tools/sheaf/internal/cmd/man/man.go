@@ -89,7 +89,8 @@ func manName(cmd *cobra.Command) string { return strings.ReplaceAll(cmd.CommandP
 
 // roff returns text such that it is shown, and can be pasted, as it is. Indented lines are not filled.
 func roff(text string) string {
-	lines := strings.Split(strings.NewReplacer(`\`, `\e`, "-", `\-`, "'", `\(aq`, "`", `\(ga`, "^", `\(ha`, "~", `\(ti`, "\t", "  ").Replace(text), "\n")
+	lines := strings.Split(strings.NewReplacer(`\`, `\e`, "-", `\-`, "'", `\(aq`,
+		"`", `\(ga`, "^", `\(ha`, "~", `\(ti`, "\t", "  ").Replace(text), "\n")
 	for i, line := range lines {
 		switch {
 		case strings.HasPrefix(line, "."):

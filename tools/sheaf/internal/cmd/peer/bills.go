@@ -20,7 +20,8 @@ import (
 
 // writeBills writes the bill of each listed peer, and the sum of all bills.
 func writeBills(w io.Writer, list *engine.PeerList, q *engine.PeerQuery, shell advice.Shell) {
-	t := display.NewTable("peer", "state", "last seen", "\twith sheaf", "\tsaved", "\tcost", "\tper 30 days", "\tforecast", "\tbudget", "")
+	t := display.NewTable("peer", "state", "last seen", "\twith sheaf",
+		"\tsaved", "\tcost", "\tper 30 days", "\tforecast", "\tbudget", "")
 	total := &list.Bills.Current
 	early := false
 	if q.Previous {
@@ -49,7 +50,8 @@ func writeBills(w io.Writer, list *engine.PeerList, q *engine.PeerQuery, shell a
 			forecast = forecast + "*"
 			early = true
 		}
-		t.Add(p.Name, stateOf(list, p), lastSeen(list, p), display.Size(float64(b.Link)), view.Saved(b.Usage), cost, formatRate(b.Rate, b.Early), forecast, budget, budgetNote(b))
+		t.Add(p.Name, stateOf(list, p), lastSeen(list, p), display.Size(float64(b.Link)),
+			view.Saved(b.Usage), cost, formatRate(b.Rate, b.Early), forecast, budget, budgetNote(b))
 	}
 	writeTable(w, t, list, shell)
 	view.WriteFleetBill(w, total, q.Previous)
@@ -64,7 +66,8 @@ func writePeersSaving(w io.Writer, f *engine.FleetBill) {
 	total := f.Usage
 	total.Saved = cmp.Or(f.TotalSaved, f.Saved)
 	if saved := view.Saved(f.Usage); saved != view.Saved(total) {
-		fmt.Fprintf(w, "  the peers' bills show a saving of %s; the month's saving also counts the bytes that are on no peer's bill\n", saved)
+		fmt.Fprintf(w, "  the peers' bills show a saving of %s; the month's saving also counts the bytes that are on no peer's bill\n",
+			saved)
 	}
 }
 
@@ -95,7 +98,9 @@ const csvHeader = "peer,state,last_seen,month,bytes_link,bytes_plain,bytes_saved
 
 // writeCSV writes a record for each listed peer. Only the name needs quoting.
 func writeCSV(w io.Writer, list *engine.PeerList, q *engine.PeerQuery) {
-	if slices.ContainsFunc(list.Peers, func(p engine.PeerSummary) bool { return !isASCII(p.Name + q.BillOf(&p).Currency) }) {
+	if slices.ContainsFunc(list.Peers, func(p engine.PeerSummary) bool {
+		return !isASCII(p.Name + q.BillOf(&p).Currency)
+	}) {
 		fmt.Fprint(w, usertext.BOM) // Without it, Excel assumes a legacy encoding.
 	}
 	fmt.Fprint(w, csvHeader)
@@ -112,9 +117,13 @@ func writeCSV(w io.Writer, list *engine.PeerList, q *engine.PeerQuery) {
 			budget = strconv.FormatUint(b.Budget, 10)
 		}
 		if b.Currency != "" {
-			money = strings.Join([]string{decimal(b.PerGB), decimal(b.Cost), decimal(b.ForecastCost), display.Escape(b.Currency)}, ",")
+			money = strings.Join(
+				[]string{decimal(b.PerGB), decimal(b.Cost), decimal(b.ForecastCost), display.Escape(b.Currency)},
+				",",
+			)
 		}
-		fmt.Fprintf(w, "%s,%s,%s,%s,%d,%d,%d,%d,%t,%s,%t,%s\n", usertext.CSVField(display.Escape(p.Name)), display.Escape(p.State),
+		fmt.Fprintf(w, "%s,%s,%s,%s,%d,%d,%d,%d,%t,%s,%t,%s\n",
+			usertext.CSVField(display.Escape(p.Name)), display.Escape(p.State),
 			seen, display.Escape(b.Month), b.Link, b.Plain, b.Saved, b.Forecast, b.Early, budget, b.OverBudget, money)
 	}
 }

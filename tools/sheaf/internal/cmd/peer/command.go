@@ -22,6 +22,7 @@ as git and Ansible may change those files too; the gateway follows the directory
 		RunE: cli.NeedSubcommand("list, add, remove, add-subnet or remove-subnet"),
 	}
 	gateway.AddFlags(cmd.PersistentFlags())
-	cmd.AddCommand(newList(&gateway), newAdd(&gateway), newRemove(&gateway), newAddSubnet(&gateway), newRemoveSubnet(&gateway))
+	cmd.AddCommand(newList(&gateway), newAdd(&gateway), newRemove(&gateway),
+		newAddSubnet(&gateway), newRemoveSubnet(&gateway))
 	return cmd
 }

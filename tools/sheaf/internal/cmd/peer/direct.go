@@ -28,7 +28,8 @@ func addDirect(t *display.Table, list *engine.PeerList) {
 func writeDirect(w io.Writer, list *engine.PeerList) {
 	for i, shown := 0, 0; i < len(list.Peers) && shown < maxReasons; i++ {
 		if p := list.Peers[i]; hasDirect(p) {
-			text := fmt.Sprintf("%s: %s on the direct path: %s", p.Name, display.Count(uint64(p.Paths.Direct), "device"), p.Paths.DirectWhy)
+			text := fmt.Sprintf("%s: %s on the direct path: %s",
+				p.Name, display.Count(uint64(p.Paths.Direct), "device"), p.Paths.DirectWhy)
 			fmt.Fprintf(w, "  %s\n", display.OneLine(text))
 			shown++
 		}

@@ -17,7 +17,8 @@ import (
 const notConfirmed = "No gateway answered; one that uses this directory applies the change by itself."
 
 // otherHubsNote follows the removal of a site that has several hubs.
-const otherHubsNote = "The site can still connect to the other hubs. Unless they share this peer directory, run on each: sudo sheaf peer remove %s\n"
+const otherHubsNote = "The site can still connect to the other hubs. " +
+	"Unless they share this peer directory, run on each: sudo sheaf peer remove %s\n"
 
 func newAdd(gateway *cli.Gateway) *cobra.Command {
 	var p engine.Peer
@@ -63,7 +64,8 @@ To add a site without copying its fingerprint, use "sheaf invite" instead.`,
 	f.StringSliceVar((*[]string)(&p.Fingerprint), "fingerprint", nil, "`FINGERPRINT` of the peer's key")
 	f.Var(&allowed, "allowed", "`PREFIX` of one of the peer's subnets; may be repeated")
 	f.StringVar(&p.Endpoint, "endpoint", "", "connect to the peer at `HOST:PORT` (default: wait for it)")
-	f.StringSliceVar(&p.Reach, "reach", nil, "`DESTINATIONS` that the peer may send to (default: reach in [enrol], or else local)")
+	f.StringSliceVar(&p.Reach, "reach", nil,
+		"`DESTINATIONS` that the peer may send to (default: reach in [enrol], or else local)")
 	f.StringToStringVar(&p.Map, "map", nil, "translate a subnet of the peer to an allowed prefix, as `SUBNET=PREFIX`")
 	f.StringVar(&p.Group, "group", "", "`NAME` of the group of hubs that the peer belongs to")
 	f.TextVar(&p.Budget, "budget", p.Budget, "the peer's monthly `BUDGET`, such as \"500 MB\"")

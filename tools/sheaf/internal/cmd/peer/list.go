@@ -109,7 +109,8 @@ budget. --over-budget lists both kinds.`,
 
 // writeList writes a row for each listed peer, with its traffic since the gateway started.
 func writeList(w io.Writer, list *engine.PeerList, shell advice.Shell) {
-	t := display.NewTable("peer", "state", "last seen", "version", "subnets", "\twithout sheaf", "\twith sheaf", "\tratio")
+	t := display.NewTable("peer", "state", "last seen", "version",
+		"subnets", "\twithout sheaf", "\twith sheaf", "\tratio")
 	for i := range list.Peers {
 		p := &list.Peers[i]
 		seen := lastSeen(list, p)
@@ -120,7 +121,8 @@ func writeList(w io.Writer, list *engine.PeerList, shell advice.Shell) {
 			plain = unknownHere
 			link = unknownHere
 		}
-		t.Add(p.Name, stateOf(list, p), seen, cmp.Or(p.Version, "-"), display.OrDash(display.List(subnets(p))), plain, link, ratio)
+		t.Add(p.Name, stateOf(list, p), seen, cmp.Or(p.Version, "-"),
+			display.OrDash(display.List(subnets(p))), plain, link, ratio)
 	}
 	if slices.ContainsFunc(list.Peers, func(p engine.PeerSummary) bool { return len(p.Addresses) > 0 }) {
 		t.AddColumn("address", func(row int) string { return display.OrDash(display.List(list.Peers[row].Addresses)) })
@@ -134,7 +136,8 @@ func writeList(w io.Writer, list *engine.PeerList, shell advice.Shell) {
 	writeSettings(w, list)
 	writeDirect(w, list)
 	if list.Bills != nil && list.Bills.Current.OverBudget > 0 {
-		fmt.Fprintf(w, "  %s with a forecast over budget; see --over-budget\n", display.Count(uint64(list.Bills.Current.OverBudget), "peer"))
+		fmt.Fprintf(w, "  %s with a forecast over budget; see --over-budget\n",
+			display.Count(uint64(list.Bills.Current.OverBudget), "peer"))
 	}
 }
 
@@ -160,7 +163,9 @@ func problemsOf(p *engine.PeerSummary) string {
 
 // subnets returns a peer's allowed prefixes without its tunnel addresses.
 func subnets(p *engine.PeerSummary) []netip.Prefix {
-	return slices.DeleteFunc(slices.Clone(p.Allowed), func(s netip.Prefix) bool { return s.IsSingleIP() && slices.Contains(p.Addresses, s.Addr()) })
+	return slices.DeleteFunc(slices.Clone(p.Allowed), func(s netip.Prefix) bool {
+		return s.IsSingleIP() && slices.Contains(p.Addresses, s.Addr())
+	})
 }
 
 // unknownHere replaces a figure that only another replica can have.
@@ -196,7 +201,8 @@ func writeTable(w io.Writer, t *display.Table, list *engine.PeerList, shell advi
 		}
 	}
 	if total == 0 {
-		fmt.Fprintf(w, "The gateway has no peers. Add one with \"%s\" or \"%s\".\n", shell.Here("sheaf invite NAME"), shell.Here("sheaf peer add NAME"))
+		fmt.Fprintf(w, "The gateway has no peers. Add one with \"%s\" or \"%s\".\n",
+			shell.Here("sheaf invite NAME"), shell.Here("sheaf peer add NAME"))
 		return
 	}
 	fmt.Fprintf(w, "  %s: %s", display.Count(uint64(total), "peer"), strings.Join(states, ", "))

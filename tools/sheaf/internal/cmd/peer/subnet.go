@@ -115,7 +115,8 @@ func (e *subnetEdit) add(mapRange netip.Prefix) error {
 	fmt.Fprint(w, display.PublicSubnetCaution(s.AtHub))
 	fmt.Fprintln(w, "On the site, run: sudo sheaf join --refresh")
 	if enrol := e.cfg.Enrol; enrol != nil && e.cfg.TUN != nil {
-		host.WriteRoutes(w, host.HubLANs(e.file.Access().Routes(), config.List(enrol.Pool)), []netip.Prefix{cmp.Or(mapRange, s.AtHub)})
+		host.WriteRoutes(w, host.HubLANs(e.file.Access().Routes(), config.List(enrol.Pool)),
+			[]netip.Prefix{cmp.Or(mapRange, s.AtHub)})
 	}
 	return nil
 }
@@ -127,7 +128,8 @@ func (e *subnetEdit) ensure(attached []netip.Prefix, mapRange netip.Prefix) (set
 		case s.AtSite == e.prefix && cmp.Or(mapRange, e.prefix).Contains(s.AtHub.Addr()):
 			return s, nil
 		case s.AtSite.Overlaps(e.prefix):
-			return s, advice.Errorf(`%s already has %s: first remove it with "%s"`, e.site, describeSubnet(s), advice.Here("sheaf peer remove-subnet"))
+			return s, advice.Errorf(`%s already has %s: first remove it with "%s"`,
+				e.site, describeSubnet(s), advice.Here("sheaf peer remove-subnet"))
 		}
 	}
 	atHub, err := engine.AssignSubnet(e.cfg, attached, e.site, e.prefix, mapRange)
@@ -165,7 +167,9 @@ func (e *subnetEdit) commit(s setkeys.Subnet, added bool) error {
 		case err != nil:
 			return err
 		case routed != added:
-			return advice.Errorf(`the running gateway has not applied the change: run "%s", or name its configuration with -c FILE`, advice.Here("sheaf doctor"))
+			return advice.Errorf(
+				`the running gateway has not applied the change: run "%s", or name its configuration with -c FILE`,
+				advice.Here("sheaf doctor"))
 		}
 		return nil
 	})

@@ -90,7 +90,9 @@ func (c countOrConfig) Set(s string) error {
 }
 
 // ping asks as often as wanted, or until ctx ends, and sums up.
-func (o *pingOptions) ping(ctx context.Context, client *engine.Client, peer string, w io.Writer, shell advice.Shell) error {
+func (o *pingOptions) ping(
+	ctx context.Context, client *engine.Client, peer string, w io.Writer, shell advice.Shell,
+) error {
 	tick := time.Tick(o.interval)
 	trips := roundTrips{of: map[string][]time.Duration{}}
 	for {
@@ -120,7 +122,8 @@ func (o *pingOptions) ping(ctx context.Context, client *engine.Client, peer stri
 	if !o.json {
 		trips.write(w)
 	}
-	if trips.asked == 0 || slices.ContainsFunc(trips.last.Lanes, func(l engine.LanePing) bool { return trips.of[l.Class] == nil }) {
+	if trips.asked == 0 ||
+		slices.ContainsFunc(trips.last.Lanes, func(l engine.LanePing) bool { return trips.of[l.Class] == nil }) {
 		return cli.ExitCode(cli.ExitFailing)
 	}
 	return nil
@@ -167,7 +170,8 @@ func (r *roundTrips) write(w io.Writer) {
 			return
 		}
 		slices.Sort(times)
-		t.Add(name, measured, display.Milliseconds(times[0]), display.Milliseconds((times[(n-1)/2]+times[n/2])/2), display.Milliseconds(times[n-1]))
+		t.Add(name, measured, display.Milliseconds(times[0]),
+			display.Milliseconds((times[(n-1)/2]+times[n/2])/2), display.Milliseconds(times[n-1]))
 	}
 	row("link", r.link)
 	for _, l := range r.last.Lanes {

@@ -72,7 +72,8 @@ func listPorts(w io.Writer, ports []engine.PortStatus) error {
 	t := display.NewTable("port", "state", "MAC", "addresses", "socket", "source")
 	for i := range ports {
 		p := &ports[i]
-		t.Add(display.Escape(p.Name), view.PortState(p), display.OrDash(p.MAC), display.OrDash(display.List(p.Addresses)), display.Escape(p.At), display.Escape(p.From))
+		t.Add(display.Escape(p.Name), view.PortState(p), display.OrDash(p.MAC),
+			display.OrDash(display.List(p.Addresses)), display.Escape(p.At), display.Escape(p.From))
 	}
 	b := display.NewBuffer(display.Width(w))
 	t.Write(b)
@@ -111,12 +112,14 @@ returns when the gateway restarts, or when you reload it.`,
 			return err
 		}),
 	}
-	save.addTo(cmd.Flags(), "also remove the port from the gateway's configuration, or from the file or port directory `PATH`")
+	save.addTo(cmd.Flags(),
+		"also remove the port from the gateway's configuration, or from the file or port directory `PATH`")
 	return cmd
 }
 
 func argumentCountError(cmd *cobra.Command, args []string, expected string) error {
-	return cli.UsageError(cmd, fmt.Errorf("%s given: expected %s", display.Count(uint64(len(args)), "argument"), expected))
+	return cli.UsageError(cmd, fmt.Errorf("%s given: expected %s",
+		display.Count(uint64(len(args)), "argument"), expected))
 }
 
 // completePorts completes the argument with the ports of the gateway.

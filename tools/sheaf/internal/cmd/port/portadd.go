@@ -79,8 +79,10 @@ this host. With only the NAME of an existing port, it prints that port's argumen
 	c.save.addTo(f, "also write the port to the gateway's configuration, or to the file or port directory `PATH`")
 	f.BoolVar(&c.libvirt, "libvirt", false, "print libvirt's XML instead of QEMU's arguments, and admit libvirt's user")
 	f.BoolVar(&c.dial, "dial", false, "connect to a hypervisor that listens at PATH")
-	f.StringVar(&c.mac, "mac", "", "the only source `MAC` that the guest may use (default: chosen, or with PATH learned from the guest)")
-	f.StringSliceVar(&c.addresses, "address", nil, "the guest's IP address `ADDR`; repeat for IPv6 (default: leased by the gateway)")
+	f.StringVar(&c.mac, "mac", "",
+		"the only source `MAC` that the guest may use (default: chosen, or with PATH learned from the guest)")
+	f.StringSliceVar(&c.addresses, "address", nil,
+		"the guest's IP address `ADDR`; repeat for IPv6 (default: leased by the gateway)")
 	f.Uint32Var(&c.cid, "cid", 0, "the guest's context ID `NUMBER`, for "+engine.KindVsock)
 	return cmd
 }
@@ -145,7 +147,8 @@ func (c *portAddCommand) port(args []string) (engine.VMPort, error) {
 		p.At = usertext.Keyword(args[1])
 	}
 	if p.Kind() == "" {
-		return p, fmt.Errorf("%q: expected KIND or KIND:PATH, where KIND is one of %s", args[1], strings.Join(engine.PortKinds, ", "))
+		return p, fmt.Errorf("%q: expected KIND or KIND:PATH, where KIND is one of %s",
+			args[1], strings.Join(engine.PortKinds, ", "))
 	}
 	if p.Path() == "" {
 		return p, nil
@@ -211,7 +214,9 @@ func (c *portAddCommand) addAndDescribe(cmd *cobra.Command, client *engine.Clien
 	return err
 }
 
-func (c *portAddCommand) addForQEMU(cmd *cobra.Command, client *engine.Client, r *portRequest) (hypervisor.Settings, error) {
+func (c *portAddCommand) addForQEMU(
+	cmd *cobra.Command, client *engine.Client, r *portRequest,
+) (hypervisor.Settings, error) {
 	settings := hypervisor.FindQEMU(cmd.Context()).Arguments(&r.VMPort)
 	if r.isOnlyNamed && c.save.path == "" {
 		return settings, nil
@@ -226,7 +231,9 @@ func (c *portAddCommand) complete(cmd *cobra.Command, client *engine.Client, p e
 		return nil, err
 	}
 	if s.Guests == nil {
-		return nil, advice.Errorf(`the running gateway has no [vm] table; at a site, add one with "%s", and restart the gateway`, advice.Here("sheaf join --vm"))
+		return nil, advice.Errorf(
+			`the running gateway has no [vm] table; at a site, add one with "%s", and restart the gateway`,
+			advice.Here("sheaf join --vm"))
 	}
 	r := &portRequest{VMPort: p}
 	r.control, err = filepath.Abs(c.gateway.ControlPath())

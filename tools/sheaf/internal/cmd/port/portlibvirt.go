@@ -22,7 +22,9 @@ import (
 )
 
 // addForLibvirt adds a port that libvirt's QEMU can use.
-func (c *portAddCommand) addForLibvirt(cmd *cobra.Command, client *engine.Client, r *portRequest) (hypervisor.Settings, error) {
+func (c *portAddCommand) addForLibvirt(
+	cmd *cobra.Command, client *engine.Client, r *portRequest,
+) (hypervisor.Settings, error) {
 	p := &r.VMPort
 	access := findLibvirtAccess(c.host, r.control)
 	if r.old == nil || !r.old.Dial {
@@ -46,14 +48,16 @@ func (c *portAddCommand) addForLibvirt(cmd *cobra.Command, client *engine.Client
 	}
 	// A user that the saved port lacks would make the next reload replace the port, and disconnect its guest.
 	if len(places) == 0 && saved != nil && saved.User == "" && p.User == "" && !p.Dial && access.isForeign() {
-		access.note("To admit QEMU's user, %s, run:\n    %s", access.qemuUser, cli.Shell(cmd).Here("sudo sheaf port add --save --libvirt", p.Name))
+		access.note("To admit QEMU's user, %s, run:\n    %s",
+			access.qemuUser, cli.Shell(cmd).Here("sudo sheaf port add --save --libvirt", p.Name))
 	} else {
 		access.grant(cmd.Context(), client, p)
 	}
 	switch {
 	case len(places) > 0 && isDefined:
 		if err := configedit.SetPortUser(placeOf(p.Name, places), p.Name, p.User); err != nil {
-			access.note("This access ends when the gateway restarts, because it could not be saved: %s", display.OneLine(err.Error()))
+			access.note("This access ends when the gateway restarts, because it could not be saved: %s",
+				display.OneLine(err.Error()))
 		}
 	case len(places) > 0:
 		err = engine.SavePort(placeOf(p.Name, places), p)
@@ -75,7 +79,11 @@ type libvirtAccess struct {
 }
 
 func findLibvirtAccess(host machine.Machine, control string) *libvirtAccess {
-	a := &libvirtAccess{qemuUser: hypervisor.LibvirtUser(host), gatewayUID: os.Geteuid(), gatewayDir: filepath.Dir(control)}
+	a := &libvirtAccess{
+		qemuUser:   hypervisor.LibvirtUser(host),
+		gatewayUID: os.Geteuid(),
+		gatewayDir: filepath.Dir(control),
+	}
 	if gateway, _, err := privilege.ListenerOf(control); err == nil {
 		a.gatewayUID = gateway.UID
 	}
@@ -92,15 +100,16 @@ func (a *libvirtAccess) isForeign() bool {
 	return a.qemuUser != "" && (err != nil || u.UID != a.gatewayUID)
 }
 
-// mayUseSession reports whether an ordinary user manages a gateway of their own. libvirt's session instance runs QEMU as
-// that same user.
+// mayUseSession reports whether an ordinary user manages a gateway of their own.
+// libvirt's session instance runs QEMU as that same user.
 func (a *libvirtAccess) mayUseSession() bool {
 	return a.gatewayUID != 0 && a.gatewayUID == os.Geteuid()
 }
 
 // cannotDial reports whether QEMU would have to create a port's socket beside the control socket, and may not.
 func (a *libvirtAccess) cannotDial(p *engine.VMPort) bool {
-	return p.Dial && a.isForeign() && !a.mayUseSession() && filepath.Dir(p.Path()) == a.gatewayDir && !a.isDirectoryOpened()
+	return p.Dial && a.isForeign() && !a.mayUseSession() &&
+		filepath.Dir(p.Path()) == a.gatewayDir && !a.isDirectoryOpened()
 }
 
 // isDirectoryOpened reports whether the operator has let QEMU's user write to the directory of the control socket.
@@ -117,7 +126,8 @@ func (a *libvirtAccess) isDirectoryOpened() bool {
 func (a *libvirtAccess) chooseDirection(p *engine.VMPort) {
 	if a.cannotDial(p) {
 		p.Dial = false
-		a.note("This port listens in spite of --dial, because QEMU's user, %s, may not create a socket in %s.", a.qemuUser, display.Escape(a.gatewayDir))
+		a.note("This port listens in spite of --dial, because QEMU's user, %s, may not create a socket in %s.",
+			a.qemuUser, display.Escape(a.gatewayDir))
 	}
 }
 
@@ -135,7 +145,8 @@ func (a *libvirtAccess) grant(ctx context.Context, client *engine.Client, p *eng
 	}
 	user := cmp.Or(p.User, a.qemuUser)
 	if err := client.AddPort(ctx, engine.VMPort{Name: p.Name, User: user}); err != nil {
-		a.note("The gateway could not give QEMU's user, %s, access to the socket: %s", user, display.OneLine(err.Error()))
+		a.note("The gateway could not give QEMU's user, %s, access to the socket: %s",
+			user, display.OneLine(err.Error()))
 		a.note("If you have upgraded sheaf since the gateway started, restart the gateway and repeat this command.")
 		return
 	}
@@ -148,11 +159,14 @@ func (a *libvirtAccess) explainDial(p *engine.VMPort) {
 	switch {
 	case !a.isForeign():
 	case a.cannotDial(p):
-		a.note("This port dials, but QEMU's user, %s, may not create a socket in %s. Remove the port, and add it again without --dial.", a.qemuUser, display.Escape(a.gatewayDir))
+		a.note("This port dials, but QEMU's user, %s, may not create a socket in %s. Remove the port, and add it again without --dial.",
+			a.qemuUser, display.Escape(a.gatewayDir))
 	case a.mayUseSession():
 		a.note("A port that dials works with qemu:///session. For qemu:///system, remove the port, and add it again without --dial.")
 	default:
-		a.note("This port dials, so its directory must let %s create a socket that the gateway can use; see docs/vm.md. A port without --dial needs no such directory.", a.qemuUser)
+		a.note("This port dials, so its directory must let %s create a socket that the gateway can use; "+
+			"see docs/vm.md. A port without --dial needs no such directory.",
+			a.qemuUser)
 	}
 }
 
@@ -165,10 +179,13 @@ func (a *libvirtAccess) explainObstacles(p *engine.VMPort) {
 	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		a.note("QEMU cannot find the socket, because the gateway has a private %s, as in a sandbox. Remove the port, and add it again with a path that both can see.", display.Escape(filepath.Dir(p.Path())))
+		a.note("QEMU cannot find the socket, because the gateway has a private %s, as in a sandbox. "+
+			"Remove the port, and add it again with a path that both can see.",
+			display.Escape(filepath.Dir(p.Path())))
 	case err != nil:
 		a.note("The directories above the socket were not checked: %s", display.OneLine(err.Error()))
 	case len(obstacles.Directories) > 0:
-		a.note("For qemu:///system, that user must also enter the directories above the socket. Run this once:\n    %s", hypervisor.AllowEntry(p.User, obstacles.Directories))
+		a.note("For qemu:///system, that user must also enter the directories above the socket. Run this once:\n    %s",
+			hypervisor.AllowEntry(p.User, obstacles.Directories))
 	}
 }

@@ -64,7 +64,8 @@ func ownConfiguration(gateway *cli.Gateway) (*engine.Config, error) {
 	}
 	control, err := engine.ReadControlPath(path)
 	if err != nil || !isSameSocket(control, gateway.ControlPath()) {
-		return nil, fmt.Errorf("--save: %s is not the configuration of the gateway at %s; name that with -c FILE", path, gateway.ControlPath())
+		return nil, fmt.Errorf("--save: %s is not the configuration of the gateway at %s; name that with -c FILE",
+			path, gateway.ControlPath())
 	}
 	return cfg, nil
 }

@@ -59,6 +59,7 @@ func printReload(cmd *cobra.Command, r engine.ReloadResult) error {
 		outcome = "partly reloaded"
 		cmd.PrintErrln("sheaf: not applied:", display.OneLine(reason))
 	}
-	_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s: %s, %s\n", outcome, display.Count(uint64(r.Peers), "peer"), display.Count(uint64(r.Routes), "route"))
+	_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s: %s, %s\n",
+		outcome, display.Count(uint64(r.Peers), "peer"), display.Count(uint64(r.Routes), "route"))
 	return err
 }

@@ -59,7 +59,10 @@ func (c *chart) fit(marks []chartMark, least float64, text func(float64) string)
 	step := tickStep(top)
 	ticks := math.Ceil(top / step)
 	for i := 0.0; i <= ticks; i++ {
-		c.YTicks = append(c.YTicks, chartMark{Y: -scaled(i, ticks, chartHeight), Text: strings.Replace(text(i*step), ".0 ", " ", 1)})
+		c.YTicks = append(c.YTicks, chartMark{
+			Y:    -scaled(i, ticks, chartHeight),
+			Text: strings.Replace(text(i*step), ".0 ", " ", 1),
+		})
 	}
 	for i, m := range marks {
 		marks[i].Y = -scaled(m.Y, ticks*step, chartHeight)
@@ -87,7 +90,9 @@ func windowCharts(windows []replay.WindowReport) []chart {
 	}
 	waits.XTicks = bytes.XTicks
 	bytes.fit(bytes.Points, 5, display.Size)
-	waits.fit(waits.Points, float64(time.Millisecond), func(v float64) string { return display.Milliseconds(time.Duration(v)) })
+	waits.fit(waits.Points, float64(time.Millisecond), func(v float64) string {
+		return display.Milliseconds(time.Duration(v))
+	})
 	return []chart{bytes, waits}
 }
 
@@ -108,7 +113,10 @@ func timelineCharts(t *replay.Timeline) []chart {
 	}
 	before := chart{Title: "Without sheaf", Axis: unit, Class: "before", BarWidth: scaled(0.85, steps, chartWidth)}
 	for at := 0.0; at <= length; at += tickStep(length) {
-		before.XTicks = append(before.XTicks, chartMark{X: scaled(at, length, chartWidth), Text: fmt.Sprintf("%.6g", at)})
+		before.XTicks = append(before.XTicks, chartMark{
+			X:    scaled(at, length, chartWidth),
+			Text: fmt.Sprintf("%.6g", at),
+		})
 	}
 	after := before
 	after.Title = "With sheaf"

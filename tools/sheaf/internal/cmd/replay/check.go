@@ -27,7 +27,8 @@ func newCheck(res result, o *options) *check {
 	var c check
 	switch {
 	case !res.Exact():
-		c.Reason = fmt.Sprintf("%s of %s came out DIFFERENT: %s", display.Number(res.Mismatched), display.Count(replayed, "packet"), cmp.Or(res.Fault, res.Difference))
+		c.Reason = fmt.Sprintf("%s of %s came out DIFFERENT: %s",
+			display.Number(res.Mismatched), display.Count(replayed, "packet"), cmp.Or(res.Fault, res.Difference))
 	case res.Error != "":
 		c.Reason = res.Error
 	case replayed == 0:
@@ -71,7 +72,8 @@ func checkBudget(res result, o *options) (passed bool, remark string) {
 	if len(over) > 0 {
 		relation = "over"
 	}
-	remark = fmt.Sprintf("%s takes %s, %s the budget of %s", month, display.Size(float64(worst.With)), relation, display.Size(float64(budget)))
+	remark = fmt.Sprintf("%s takes %s, %s the budget of %s",
+		month, display.Size(float64(worst.With)), relation, display.Size(float64(budget)))
 	if len(over) > 1 {
 		remark += fmt.Sprintf(", as for %s in all", display.Count(uint64(len(over)), "site"))
 	}

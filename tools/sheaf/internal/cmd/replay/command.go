@@ -185,7 +185,8 @@ sheaf exceeds the budget or cannot be forecast.`,
 				return cli.UsageError(cmd, errors.New("--live cannot be combined with a capture file"))
 			case o.live != "" || len(args) > 0:
 			case o.html != "":
-				return cli.UsageError(cmd, errors.New("no capture given: --html names the page to write, as in --html report.html monday.pcap"))
+				return cli.UsageError(cmd, errors.New(
+					"no capture given: --html names the page to write, as in --html report.html monday.pcap"))
 			default:
 				return cli.UsageError(cmd, errors.New("no capture given: expected FILE..., or - for standard input"))
 			}
@@ -210,31 +211,46 @@ sheaf exceeds the budget or cannot be forecast.`,
 	f := cmd.Flags()
 	f.SortFlags = false
 	f.BoolVar(&o.json, "json", false, "print one line of JSON per file")
-	f.BoolVar(&o.check, "check", false, "print one line per file, and fail if a packet differs, the input is empty, its records are ambiguous, or --budget is exceeded")
+	f.BoolVar(&o.check, "check", false,
+		"print one line per file, and fail if a packet differs, the input is empty, its records are ambiguous, or --budget is exceeded")
 	f.BoolVarP(&o.verbose, "verbose", "v", false, "show the tables on a terminal too")
 	f.StringVar(&o.html, "html", "", "also write an HTML report with charts to `FILE`")
 	f.StringVar(&o.live, "live", "", "capture from interface `IFACE` (or \"any\") until interrupted")
 	f.Var(cli.Number(&o.rate, 0), "rate", "replay a message log at `N` messages per second instead of its own times")
-	f.StringArrayVar(&o.fields, "fields", nil, "name the fields of a message log with a `LIST` such as time=ts,topic=destination,payload=raw")
+	f.StringArrayVar(&o.fields, "fields", nil,
+		"name the fields of a message log with a `LIST` such as time=ts,topic=destination,payload=raw")
 	f.Var(cli.Keyword(&o.gaps, timegap.Undecided), "gaps", "`ACTION` for an unusually long gap in time: keep or close")
 	f.StringVar(&o.sites, "sites", "", "give each site its own link; the `RULE` that names a site is "+forecast.Rules)
-	f.Var(cli.Duration(&o.clientKeepalive, time.Minute), "client-keepalive", "MQTT keepalive of the clients in a message log; 0 disables their pings")
-	f.BoolVar(&o.compare, "compare", false, "compare with header compression, zstd streams and a compressing bridge; takes longer")
-	f.BoolVar(&o.split, "split", false, "try every window in the table of modes even with large messages or more than 50,000 packets, and replay every ping of a sparse log; takes longer")
-	f.StringVar(&o.out, "out", "", "write the rebuilt packets with their delivery times to the pcap `FILE`; gzipped if it ends in .gz")
+	f.Var(cli.Duration(&o.clientKeepalive, time.Minute), "client-keepalive",
+		"MQTT keepalive of the clients in a message log; 0 disables their pings")
+	f.BoolVar(&o.compare, "compare", false,
+		"compare with header compression, zstd streams and a compressing bridge; takes longer")
+	f.BoolVar(&o.split, "split", false,
+		"try every window in the table of modes even with large messages or more than 50,000 packets, "+
+			"and replay every ping of a sparse log; takes longer")
+	f.StringVar(&o.out, "out", "",
+		"write the rebuilt packets with their delivery times to the pcap `FILE`; gzipped if it ends in .gz")
 	f.IntVar(&o.events, "events", 20, "maximum number of rows of topics, guests, devices and sites")
-	f.Var(cli.Duration(&o.window, 5*time.Millisecond), "window", "maximum batching delay for a message; 0 disables batching")
+	f.Var(cli.Duration(&o.window, 5*time.Millisecond), "window",
+		"maximum batching delay for a message; 0 disables batching")
 	f.Var(cli.Duration(&o.quiet, time.Millisecond), "quiet", "idle time that ends a burst; 0 ends it immediately")
-	f.Var(cli.Duration(&o.ackWait, 100*time.Millisecond), "ack-wait", "maximum batching delay for an ACK; 0 sends it immediately")
-	f.Var(cli.Duration(&o.pingWait, 100*time.Millisecond), "ping-wait", "maximum batching delay for a protocol keepalive; 0 sends it immediately")
+	f.Var(cli.Duration(&o.ackWait, 100*time.Millisecond), "ack-wait",
+		"maximum batching delay for an ACK; 0 sends it immediately")
+	f.Var(cli.Duration(&o.pingWait, 100*time.Millisecond), "ping-wait",
+		"maximum batching delay for a protocol keepalive; 0 sends it immediately")
 	o.addFlags(cmd)
 	f.StringVar(&o.broker, "broker", "", "the broker's `ADDR[:PORT]` (default: detected from protocol and port)")
-	f.StringArrayVar(&o.protocols, "protocol", nil, "assign a protocol to a port as `NAME@PORT`, such as mqtt@1884; opaque@PORT disables parsing; repeatable")
-	f.StringArrayVar(&o.keyLogs, "keylog", nil, "read TLS session keys from `FILE` (SSLKEYLOGFILE format, at most 64 MiB); repeatable")
-	f.StringArrayVar(&o.guests, "guests", nil, "read guest names from `FILE`, a configuration or the output of \"sheaf port list --json\" (at most 64 MiB); repeatable")
-	f.StringSliceVar(&o.similarity, "similarity", nil, "match similar messages by this `LIST` of event, name, length and content, or none (default: all)")
+	f.StringArrayVar(&o.protocols, "protocol", nil,
+		"assign a protocol to a port as `NAME@PORT`, such as mqtt@1884; opaque@PORT disables parsing; repeatable")
+	f.StringArrayVar(&o.keyLogs, "keylog", nil,
+		"read TLS session keys from `FILE` (SSLKEYLOGFILE format, at most 64 MiB); repeatable")
+	f.StringArrayVar(&o.guests, "guests", nil,
+		"read guest names from `FILE`, a configuration or the output of \"sheaf port list --json\" (at most 64 MiB); repeatable")
+	f.StringSliceVar(&o.similarity, "similarity", nil,
+		"match similar messages by this `LIST` of event, name, length and content, or none (default: all)")
 	f.Var(cli.Keyword(&o.compress, "3"), "compress", "zstd `LEVEL` for the remaining bytes: 1 to 22, or off")
-	f.StringSliceVar(&o.isolate, "isolate", nil, "compress each prefix in this `LIST` separately; \"flows\" separates every flow")
+	f.StringSliceVar(&o.isolate, "isolate", nil,
+		"compress each prefix in this `LIST` separately; \"flows\" separates every flow")
 	f.Var(cli.Size(&o.pad, 0), "pad", "pad frames to a multiple of `BYTES`, a power of two up to 1024")
 	return cmd
 }
@@ -274,7 +290,11 @@ func (o *options) config() (replay.Config, error) {
 
 // lane checks the options of a lane.
 func (o *options) lane() (aggregate.Config, error) {
-	cfg := aggregate.Config{Registry: builtin.Registry(), Pad: o.pad, Metered: o.gateway.Profile == engine.ProfileMetered}
+	cfg := aggregate.Config{
+		Registry: builtin.Registry(),
+		Pad:      o.pad,
+		Metered:  o.gateway.Profile == engine.ProfileMetered,
+	}
 	for _, d := range [...]struct {
 		flag  string
 		value time.Duration

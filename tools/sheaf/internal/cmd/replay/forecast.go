@@ -88,7 +88,8 @@ func (o *options) forecastConfig() (forecast.Config, error) {
 		link.Split.Windows = []replay.SplitWindows{{Window: window, ConfirmWindow: confirmWindow}}
 		link.Split.TerminateTLS = true
 		link.Split.Only = true
-		// Without a configuration, the verdict advises an adoption. A check advises nothing, and may be for a routed broker.
+		// Without a configuration, the verdict advises an adoption. A check advises nothing,
+		// and may be for a routed broker.
 		link.Split.Adopts = adopts(site.gateway) || (o.path == "" && !o.check)
 	}
 	hasOwnKeepalive := o.given("keepalive") || site.gateway.Keepalive.Set
@@ -122,7 +123,8 @@ func (r *runner) startForecast(main *replay.Config, in *input, bar *progress) (f
 	if r.opts.check { // It shows no table of modes.
 		main.Split = nil
 	}
-	if main.Split != nil && r.opts.layout == brief && r.opts.html == "" { // Only the ports and the size of the traffic matter.
+	if main.Split != nil && r.opts.layout == brief && r.opts.html == "" {
+		// Only the ports and the size of the traffic matter.
 		main.Split = new(*main.Split)
 		main.Split.Windows = nil
 	}

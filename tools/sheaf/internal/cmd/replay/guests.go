@@ -35,7 +35,9 @@ func readGuests(paths []string) (map[netip.Addr]string, error) {
 			return nil, fmt.Errorf("--guests %s: %w", path, err)
 		}
 		if len(names) == before {
-			return nil, fmt.Errorf("--guests %s: no guest in it has an address; for leased addresses, use the output of \"sheaf port list --json\"", path)
+			return nil, fmt.Errorf(
+				"--guests %s: no guest in it has an address; for leased addresses, use the output of \"sheaf port list --json\"",
+				path)
 		}
 	}
 	return names, nil
@@ -75,14 +77,17 @@ func writeReplayedGuests(w io.Writer, p *replay.Report, limit int) {
 	if len(p.Guests) == 0 {
 		return
 	}
-	t := display.NewTable("by guest", "\tpackets", "\tin shared frames", "\twithout sheaf", "\tin frames", "\twith sheaf", "\tratio")
+	t := display.NewTable("by guest", "\tpackets", "\tin shared frames",
+		"\twithout sheaf", "\tin frames", "\twith sheaf", "\tratio")
 	for i := range p.Guests {
 		g := &p.Guests[i]
 		if i == limit {
 			t.Add(fmt.Sprintf("(%s more)", display.Number(uint64(len(p.Guests)-limit))))
 			break
 		}
-		t.Add(display.Escape(g.Name), display.Number(g.Packets), display.Number(g.Together), display.Size(float64(g.BytesIn)), display.Size(g.BytesFrames), display.Size(g.BytesWire), display.Ratio(float64(g.BytesIn), g.BytesWire))
+		t.Add(display.Escape(g.Name), display.Number(g.Packets), display.Number(g.Together),
+			display.Size(float64(g.BytesIn)), display.Size(g.BytesFrames),
+			display.Size(g.BytesWire), display.Ratio(float64(g.BytesIn), g.BytesWire))
 	}
 	t.Write(w)
 }

@@ -37,7 +37,8 @@ func (r *runner) newInput(file io.Reader) (*input, error) {
 	}
 	head, _ := content.Peek(sniffLength) // The chosen reader reports a short or damaged file.
 	if _, err := pcap.NewReader(bytes.NewReader(head)); errors.Is(err, pcap.ErrFormat) && len(head) > 0 {
-		if sample, _ := content.Peek(msglog.SampleSize); r.opts.rate > 0 || len(r.opts.fields) > 0 || msglog.IsLog(sample) {
+		if sample, _ := content.Peek(msglog.SampleSize); r.opts.rate > 0 ||
+			len(r.opts.fields) > 0 || msglog.IsLog(sample) {
 			log := msglog.NewReader(content, r.opts.rate)
 			log.SetFields(r.fields)
 			return &input{log: log}, nil

@@ -58,7 +58,13 @@ func secretsOf(s *keylog.Store) *replay.SecretsReport {
 	if n.Connections+n.Bad == 0 {
 		return nil
 	}
-	return &replay.SecretsReport{Connections: n.Connections, Met: n.Asked, Evicted: n.Evicted, BadLines: n.Bad, FirstBadLine: s.FirstBadLine()}
+	return &replay.SecretsReport{
+		Connections:  n.Connections,
+		Met:          n.Asked,
+		Evicted:      n.Evicted,
+		BadLines:     n.Bad,
+		FirstBadLine: s.FirstBadLine(),
+	}
 }
 
 // writeSecrets writes hints about unusable session keys.
@@ -67,12 +73,16 @@ func writeSecrets(w io.Writer, s *replay.SecretsReport) {
 		return
 	}
 	if s.BadLines > 0 {
-		fmt.Fprintf(w, "\n  hint: %s in the key logs could not be parsed.\n  %s\n", display.Count(s.BadLines, "line"), display.Escape(s.FirstBadLine))
+		fmt.Fprintf(w, "\n  hint: %s in the key logs could not be parsed.\n  %s\n",
+			display.Count(s.BadLines, "line"), display.Escape(s.FirstBadLine))
 	}
 	if s.Evicted > 0 {
-		fmt.Fprintf(w, "\n  hint: the session keys of %s were evicted because the key store was full.\n", display.Count(s.Evicted, "connection"))
+		fmt.Fprintf(w, "\n  hint: the session keys of %s were evicted because the key store was full.\n",
+			display.Count(s.Evicted, "connection"))
 	}
 	if s.Met == 0 && s.Connections > 0 {
-		fmt.Fprintf(w, "\n  hint: there are session keys for %s, but the capture has no matching\n  ClientHello. Start capturing before the clients connect.\n", display.Count(s.Connections, "connection"))
+		fmt.Fprintf(w, "\n  hint: there are session keys for %s, but the capture has no matching\n  ClientHello. "+
+			"Start capturing before the clients connect.\n",
+			display.Count(s.Connections, "connection"))
 	}
 }

@@ -43,8 +43,8 @@ func (l layout) write(w io.Writer, compose func(io.Writer)) {
 	io.WriteString(w, display.Wrap(text.String(), width))
 }
 
-// writeHeaded writes a heading directly above what compose writes, which must begin with a line break. If compose writes
-// nothing, the heading is left out.
+// writeHeaded writes a heading directly above what compose writes, which must begin with a line break.
+// If compose writes nothing, the heading is left out.
 func writeHeaded(w io.Writer, heading string, compose func(io.Writer)) {
 	text := display.NewBuffer(display.Width(w))
 	compose(text)

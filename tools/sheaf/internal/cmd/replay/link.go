@@ -35,16 +35,21 @@ type linkOptions struct {
 
 func (o *linkOptions) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.StringVarP(&o.path, "config", "c", "", "use the settings of a site's configuration `FILE`, or those that a hub's gives its sites")
-	f.Var(cli.Keyword(&o.profile, ""), "profile", "profile `NAME` for --window, --ack-wait, --ping-wait and --keepalive: default or metered")
+	f.StringVarP(&o.path, "config", "c", "",
+		"use the settings of a site's configuration `FILE`, or those that a hub's gives its sites")
+	f.Var(cli.Keyword(&o.profile, ""), "profile",
+		"profile `NAME` for --window, --ack-wait, --ping-wait and --keepalive: default or metered")
 	f.StringVar(&o.price, "price", "", "show costs at this `PRICE`, such as \"4 EUR/GB\"")
 	f.StringVar(&o.budget, "budget", "", "compare a 30-day projection with this `BUDGET`, such as \"500 MB/month\"")
 	cli.MarkQuantities(f, "budget", "price")
 	f.Var(cli.Keyword(&o.carrier, "quic"), "carrier", "transport `NAME`: quic, tls or plain")
 	f.BoolVar(&o.ipv6, "ipv6", false, "assume that the transport runs over IPv6")
-	f.Var(cli.Duration(&o.rtt, 20*time.Millisecond), "rtt", "round-trip time of the link; a longer one allows fewer thin datagrams")
-	f.Var(cli.Duration(&o.keepalive, tunnel.DefaultKeepAlive), "keepalive", "keepalive interval of an idle transport; 0 disables keepalives")
-	f.Var(cli.Size(&o.overhead, 0), "carrier-overhead", "replace the transport model with a fixed overhead of `BYTES` per packet of up to 1200 frame bytes")
+	f.Var(cli.Duration(&o.rtt, 20*time.Millisecond), "rtt",
+		"round-trip time of the link; a longer one allows fewer thin datagrams")
+	f.Var(cli.Duration(&o.keepalive, tunnel.DefaultKeepAlive), "keepalive",
+		"keepalive interval of an idle transport; 0 disables keepalives")
+	f.Var(cli.Size(&o.overhead, 0), "carrier-overhead",
+		"replace the transport model with a fixed overhead of `BYTES` per packet of up to 1200 frame bytes")
 	for _, other := range []string{"carrier", "ipv6", "rtt", "keepalive"} {
 		cmd.MarkFlagsMutuallyExclusive("carrier-overhead", other)
 	}
@@ -142,9 +147,11 @@ func writeBill(w io.Writer, p *replay.Report) {
 	if b == nil {
 		return
 	}
-	fmt.Fprintf(w, "\n  in packet mode, this capture: %s; without sheaf %s\n", view.Priced(b.Link.Bytes, b.Tariff), view.Priced(b.Plain.Bytes, b.Tariff))
+	fmt.Fprintf(w, "\n  in packet mode, this capture: %s; without sheaf %s\n",
+		view.Priced(b.Link.Bytes, b.Tariff), view.Priced(b.Plain.Bytes, b.Tariff))
 	if b.Month.Bytes > 0 {
-		fmt.Fprintf(w, "  in packet mode, 30 days, extrapolated from %s: %s; without sheaf %s\n", captureLength(p), view.Monthly(b.Month.Bytes, b.Tariff), view.Priced(b.MonthPlain.Bytes, b.Tariff))
+		fmt.Fprintf(w, "  in packet mode, 30 days, extrapolated from %s: %s; without sheaf %s\n",
+			captureLength(p), view.Monthly(b.Month.Bytes, b.Tariff), view.Priced(b.MonthPlain.Bytes, b.Tariff))
 	}
 	if b.SoFar != nil {
 		fmt.Fprintf(w, "  the gateway's month so far: %s\n", view.Monthly(b.SoFar.Bytes, b.Tariff))

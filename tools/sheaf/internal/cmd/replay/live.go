@@ -95,7 +95,8 @@ func (t *liveCounter) show(c replay.Counts, dropped uint64) {
 		line += ", " + display.Number(dropped) + " dropped"
 	}
 	if in, link := float64(c.BytesIn), float64(c.BytesWire); link > 0 {
-		line += fmt.Sprintf(", %s without sheaf, %s with sheaf, %s", display.Size(in), display.Size(link), display.Ratio(in, link))
+		line += fmt.Sprintf(", %s without sheaf, %s with sheaf, %s",
+			display.Size(in), display.Size(link), display.Ratio(in, link))
 	}
 	t.SetLine(line)
 }
@@ -105,6 +106,7 @@ func dropWarning(p *replay.Report) string {
 	if p.Live == nil || p.Live.Dropped == 0 {
 		return ""
 	}
-	return fmt.Sprintf("the kernel dropped %s of %s because they arrived too fast, and they are not counted; capture to a file with tcpdump and replay that",
+	return fmt.Sprintf("the kernel dropped %s of %s because they arrived too fast, and they are not counted; "+
+		"capture to a file with tcpdump and replay that",
 		display.Number(p.Live.Dropped), display.Count(p.Live.Dropped+p.Packets, "packet"))
 }

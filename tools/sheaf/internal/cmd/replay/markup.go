@@ -229,7 +229,8 @@ The delays include ACKs and pings, which have their own limits.</p>
 			difference := fmt.Sprintf("%+.1f%%", 100*(link/float64(max(res.BytesWire, 1))-1))
 			d.add(`<tr><th scope="row">%s<td>%s<td>%s`, window, display.Size(link), difference)
 		}
-		d.add("<td>%s<td>%s<td>%s\n", display.Milliseconds(w.MeanWait), display.Milliseconds(w.LongestWait), monthOf(res, link))
+		d.add("<td>%s<td>%s<td>%s\n",
+			display.Milliseconds(w.MeanWait), display.Milliseconds(w.LongestWait), monthOf(res, link))
 	}
 	d.endTable()
 	d.add("</section>\n")
@@ -266,7 +267,8 @@ func (d *document) comparison(res result, c *comparison) {
 		d.addIf(c.Counted != "", `<td class="count">%s`, display.Number(r.Count))
 		d.add("<td>%s<td>%s", display.Size(in), display.Size(r.Link))
 		d.addIf(!c.IsBreakdown, "<td>%s", display.Ratio(in, r.Link))
-		d.add("<td>%s<td>%s\n", fmt.Sprintf("%.1f%%", scaled(r.Link, float64(res.BytesWire), 100)), monthOf(res, r.Link))
+		d.add("<td>%s<td>%s\n",
+			fmt.Sprintf("%.1f%%", scaled(r.Link, float64(res.BytesWire), 100)), monthOf(res, r.Link))
 	}
 	d.endTable()
 }
@@ -292,7 +294,8 @@ func (d *document) chart(c *chart) {
 	}
 	d.add(`<text x="190" y="35">%s</text>`, c.Axis)
 	for _, b := range c.Bars {
-		d.addIf(b.Y != 0, `<path d="M%s 0V%sh%sV0z"><title>%s</title></path>`, number(b.X), number(b.Y), number(c.BarWidth), b.Text)
+		d.addIf(b.Y != 0, `<path d="M%s 0V%sh%sV0z"><title>%s</title></path>`,
+			number(b.X), number(b.Y), number(c.BarWidth), b.Text)
 	}
 	var line strings.Builder
 	for _, p := range c.Points {

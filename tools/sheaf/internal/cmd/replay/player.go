@@ -56,7 +56,8 @@ func play(cmd *cobra.Command, o *options, name string, v frameview.Viewer) error
 	}
 	r.warn(res.Report)
 	if res.Skipped > 0 {
-		cli.PrintError(r.stderr, fmt.Errorf("%s: %s skipped: %s", display.Escape(name), display.Count(res.Skipped, "packet"), display.Reasons(res.SkipReasons)))
+		cli.PrintError(r.stderr, fmt.Errorf("%s: %s skipped: %s",
+			display.Escape(name), display.Count(res.Skipped, "packet"), display.Reasons(res.SkipReasons)))
 	}
 	var total summary
 	total.add(res)

@@ -20,7 +20,8 @@ func (r *runner) qualify(res *result, capture *forecast.Capture) {
 	v.isUnrouted = b == nil && 2*capture.Local().Unrouted > crossing
 	v.setBroker(b, res.Report, &r.forecast)
 	if b != nil && !b.UsesTLS && r.opts.path == "" && float64(capture.Other()) >= minSaving*float64(crossing) {
-		v.Assumptions = append(v.Assumptions, fmt.Sprintf("Other traffic than the broker's (%s of %s) uses the tunnel too, which needs a route (see docs/getting-started.md).",
+		v.Assumptions = append(v.Assumptions, fmt.Sprintf(
+			"Other traffic than the broker's (%s of %s) uses the tunnel too, which needs a route (see docs/getting-started.md).",
 			display.Size(float64(capture.Other())), display.Size(float64(crossing))))
 	}
 	recommendsCertificate := v.isEncrypted && brokeraddr.Provider(b.Name) == "" && r.opts.path == ""
@@ -29,7 +30,10 @@ func (r *runner) qualify(res *result, capture *forecast.Capture) {
 	}
 	reason := fmt.Sprintf("the TLS records of %s do not show MQTT directly over TLS", b.Server())
 	doubt := "replay cannot tell what sheaf would save, because " + reason
-	res.undecided = []string{"No verdict: " + doubt + ".", "  A month without sheaf:  " + view.Priced(v.Without, r.opts.gateway.Tariff())}
+	res.undecided = []string{
+		"No verdict: " + doubt + ".",
+		"  A month without sheaf:  " + view.Priced(v.Without, r.opts.gateway.Tariff()),
+	}
 	for _, sentence := range scope {
 		res.undecided = append(res.undecided, "  "+sentence)
 	}
@@ -37,7 +41,8 @@ func (r *runner) qualify(res *result, capture *forecast.Capture) {
 		"To find out, adopt the broker with its certificate at one site (see docs/existing-fleet.md), and compare that month",
 		`with "per 30 days" in "sheaf peer list --bill". You can also replay a capture of the same clients without TLS.`)
 
-	// The JSON keeps the figures for encrypted traffic. On another port they are those of packet mode, which an adoption would not use.
+	// The JSON keeps the figures for encrypted traffic. On another port they are those of packet mode,
+	// which an adoption would not use.
 	if r.forecast.Replay.Lane.Registry.IsServerPort(b.Address.Port()) {
 		v.Assumptions = append(v.Assumptions, "Replay cannot tell the bill with the certificate, because "+reason+".")
 	} else {
@@ -50,7 +55,9 @@ func (r *runner) qualify(res *result, capture *forecast.Capture) {
 func scopeOf(b *forecast.Broker, local forecast.LocalTraffic, total uint64) (sentences []string) {
 	countsAnyway := func(kind string, bytes uint64) {
 		if bytes > 0 {
-			sentences = append(sentences, fmt.Sprintf("%s (%s of %s) would not cross the link, but counts as if it did.", kind, display.Size(float64(bytes)), display.Size(float64(total))))
+			sentences = append(sentences, fmt.Sprintf(
+				"%s (%s of %s) would not cross the link, but counts as if it did.",
+				kind, display.Size(float64(bytes)), display.Size(float64(total))))
 		}
 	}
 	if b != nil && b.IsLocal {
@@ -62,7 +69,8 @@ func scopeOf(b *forecast.Broker, local forecast.LocalTraffic, total uint64) (sen
 	if local.Bytes == 0 {
 		return sentences
 	}
-	sentence := fmt.Sprintf("Local traffic (%s of %s) is left out", display.Size(float64(local.Bytes)), display.Size(float64(total)))
+	sentence := fmt.Sprintf("Local traffic (%s of %s) is left out",
+		display.Size(float64(local.Bytes)), display.Size(float64(total)))
 	if local.Busiest.IsValid() {
 		sentence += fmt.Sprintf(", such as that of %v. If that is your broker, add --broker", local.Busiest)
 	}

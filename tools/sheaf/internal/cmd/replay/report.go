@@ -44,7 +44,9 @@ func writeTables(w io.Writer, res result, o *options) {
 	table("The purpose of the bytes", func(w io.Writer) { writeBreakdown(w, p) })
 	table("TLS records", func(w io.Writer) {
 		up, down := p.Directions.Up.TLS, p.Directions.Down.TLS
-		view.WriteTLS(w, down.Suites, view.TLSRow{Name: "up", TLSReport: up}, view.TLSRow{Name: "down", TLSReport: down}) // Both directions see every hello.
+		// Both directions see every hello.
+		view.WriteTLS(w, down.Suites, view.TLSRow{Name: "up", TLSReport: up},
+			view.TLSRow{Name: "down", TLSReport: down})
 	})
 	table("Message types", func(w io.Writer) { writeKinds(w, p) })
 	table("Topics", func(w io.Writer) { writeTopics(w, p, o.events) })
@@ -59,17 +61,20 @@ func writeTables(w io.Writer, res result, o *options) {
 func writeCounters(w io.Writer, p *replay.Report) {
 	fmt.Fprintln(w)
 	if p.BytesAcks+p.BytesKeepalives > 0 {
-		fmt.Fprintf(w, "  transport overhead includes %s of ACKs and %s of keepalives\n", display.Size(float64(p.BytesAcks)), display.Size(float64(p.BytesKeepalives)))
+		fmt.Fprintf(w, "  transport overhead includes %s of ACKs and %s of keepalives\n",
+			display.Size(float64(p.BytesAcks)), display.Size(float64(p.BytesKeepalives)))
 	}
 	if p.Resent > 0 {
-		fmt.Fprintf(w, "  batching delay would make hosts retransmit about %s, counted as overhead\n", display.Count(p.Resent, "segment"))
+		fmt.Fprintf(w, "  batching delay would make hosts retransmit about %s, counted as overhead\n",
+			display.Count(p.Resent, "segment"))
 	}
 	fmt.Fprintln(w, "  flush reasons:", display.Counts(p.FlushReasons))
 	fmt.Fprintln(w, "  similar messages matched by:", display.Counts(p.Similarity))
 	if replayed := p.Packets - p.Skipped; replayed < timedPackets {
 		fmt.Fprintf(w, "  CPU time per packet: not measurable with only %s\n", display.Count(replayed, "packet"))
 	} else {
-		fmt.Fprintf(w, "  CPU time per packet: %.1f µs to merge, %.1f µs to rebuild\n", p.EncodeNs/1000, p.DecodeNs/1000)
+		fmt.Fprintf(w, "  CPU time per packet: %.1f µs to merge, %.1f µs to rebuild\n",
+			p.EncodeNs/1000, p.DecodeNs/1000)
 	}
 }
 
@@ -86,16 +91,20 @@ func writeOverview(w io.Writer, res result) {
 	case replayed == 0:
 		fmt.Fprintln(w, "  nothing to replay")
 	case p.Exact() && p.Error != "":
-		fmt.Fprintf(w, "  stopped after %s of %s, which came out identical\n", display.Number(p.Identical), display.Number(replayed))
+		fmt.Fprintf(w, "  stopped after %s of %s, which came out identical\n",
+			display.Number(p.Identical), display.Number(replayed))
 	case p.Exact():
 		fmt.Fprintf(w, "  all %s came out identical\n", display.Number(replayed))
 	default:
-		fmt.Fprintf(w, "  DIFFERENT: %s of %s were rebuilt incorrectly\n", display.Number(p.Mismatched), display.Number(replayed))
+		fmt.Fprintf(w, "  DIFFERENT: %s of %s were rebuilt incorrectly\n",
+			display.Number(p.Mismatched), display.Number(replayed))
 	}
 	if s := p.Synthesised; s != nil {
-		fmt.Fprintf(w, "  the packets were synthesised from a log of %s, as MQTT from %s\n", display.Count(s.Messages, "message"), display.Count(s.Clients, "client"))
+		fmt.Fprintf(w, "  the packets were synthesised from a log of %s, as MQTT from %s\n",
+			display.Count(s.Messages, "message"), display.Count(s.Clients, "client"))
 		if s.Retained > 0 {
-			fmt.Fprintf(w, "  %s left out: a broker sends those once to each new subscriber\n", display.Count(s.Retained, "retained message"))
+			fmt.Fprintf(w, "  %s left out: a broker sends those once to each new subscriber\n",
+				display.Count(s.Retained, "retained message"))
 		}
 	}
 	for _, note := range res.notes() {
@@ -118,9 +127,11 @@ func writeOverview(w io.Writer, res result) {
 
 // writeDirections writes what went in and what would cross the link.
 func writeDirections(w io.Writer, p *replay.Report) {
-	t := display.NewTable("", "\tpackets", "\tmessages", "\twithout sheaf", "\tframes", "\tin frames", "\tlink packets", "\twith sheaf", "\tper message", "\tratio")
+	t := display.NewTable("", "\tpackets", "\tmessages", "\twithout sheaf", "\tframes",
+		"\tin frames", "\tlink packets", "\twith sheaf", "\tper message", "\tratio")
 	row := func(name string, c *replay.Counts, packets, messages uint64) {
-		t.Add(name, display.Number(packets), display.Number(messages), display.Size(float64(c.BytesIn)), display.Number(c.Frames),
+		t.Add(name, display.Number(packets), display.Number(messages),
+			display.Size(float64(c.BytesIn)), display.Number(c.Frames),
 			display.Size(float64(c.BytesFrames)), display.Number(c.CarrierPackets), display.Size(float64(c.BytesWire)),
 			display.Average(float64(c.BytesWire), messages), display.Ratio(float64(c.BytesIn), float64(c.BytesWire)))
 	}
@@ -134,7 +145,8 @@ func writeDirections(w io.Writer, p *replay.Report) {
 // writeBreakdown divides the bytes by purpose. It has no ratios, because transport overhead is a
 // row of its own here, while a ratio always includes it.
 func writeBreakdown(w io.Writer, p *replay.Report) {
-	t := display.NewTable("breakdown", "\tup: without sheaf", "\twith sheaf", "\tdown: without sheaf", "\twith sheaf", "\tshare", "\tper message")
+	t := display.NewTable("breakdown", "\tup: without sheaf", "\twith sheaf",
+		"\tdown: without sheaf", "\twith sheaf", "\tshare", "\tper message")
 	messages := p.Directions.Up.EventMessages + p.Directions.Down.EventMessages
 	for _, part := range replay.Parts() {
 		up := p.Directions.Up.Where[part]
@@ -144,7 +156,8 @@ func writeBreakdown(w io.Writer, p *replay.Report) {
 			continue
 		}
 		t.Add(partName(part),
-			display.Size(float64(up.BytesIn)), display.Size(up.BytesWire), display.Size(float64(down.BytesIn)), display.Size(down.BytesWire),
+			display.Size(float64(up.BytesIn)), display.Size(up.BytesWire),
+			display.Size(float64(down.BytesIn)), display.Size(down.BytesWire),
 			fmt.Sprintf("%.0f%%", 100*both.BytesWire/float64(max(p.BytesWire, 1))),
 			display.Average(both.BytesWire, messages))
 	}
@@ -160,11 +173,16 @@ func writeKinds(w io.Writer, p *replay.Report) {
 	if len(kinds) == 0 {
 		return
 	}
-	t := display.NewTable("by type", "protocol", "message", "\tmessages", "\twithout sheaf", "\twith sheaf", "\tper message", "\tratio")
+	t := display.NewTable("by type", "protocol", "message", "\tmessages",
+		"\twithout sheaf", "\twith sheaf", "\tper message", "\tratio")
 	t.SetKeys(0, 1, 2)
 	for i := range kinds {
 		r := &kinds[i]
-		t.Add(append([]string{r.Direction.String(), view.ProtocolLabel(r.Protocol, encryptedBy(p, r)), cmp.Or(r.Name, "-")}, amounts(r)...)...)
+		t.Add(append([]string{
+			r.Direction.String(),
+			view.ProtocolLabel(r.Protocol, encryptedBy(p, r)),
+			cmp.Or(r.Name, "-"),
+		}, amounts(r)...)...)
 	}
 	t.Write(w)
 }
@@ -199,7 +217,8 @@ func writeTopics(w io.Writer, p *replay.Report, limit int) {
 	var rest replay.Row
 	more := 0
 	uncounted := false
-	t := display.NewTable("by topic", "protocol", "message", "topic", "\tmessages", "\twithout sheaf", "\twith sheaf", "\tper message", "\tratio")
+	t := display.NewTable("by topic", "protocol", "message", "topic", "\tmessages",
+		"\twithout sheaf", "\twith sheaf", "\tper message", "\tratio")
 	t.SetKeys(0, 3)
 	for i := range p.Rows {
 		switch r := &p.Rows[i]; {
@@ -236,9 +255,11 @@ func amounts(r *replay.Row) []string {
 // writeAlternatives compares sheaf with other compression methods.
 func writeAlternatives(w io.Writer, p *replay.Report) {
 	messages := p.Directions.Up.EventMessages + p.Directions.Down.EventMessages
-	t := display.NewTable("compared with", "\tbefore overhead", "\tlink packets", "\tlink bytes", "\tper message", "\tratio", "\tsheaf needs")
+	t := display.NewTable("compared with", "\tbefore overhead", "\tlink packets",
+		"\tlink bytes", "\tper message", "\tratio", "\tsheaf needs")
 	row := func(name string, bytes, packets, wire uint64) {
-		t.Add(name, display.Size(float64(bytes)), display.Number(packets), display.Size(float64(wire)), display.Average(float64(wire), messages),
+		t.Add(name, display.Size(float64(bytes)), display.Number(packets),
+			display.Size(float64(wire)), display.Average(float64(wire), messages),
 			display.Ratio(float64(p.BytesIn), float64(wire)), display.Ratio(float64(wire), float64(p.BytesWire)))
 	}
 	row("sheaf", p.BytesFrames, p.CarrierPackets, p.BytesWire)
@@ -281,7 +302,9 @@ func writeHints(w io.Writer, p *replay.Report) {
 	if p.Opaque < view.MinOpaqueBytes || share < view.MinOpaqueShare {
 		return
 	}
-	fmt.Fprintf(w, "\n  hint: %.0f%% of the traffic uses an unknown protocol, so it is matched only by\n  length and content.\n", 100*share)
+	fmt.Fprintf(w,
+		"\n  hint: %.0f%% of the traffic uses an unknown protocol, so it is matched only by\n  length and content.\n",
+		100*share)
 	var ports []string
 	for _, o := range p.OddPorts {
 		name := map[uint8]string{6: "tcp", 17: "udp"}[o.Proto]
@@ -300,16 +323,21 @@ const twiceShare = 0.02
 // writeCaptureHints suggests how to take a better capture.
 func writeCaptureHints(w io.Writer, p *replay.Report) {
 	if p.Truncated > 0 {
-		fmt.Fprintf(w, "\n  hint: the capture truncated %s; use tcpdump -s 0 to capture whole packets.\n", display.Count(p.Truncated, "packet"))
+		fmt.Fprintf(w, "\n  hint: the capture truncated %s; use tcpdump -s 0 to capture whole packets.\n",
+			display.Count(p.Truncated, "packet"))
 	}
 	if p.Live != nil && p.Live.Joined > 0 {
-		fmt.Fprintf(w, "\n  hint: %s exceeded the MTU and would be split on a real link. To capture\n  the individual packets, run: ethtool -K %s gro off gso off tso off\n", display.Count(p.Live.Joined, "packet"), display.Escape(p.File))
+		fmt.Fprintf(w, "\n  hint: %s exceeded the MTU and would be split on a real link. "+
+			"To capture\n  the individual packets, run: ethtool -K %s gro off gso off tso off\n",
+			display.Count(p.Live.Joined, "packet"), display.Escape(p.File))
 	}
 	if p.Copies > 0 {
-		fmt.Fprintf(w, "\n  Ignored %s already captured on another interface (common with tcpdump -i any).\n", display.Count(p.Copies, "packet"))
+		fmt.Fprintf(w, "\n  Ignored %s already captured on another interface (common with tcpdump -i any).\n",
+			display.Count(p.Copies, "packet"))
 	}
 	if replayed := p.Packets - p.Skipped; float64(p.Twice) > twiceShare*float64(replayed) {
-		fmt.Fprintf(w, "\n  hint: %s of %s packets may be duplicates, which would overstate the savings.\n  Capture one interface (tcpdump -i eth0), or use -i any -y LINUX_SLL2.\n",
+		fmt.Fprintf(w, "\n  hint: %s of %s packets may be duplicates, "+
+			"which would overstate the savings.\n  Capture one interface (tcpdump -i eth0), or use -i any -y LINUX_SLL2.\n",
 			display.Number(p.Twice), display.Number(replayed))
 	}
 }

@@ -53,9 +53,11 @@ func newRunner(cmd *cobra.Command, o *options, files []string) (*runner, error) 
 	case o.sites != "" && len(files) != 1:
 		return nil, errors.New("--sites needs exactly one file; join logs with cat, and captures with mergecap")
 	case o.sites != "" && (o.html != "" || o.compare || o.split || len(o.guests) > 0):
-		return nil, errors.New("--sites cannot be combined with --html, --compare, --split or --guests, which describe one link")
+		return nil, errors.New(
+			"--sites cannot be combined with --html, --compare, --split or --guests, which describe one link")
 	case o.check && (o.html != "" || o.compare || o.split || o.verbose || len(o.guests) > 0):
-		return nil, errors.New("--check prints one line, so it cannot be combined with --html, --compare, --split, --verbose or --guests")
+		return nil, errors.New(
+			"--check prints one line, so it cannot be combined with --html, --compare, --split, --verbose or --guests")
 	case o.hasBudgetCheck() && o.gateway.Tariff().Budget <= 0:
 		return nil, fmt.Errorf("--budget %q: --check needs a budget of more than 0 bytes", o.budget)
 	case o.out == stdinName:
@@ -214,7 +216,9 @@ func (r *runner) replayFile(name string) (res result, err error) {
 }
 
 // replayInput replays an input that reads a file of the given size, and adds the verdict.
-func (r *runner) replayInput(name string, in *input, read *countingReader, size int64, bar *progress) (res result, err error) {
+func (r *runner) replayInput(
+	name string, in *input, read *countingReader, size int64, bar *progress,
+) (res result, err error) {
 	secrets := r.keyLogs.store()
 	defer secrets.Close()
 	if in.capture != nil {
@@ -265,7 +269,8 @@ func panicError(in *input, recovered any) error {
 	if in != nil {
 		at = fmt.Sprintf("packet %d", in.records)
 	}
-	return fmt.Errorf("internal error at %s: %s; please report it and include this capture", at, display.OneLine(fmt.Sprint(recovered)))
+	return fmt.Errorf("internal error at %s: %s; please report it and include this capture",
+		at, display.OneLine(fmt.Sprint(recovered)))
 }
 
 // open opens a file and returns its size, or -1 if the size is unknown. Only a named file must be closed.
@@ -372,11 +377,13 @@ func (s *summary) exitCode() error {
 
 // write writes the totals. Their bytes are those of the tables, so the brief layout leaves them out.
 func (s *summary) write(w io.Writer, l layout) {
-	fmt.Fprintf(w, "\n%s: %s of %s packets came out identical", display.Count(uint64(s.files), "file"), display.Number(s.identical), display.Number(s.replayed))
+	fmt.Fprintf(w, "\n%s: %s of %s packets came out identical",
+		display.Count(uint64(s.files), "file"), display.Number(s.identical), display.Number(s.replayed))
 	if l == full {
 		in := float64(s.bytesIn)
 		link := float64(s.bytesWire)
-		fmt.Fprintf(w, "; %s without sheaf, %s with sheaf, %s", display.Size(in), display.Size(link), display.Ratio(in, link))
+		fmt.Fprintf(w, "; %s without sheaf, %s with sheaf, %s",
+			display.Size(in), display.Size(link), display.Ratio(in, link))
 	}
 	fmt.Fprintln(w)
 	if s.unusable > 0 {

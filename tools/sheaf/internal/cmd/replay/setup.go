@@ -16,14 +16,16 @@ const (
 func setupAdvice(b *forecast.Broker) string {
 	switch {
 	case b == nil || !brokeraddr.IsRemote(b.Address.Addr()):
-		return "Next, choose a set-up in docs/getting-started.md. If devices already dial your broker, begin on its host with:\n  " + initCommand
+		return "Next, choose a set-up in docs/getting-started.md. If devices already dial your broker, begin on its host with:\n  " +
+			initCommand
 	case brokeraddr.Provider(b.Name) != "":
 		return cloudAdvice(b)
 	case b.UsesTLS:
 		return "Next, adopt the broker with its certificate (see docs/existing-fleet.md, or docs/cloud.md if it is not yours):\n" +
 			adoptCommands(b) + " --certificate FILE --key FILE"
 	}
-	return "Next, adopt the broker, so that the devices need no change (see docs/existing-fleet.md):\n" + adoptCommands(b)
+	return "Next, adopt the broker, so that the devices need no change (see docs/existing-fleet.md):\n" +
+		adoptCommands(b)
 }
 
 func cloudAdvice(b *forecast.Broker) string {
@@ -31,7 +33,8 @@ func cloudAdvice(b *forecast.Broker) string {
 	if b.Address.Port() == amqpsPort {
 		scheme = "amqps"
 	}
-	return fmt.Sprintf("Next, use the cloud set-up, because the broker belongs to %s (see docs/cloud.md):\n  %s --broker %s://%s",
+	return fmt.Sprintf(
+		"Next, use the cloud set-up, because the broker belongs to %s (see docs/cloud.md):\n  %s --broker %s://%s",
 		brokeraddr.Provider(b.Name), initCommand, scheme, b.Name)
 }
 

@@ -135,7 +135,9 @@ func portAdvice(p *replay.Report, o *options) string {
 	if o.listsServers() || float64(p.Unsplit.Bytes) < minUncovered*float64(max(p.BytesIn, 1)) {
 		return ""
 	}
-	return fmt.Sprintf("If a broker listens on port %d, add --protocol %s@%[1]d, and the same to the gateways' protocols.", p.Unsplit.Port, likelyProtocol(p))
+	return fmt.Sprintf(
+		"If a broker listens on port %d, add --protocol %s@%[1]d, and the same to the gateways' protocols.",
+		p.Unsplit.Port, likelyProtocol(p))
 }
 
 // likelyProtocol returns the capture's only recognised protocol, or else a placeholder.
@@ -157,7 +159,8 @@ func likelyProtocol(p *replay.Report) string {
 func writeModes(w io.Writer, res result, o *options) {
 	p := res.Report
 	messages := p.Directions.Up.EventMessages + p.Directions.Down.EventMessages
-	t := display.NewTable("mode", "\twindow", "\tconfirm_window", "\tlink packets", "\twith sheaf", "\tper message", "\tin 30 days", "\tratio", "")
+	t := display.NewTable("mode", "\twindow", "\tconfirm_window", "\tlink packets",
+		"\twith sheaf", "\tper message", "\tin 30 days", "\tratio", "")
 	t.SetKeys(0, 1, 2)
 	for _, m := range modesOf(res) {
 		link := float64(m.BytesWire)
@@ -172,7 +175,8 @@ func writeModes(w io.Writer, res result, o *options) {
 	if v := res.Verdict; res.hasVerdict() {
 		heading += ", and the verdict " + o.settingsLabel()
 		m := v.mode()
-		t.Add(m.name, m.window, m.confirmWindow, "-", "-", "-", display.Size(float64(v.With)), ratio(v.Usage), "verdict")
+		t.Add(m.name, m.window, m.confirmWindow, "-", "-", "-",
+			display.Size(float64(v.With)), ratio(v.Usage), "verdict")
 	}
 	if len(t.Rows) > 0 {
 		writeHeaded(w, heading, t.Write)

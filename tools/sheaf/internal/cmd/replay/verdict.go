@@ -29,7 +29,9 @@ const (
 )
 
 // tuningFlags are the flags that change the gateways' settings, as opposed to describing the traffic or the link.
-var tuningFlags = []string{"profile", "window", "quiet", "ack-wait", "ping-wait", "similarity", "compress", "isolate", "pad"}
+var tuningFlags = []string{
+	"profile", "window", "quiet", "ack-wait", "ping-wait", "similarity", "compress", "isolate", "pad",
+}
 
 // A verdict says whether sheaf would lower the bytes of 30 days.
 type verdict struct {
@@ -74,7 +76,8 @@ func (v *verdict) setBroker(b *forecast.Broker, p *replay.Report, cfg *forecast.
 		}
 		v.Assumptions = append(v.Assumptions, text+".")
 	case v.isEncrypted:
-		v.Assumptions = append(v.Assumptions, "TLS stays encrypted. To predict the bill with decryption, replay a message log.")
+		v.Assumptions = append(v.Assumptions,
+			"TLS stays encrypted. To predict the bill with decryption, replay a message log.")
 	}
 }
 
@@ -110,14 +113,20 @@ func assumptions(fleet *forecast.Fleet, res result, cfg *forecast.Config) (all [
 	add(fleet.Unassigned > 0, "Traffic without a site (%s) crosses no link.", display.Count(fleet.Unassigned, record))
 	add(true, "The whole month is like this recording of %s.", captureLength(p))
 	all = append(all, res.TimeNotes...)
-	add(fleet.Interval.Seconds() > max(notableInterval*p.Seconds, 0.5), "Its usual pause of %s also follows its last message.", display.Duration(fleet.Interval.Round(time.Second)))
-	add(fleet.Median().Records < fewRecords, "The compression stays as it is after so few messages. It usually improves.")
-	add(isLog && p.Synthesised.Clients == 1, "Each site has one client, because the log names no others. Further clients add pings, mostly without sheaf.")
-	add(isLog && cfg.ClientKeepalive > 0, "Clients have a keepalive of %d s, with and without sheaf (--client-keepalive).", cfg.ClientKeepalive/time.Second)
+	add(fleet.Interval.Seconds() > max(notableInterval*p.Seconds, 0.5),
+		"Its usual pause of %s also follows its last message.", display.Duration(fleet.Interval.Round(time.Second)))
+	add(fleet.Median().Records < fewRecords,
+		"The compression stays as it is after so few messages. It usually improves.")
+	add(isLog && p.Synthesised.Clients == 1,
+		"Each site has one client, because the log names no others. Further clients add pings, mostly without sheaf.")
+	add(isLog && cfg.ClientKeepalive > 0,
+		"Clients have a keepalive of %d s, with and without sheaf (--client-keepalive).",
+		cfg.ClientKeepalive/time.Second)
 	add(isLog && cfg.ClientKeepalive == 0, "Clients send no pings, with or without sheaf (--client-keepalive).")
 	add(hasSessionKeys(p), "The hub gets the TLS session keys, as this replay did; see docs/tls.md.")
 	if l := cfg.Replay.Link; l != nil && l.Carrier == tunnel.QUIC {
-		add(l.Keepalive > 0, "UDP passes, and the tunnel needs a keepalive every %d s (--keepalive).", l.Keepalive/time.Second)
+		add(l.Keepalive > 0, "UDP passes, and the tunnel needs a keepalive every %d s (--keepalive).",
+			l.Keepalive/time.Second)
 	}
 	return all
 }
@@ -226,7 +235,8 @@ func (o *options) settingsLabel() string {
 func nextStep(v *verdict, o *options) string {
 	switch {
 	case o.path != "":
-		return fmt.Sprintf(`Next: "%s" shows and changes the settings; see docs/lower-the-bill.md.`, o.shell.Here("sudo sheaf set"))
+		return fmt.Sprintf(`Next: "%s" shows and changes the settings; see docs/lower-the-bill.md.`,
+			o.shell.Here("sudo sheaf set"))
 	case v.remedy != nil:
 		return setupAdvice(v.broker) + "\n" + v.remedy.step()
 	case v.Helps || v.isEncrypted:
@@ -274,6 +284,7 @@ func writeSites(w io.Writer, res result, o *options) {
 		fmt.Fprintf(w, "  %s would need more bytes with sheaf than without.\n", display.Count(worse, "site"))
 	}
 	if tariff.Budget > 0 {
-		fmt.Fprintf(w, "  With sheaf, %s would exceed the budget of %s.\n", display.Count(overBudget, "site"), display.Size(float64(tariff.Budget)))
+		fmt.Fprintf(w, "  With sheaf, %s would exceed the budget of %s.\n",
+			display.Count(overBudget, "site"), display.Size(float64(tariff.Budget)))
 	}
 }

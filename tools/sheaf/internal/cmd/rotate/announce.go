@@ -30,7 +30,13 @@ func (a *announcement) reaches(peer string) bool {
 
 // announce makes current the hub's only fingerprint in every list of hubs that it sends, and passes each
 // changed file to save. If the fleet has no list, it gets one from [enrol].
-func announce(path string, cfg *engine.Config, previous []tunnel.Fingerprint, current tunnel.Fingerprint, save func(*setkeys.File) error) (announcement, error) {
+func announce(
+	path string,
+	cfg *engine.Config,
+	previous []tunnel.Fingerprint,
+	current tunnel.Fingerprint,
+	save func(*setkeys.File) error,
+) (announcement, error) {
 	a := announcement{own: map[string]bool{}}
 	keys := append(slices.Clone(previous), current)
 	edit := func(scope setkeys.Scope, name string) error {
@@ -90,7 +96,9 @@ func nameOf(hubs []engine.EnrolHub, keys []tunnel.Fingerprint) string {
 }
 
 // withFingerprint returns the file of a scope, in whose text the named hub has only the given key.
-func withFingerprint(path string, cfg *engine.Config, scope setkeys.Scope, name string, key tunnel.Fingerprint) (*setkeys.File, error) {
+func withFingerprint(
+	path string, cfg *engine.Config, scope setkeys.Scope, name string, key tunnel.Fingerprint,
+) (*setkeys.File, error) {
 	change, err := setkeys.ParseSet(fmt.Sprintf("hub.%s.fingerprint=%v", name, key))
 	if err != nil {
 		return nil, err

@@ -29,7 +29,8 @@ func (r *rotation) tokens(state string) (lines []string) {
 	for _, e := range all {
 		if string(e.StateFor(time.Now(), r.key.Fingerprint())) == state {
 			left := display.Count(uint64(e.Uses-e.Used), "use")
-			lines = append(lines, fmt.Sprintf("%s: %s left until %s", display.OneLine(e.Name), left, e.Expires.UTC().Format(time.DateOnly)))
+			lines = append(lines, fmt.Sprintf("%s: %s left until %s",
+				display.OneLine(e.Name), left, e.Expires.UTC().Format(time.DateOnly)))
 		}
 	}
 	return lines

@@ -34,7 +34,8 @@ route for the return path.`,
 		RunE: cli.NeedSubcommand("list, add, remove, refused or release"),
 	}
 	gateway.AddFlags(cmd.PersistentFlags())
-	cmd.AddCommand(newRouteList(&gateway), newRouteAdd(&gateway), newRouteRemove(&gateway), newRouteRefused(&gateway), newRouteRelease(&gateway))
+	cmd.AddCommand(newRouteList(&gateway), newRouteAdd(&gateway),
+		newRouteRemove(&gateway), newRouteRefused(&gateway), newRouteRelease(&gateway))
 	return cmd
 }
 
@@ -104,15 +105,20 @@ reloads its configuration. The peer's reach list must cover the subnet too.`,
 func reachNote(r engine.Route, running *engine.Status, joined configedit.JoinFacts) string {
 	note := fmt.Sprintf("%s rejects these packets unless its reach list covers them. ", display.Escape(r.Peer))
 	hasJoined := joined.Name != "" && joined.Key == configedit.KeyID(running.Fingerprint)
-	isDialled := slices.ContainsFunc(running.Peers, func(p engine.PeerStatus) bool { return p.Name == r.Peer && p.Endpoint != "" })
+	isDialled := slices.ContainsFunc(running.Peers, func(p engine.PeerStatus) bool {
+		return p.Name == r.Peer && p.Endpoint != ""
+	})
 	if !isDialled || (!hasJoined && running.Settings == nil) {
-		return note + fmt.Sprintf("If it has a reach key for this gateway, add \"%v\" to that, and run there:\n  sudo sheaf reload", r.Prefix)
+		return note + fmt.Sprintf(
+			"If it has a reach key for this gateway, add \"%v\" to that, and run there:\n  sudo sheaf reload",
+			r.Prefix)
 	}
 	site := "NAME"
 	if hasJoined {
 		site = display.ShellQuote(joined.Name)
 	}
-	return note + fmt.Sprintf("To permit them, run there:\n  sudo sheaf set --site %s %s", site, display.ShellQuote("reach+="+r.Prefix.String()))
+	return note + fmt.Sprintf("To permit them, run there:\n  sudo sheaf set --site %s %s",
+		site, display.ShellQuote("reach+="+r.Prefix.String()))
 }
 
 func newRouteRemove(gateway *cli.Gateway) *cobra.Command {
@@ -166,7 +172,8 @@ configuration. The subnet's packets are refused for a day; see "sheaf route refu
 func subnetArgs(least, most int, want string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) < least || len(args) > most {
-			return cli.UsageError(cmd, fmt.Errorf("%s given: expected %s", display.Count(uint64(len(args)), "argument"), want))
+			return cli.UsageError(cmd, fmt.Errorf("%s given: expected %s",
+				display.Count(uint64(len(args)), "argument"), want))
 		}
 		return nil
 	}

@@ -24,7 +24,8 @@ func (c *command) writeLostRoutes(earlier setkeys.Access, changes []setkeys.Chan
 	now := c.file.Access()
 	if lost := now.LostRoutes(earlier); len(lost) > 0 && len(now.Routes()) > 0 && isNamed(changes, setkeys.KeyRoutes) {
 		list := display.List(lost)
-		fmt.Fprintf(c.out, "Warning: the routes no longer include %s, so clients lose any broker there. To restore that, run:\n  %s\n",
+		fmt.Fprintf(c.out,
+			"Warning: the routes no longer include %s, so clients lose any broker there. To restore that, run:\n  %s\n",
 			list, c.commandLine("routes+="+strings.ReplaceAll(list, " ", "")))
 	}
 	if now.SendsRoutes() && !earlier.SendsRoutes() && machine.EnrolsSites(c.cfg) {
@@ -42,7 +43,8 @@ func (c *command) writeWithdrawal() {
 	invitations, _ := store.List() // An unreadable invitation admits no site.
 	for i := range invitations {
 		if e := &invitations[i]; e.State(time.Now()) == "open" && c.file.Withdraws(e.Reach) {
-			fmt.Fprintf(c.out, "Warning: the open invitation for %s keeps its earlier reach. Revoke it, and then invite the site again:\n  %s\n",
+			fmt.Fprintf(c.out,
+				"Warning: the open invitation for %s keeps its earlier reach. Revoke it, and then invite the site again:\n  %s\n",
 				display.Escape(e.Name), c.sheaf("invite --revoke "+e.ID))
 		}
 	}
@@ -82,7 +84,9 @@ func (c *command) findRemainingSteps(ctx context.Context, host *hostsetup.Host, 
 	for _, destination := range added {
 		route := setkeys.RouteTo(destination)
 		isForServers := slices.ContainsFunc(slices.Concat(host.Attached, tunnel), route.Overlaps)
-		hasSite := slices.ContainsFunc(members, func(m member) bool { return slices.ContainsFunc(m.lans, route.Overlaps) })
+		hasSite := slices.ContainsFunc(members, func(m member) bool {
+			return slices.ContainsFunc(m.lans, route.Overlaps)
+		})
 		for i := range members {
 			if hasSite && (c.scope.Site == "" || c.scope.Site == members[i].name) {
 				r.sites.add(&members[i], route, members, isForServers)
@@ -94,7 +98,8 @@ func (c *command) findRemainingSteps(ctx context.Context, host *hostsetup.Host, 
 		}
 		lans := host.HubLANs([]netip.Prefix{route}, tunnel)
 		g.LANs = append(g.LANs, lans...)
-		if server, err := netip.ParseAddrPort(destination); err == nil && len(lans) == 0 && !setkeys.IsSiteGateway(c.cfg, destination) {
+		if server, err := netip.ParseAddrPort(destination); err == nil &&
+			len(lans) == 0 && !setkeys.IsSiteGateway(c.cfg, destination) {
 			g.Brokers = append(g.Brokers, server)
 		}
 	}
@@ -127,7 +132,8 @@ func (c *command) writeRemainingSteps(host *hostsetup.Host) {
 	c.remaining.host.Write(c.out)
 	host.WriteRoutes(c.out, g.LANs, g.Remote[:min(len(g.Remote), maxReturnRoutes)])
 	if len(g.LANs) > 0 && len(g.Remote) > maxReturnRoutes {
-		fmt.Fprintf(c.out, "\nDo the same for the other prefixes in \"%s\", or for a range that covers them.\n", c.shell.Here("sheaf route list"))
+		fmt.Fprintf(c.out, "\nDo the same for the other prefixes in \"%s\", or for a range that covers them.\n",
+			c.shell.Here("sheaf route list"))
 	}
 	c.writeSiteToSite(&c.remaining.sites)
 }

@@ -74,8 +74,8 @@ func adoptedBy(changes []setkeys.Change) (servers []string) {
 	return slices.Compact(servers)
 }
 
-// edit makes the changes in the files' texts. It extends a fleet's change of adopt or reach to the sites that have their own
-// list, checks the servers that are adopted, and keeps the hub's [[adoption]] tables in step.
+// edit makes the changes in the files' texts. It extends a fleet's change of adopt or reach to the sites that have
+// their own list, checks the servers that are adopted, and keeps the hub's [[adoption]] tables in step.
 func (c *command) edit(ctx context.Context, changes []setkeys.Change) error {
 	adopts := isNamed(changes, setkeys.KeyAdopt)
 	if !adopts && !isNamed(changes, setkeys.KeyReach) {
@@ -125,7 +125,8 @@ func (c *command) examine(ctx context.Context, server string) (_ *adoptee, err e
 		a.isUnreachable = true
 		a.note("Warning: the hub cannot connect to %s: %v.", server, err)
 		a.note("The sites will connect their devices directly. Correct that, and repeat this command.")
-		a.note("If a router forwards that port, name the broker's private address as to in an [[adoption]] table (docs/reference/configuration.md).")
+		a.note("If a router forwards that port, " +
+			"name the broker's private address as to in an [[adoption]] table (docs/reference/configuration.md).")
 		return a, nil
 	}
 	defer conn.Close()
@@ -133,23 +134,28 @@ func (c *command) examine(ctx context.Context, server string) (_ *adoptee, err e
 	a.table.To = ""
 	if conn.isBehindNAT {
 		a.table.To = conn.address.String()
-		a.note("%s is behind a NAT, so the hub connects to %v. If the devices reach another listener, correct to in [[adoption]].", server, conn.address)
+		a.note("%s is behind a NAT, so the hub connects to %v. If the devices reach another listener, correct to in [[adoption]].",
+			server, conn.address)
 	}
 	c.chooseSource(ctx, a, conn)
 	return a, c.checkListener(ctx, a, listener)
 }
 
-// noteAddresses names the addresses of a server's host name. An office's DNS may give the hub others than the devices get.
+// noteAddresses names the addresses of a server's host name. An office's DNS may give the
+// hub others than the devices get.
 func (c *command) noteAddresses(a *adoptee, host string) {
 	if _, err := netip.ParseAddr(host); err == nil {
 		return
 	}
-	a.note("The hub resolves %s to %s. The sites adopt only the connections that go there.", host, display.List(a.addresses))
+	a.note("The hub resolves %s to %s. The sites adopt only the connections that go there.",
+		host, display.List(a.addresses))
 	if slices.ContainsFunc(a.addresses, addrscope.IsPublic) {
 		return
 	}
-	a.note("Warning: %s has only private addresses here. Devices that get another address for it stay beside the tunnel, and save nothing.", host)
-	a.note("In that case, repeat this command with the address that they dial: adopt+=ADDRESS%s", strings.TrimPrefix(a.table.Server, host))
+	a.note("Warning: %s has only private addresses here. Devices that get another address for it stay beside the tunnel, and save nothing.",
+		host)
+	a.note("In that case, repeat this command with the address that they dial: adopt+=ADDRESS%s",
+		strings.TrimPrefix(a.table.Server, host))
 }
 
 // writeAdoption says what a change of the adopted servers does to the devices.
@@ -159,7 +165,8 @@ func (c *command) writeAdoption(earlier []string) {
 	adopts := slices.ContainsFunc(now, func(server string) bool { return !slices.Contains(earlier, server) })
 	givesBack := slices.ContainsFunc(earlier, func(server string) bool { return !slices.Contains(now, server) })
 	if adopts {
-		fmt.Fprintln(c.out, "Connections to an adopted server are reset once, and then use the tunnel. If that does not work,")
+		fmt.Fprintln(c.out,
+			"Connections to an adopted server are reset once, and then use the tunnel. If that does not work,")
 		fmt.Fprintln(c.out, "they connect directly as before, without the tunnel's encryption, whatever fallback says.")
 	}
 	if givesBack {
@@ -201,13 +208,16 @@ func (c *command) confirmAdoption(ctx context.Context, peers []engine.PeerSummar
 	if c.client == nil || len(c.adoptees) == 0 || len(peers) == 0 {
 		return true, nil
 	}
-	s, err := c.client.SelectStatus(ctx, status.Selection{Peers: []string{peers[0].Name}}) // A large hub has much to say about all.
+	// A large hub has much to say about all.
+	s, err := c.client.SelectStatus(ctx, status.Selection{Peers: []string{peers[0].Name}})
 	if err != nil {
 		return false, err
 	}
 	ok = true
 	for _, a := range c.adoptees {
-		i := slices.IndexFunc(s.Adopted, func(running status.AdoptedServer) bool { return running.Server == a.table.Server })
+		i := slices.IndexFunc(s.Adopted, func(running status.AdoptedServer) bool {
+			return running.Server == a.table.Server
+		})
 		if i < 0 {
 			continue
 		}

@@ -35,7 +35,9 @@ type fileFlag struct {
 }
 
 func (f *fileFlag) set(path string) error {
-	f.ignored = slices.DeleteFunc(append(f.ignored, f.path), func(other string) bool { return other == "" || other == path })
+	f.ignored = slices.DeleteFunc(append(f.ignored, f.path), func(other string) bool {
+		return other == "" || other == path
+	})
 	f.path = path
 	return nil
 }
@@ -52,7 +54,8 @@ func (f pairFlags) absolute() (certificate, key string, _ error) {
 	return certificate, key, errors.Join(certificateErr, keyErr)
 }
 
-// checkCertificateFlags returns an error if the flags and the keys of [[adoption]] tables make no sense with the changes.
+// checkCertificateFlags returns an error if the flags and the keys of [[adoption]] tables
+// make no sense with the changes.
 func (c *command) checkCertificateFlags(changes []setkeys.Change, isGiven func(flag string) bool) error {
 	namesBroker := isGiven("certificate") || isGiven("key")
 	namesCA := isGiven("client-ca") || isGiven("client-ca-key")
@@ -60,11 +63,14 @@ func (c *command) checkCertificateFlags(changes []setkeys.Change, isGiven func(f
 	case !namesBroker && !namesCA && c.tableChanges == nil:
 		return nil
 	case !hasRelay:
-		return errors.New("the slim build has no TLS server; install the full build on the hub, or adopt the broker without its certificate")
+		return errors.New(
+			"the slim build has no TLS server; install the full build on the hub, or adopt the broker without its certificate")
 	case namesBroker && !c.broker.isComplete():
-		return errors.New("--certificate and --key belong together, and each needs a FILE; name the same file twice if it holds both")
+		return errors.New(
+			"--certificate and --key belong together, and each needs a FILE; name the same file twice if it holds both")
 	case namesCA && !c.clientCA.isComplete():
-		return errors.New("--client-ca and --client-ca-key belong together, and each needs a FILE; name the same file twice if it holds both")
+		return errors.New(
+			"--client-ca and --client-ca-key belong together, and each needs a FILE; name the same file twice if it holds both")
 	case namesCA && !namesBroker:
 		return errors.New("--client-ca and --client-ca-key need --certificate and --key, the broker's own files")
 	case namesCA && isNamed(c.tableChanges, setkeys.KeyClientCA):
@@ -72,7 +78,8 @@ func (c *command) checkCertificateFlags(changes []setkeys.Change, isGiven func(f
 	case namesBroker && !adopts:
 		return errors.New("--certificate and --key need adopt+=HOST:PORT, the broker that they belong to")
 	case !adopts:
-		return fmt.Errorf("%s needs adopt+=HOST:PORT in the same command, the broker that it belongs to", c.tableChanges[0].Key)
+		return fmt.Errorf("%s needs adopt+=HOST:PORT in the same command, the broker that it belongs to",
+			c.tableChanges[0].Key)
 	}
 	return nil
 }
@@ -90,13 +97,15 @@ func (c *command) fillTable(a *adoptee) error {
 		change.EditAdoption(&a.table)
 	}
 	if caKey != "" && a.table.ClientCA == "" {
-		a.note("The hub has forgotten the key of the devices' CA for %s, and has deleted its own copy. It leaves %s alone.", a.table.Server, caKey)
+		a.note("The hub has forgotten the key of the devices' CA for %s, and has deleted its own copy. It leaves %s alone.",
+			a.table.Server, caKey)
 	}
 	if a.table.Certificate == "" && a.table.Sign != nil && isNamed(c.tableChanges, setkeys.KeySign) {
 		return fmt.Errorf("the hub has no certificate for %s, so it cannot sign; add %s", a.table.Server, brokerFlags)
 	}
 	if a.table.Certificate == "" && a.table.DeviceAddresses && isNamed(c.tableChanges, setkeys.KeyDeviceAddresses) {
-		return fmt.Errorf("the hub has no certificate for %s, so %s does not apply; add %s", a.table.Server, setkeys.KeyDeviceAddresses, brokerFlags)
+		return fmt.Errorf("the hub has no certificate for %s, so %s does not apply; add %s",
+			a.table.Server, setkeys.KeyDeviceAddresses, brokerFlags)
 	}
 	if err := c.readClientCA(a); err != nil {
 		return c.explainFiles(a.table.Server, err)
@@ -112,7 +121,8 @@ func (c *command) readCertificate(a *adoptee) (err error) {
 		return err
 	}
 	if f := c.broker.certificate; len(f.ignored) > 0 {
-		a.note("Warning: only the last --certificate counts, so the hub uses %s and ignores %s.", f.path, strings.Join(f.ignored, ", "))
+		a.note("Warning: only the last --certificate counts, so the hub uses %s and ignores %s.",
+			f.path, strings.Join(f.ignored, ", "))
 	}
 	a.table.Copy = brokercert.CopiesFor(c.gateway.ConfigPath()).Path(a.table.Server)
 	if a.pair, err = setkeys.CertificateFiles(a.table).ReadOriginal(nil); err != nil {
@@ -149,7 +159,8 @@ func (c *command) checkListener(ctx context.Context, a *adoptee, l brokercheck.L
 func (c *command) noteKeptCertificate(ctx context.Context, a *adoptee, l brokercheck.Listener) {
 	pair, err := setkeys.CertificateFiles(a.table).Read(nil)
 	if err != nil {
-		a.note("Warning: the hub keeps the certificate %s for %s, which this command cannot use: %v.", a.table.Certificate, a.table.Server, err)
+		a.note("Warning: the hub keeps the certificate %s for %s, which this command cannot use: %v.",
+			a.table.Certificate, a.table.Server, err)
 		return
 	}
 	if l.Request != brokercheck.Required || a.table.ClientCA != "" {
@@ -167,9 +178,11 @@ func (c *command) noteTermination(ctx context.Context, a *adoptee, leaf *x509.Ce
 	server := a.table.Server
 	broad := brokercert.CheckNames(leaf, c.adoptedServers(a), soleAddresses)
 	if *cmp.Or(a.table.Sign, new(broad == nil)) {
-		a.note("In split mode, each site terminates TLS for %s, and the hub signs its handshakes. The key stays on the hub.", server)
+		a.note("In split mode, each site terminates TLS for %s, and the hub signs its handshakes. The key stays on the hub.",
+			server)
 		if broad != nil {
-			a.note("Because of sign=true, it does so although %v, which a stolen router could pose as (SECURITY.md).", broad)
+			a.note("Because of sign=true, it does so although %v, which a stolen router could pose as (SECURITY.md).",
+				broad)
 		}
 		return
 	}
@@ -179,7 +192,8 @@ func (c *command) noteTermination(ctx context.Context, a *adoptee, leaf *x509.Ce
 	} else {
 		a.note("It signs no handshakes for the sites, because %v, which a stolen router could then pose as.", broad)
 	}
-	a.note("Every ping and handshake therefore crosses the link, and windows hold no messages. Idle devices can cost over 30 times as much.")
+	a.note(
+		"Every ping and handshake therefore crosses the link, and windows hold no messages. Idle devices can cost over 30 times as much.")
 	if a.table.Sign != nil {
 		a.note("To let the hub decide by the certificate's names, run:")
 		c.noteCommand(a, "--unset sign")
@@ -203,16 +217,19 @@ func (c *command) noteEncrypted(a *adoptee, l brokercheck.Listener) {
 	if !l.SpeaksTLS() || a.table.Certificate != "" || setkeys.HasTLSTable(c.cfg, a.table.Server) {
 		return
 	}
-	a.note("%s uses TLS, which cannot be compressed, so sheaf saves little: only about a tenth, on TCP/IP headers and ACKs.", a.table.Server)
+	a.note("%s uses TLS, which cannot be compressed, so sheaf saves little: only about a tenth, on TCP/IP headers and ACKs.",
+		a.table.Server)
 	if l.HasNoCommonSuite() {
 		a.note("It has shown the hub no certificate (%v), so the hub cannot terminate its TLS.", l.Err)
 		a.note("It may use pre-shared keys (PSK), or only old TLS versions or ciphers. A key log can still save more (docs/tls.md).")
 		return
 	}
 	if l.Request == brokercheck.Required {
-		a.note("It requires client certificates. To save almost as much as without TLS, name the broker's own files and those of the devices' CA:")
+		a.note("It requires client certificates. " +
+			"To save almost as much as without TLS, name the broker's own files and those of the devices' CA:")
 		c.noteCommand(a, brokerFlags+" "+clientCAFlags)
-		a.note("The CA's key lets the hub pose as any device. If it must stay offline, use a key log (docs/tls.md) or site identities (docs/cloud.md).")
+		a.note("The CA's key lets the hub pose as any device. " +
+			"If it must stay offline, use a key log (docs/tls.md) or site identities (docs/cloud.md).")
 		return
 	}
 	a.note("To save almost as much as without TLS, name the broker's own certificate and key:")
@@ -247,7 +264,8 @@ func (c *command) pruneCopies() {
 		err = brokercert.CopiesFor(path).Prune(setkeys.Certificates(cfg))
 	}
 	if err != nil {
-		fmt.Fprintln(c.errs, "sheaf: warning: cannot delete the unused copies of certificates:", display.OneLine(err.Error()))
+		fmt.Fprintln(c.errs, "sheaf: warning: cannot delete the unused copies of certificates:",
+			display.OneLine(err.Error()))
 	}
 }
 
@@ -256,6 +274,8 @@ func (c *command) writeCopyNote(a *adoptee) {
 	if a.table.ClientCAKey != "" {
 		keys += " or " + a.table.ClientCAKey
 	}
-	fmt.Fprintf(c.out, "The gateway cannot read %s, so it uses a copy. The packaged service renews that copy.\n", display.Escape(keys))
-	fmt.Fprintf(c.out, "Without that service, keep this running beside the gateway:\n  %s\n", c.sheaf("up --certificates"))
+	fmt.Fprintf(c.out, "The gateway cannot read %s, so it uses a copy. The packaged service renews that copy.\n",
+		display.Escape(keys))
+	fmt.Fprintf(c.out, "Without that service, keep this running beside the gateway:\n  %s\n",
+		c.sheaf("up --certificates"))
 }

@@ -93,7 +93,8 @@ func (c *command) change(ctx context.Context, changes []setkeys.Change) (complet
 		complete = c.writeSites(peers, keys) && complete
 	}
 	if c.otherReplicas > 0 && applied && len(unapplied) == 0 {
-		fmt.Fprintf(c.out, "The change also goes to %s. This hub sees only its own sites.\n", display.Count(uint64(c.otherReplicas), "other replica"))
+		fmt.Fprintf(c.out, "The change also goes to %s. This hub sees only its own sites.\n",
+			display.Count(uint64(c.otherReplicas), "other replica"))
 	}
 	c.writeOverrides(slices.DeleteFunc(keysOf(shown), setkeys.IsSent))
 	if len(added) > 0 {
@@ -179,7 +180,8 @@ func sentKeys(shown []status.Setting, changes []setkeys.Change) (keys []string) 
 		keys = append(keys, change.Key)
 	}
 	for _, s := range shown {
-		if s.Source != setkeys.SourceDefault && s.Key != setkeys.KeyRoutes { // Routes that follow from reach apply to every site.
+		if s.Source != setkeys.SourceDefault && s.Key != setkeys.KeyRoutes {
+			// Routes that follow from reach apply to every site.
 			keys = append(keys, s.Key)
 		}
 	}
@@ -195,15 +197,19 @@ func (c *command) writeNotes(shown, inEffect []status.Setting, changes []setkeys
 		return setkeys.Table(s.Key) == "split" && s.Key != keyEnabled && s.Source != setkeys.SourceDefault
 	})
 	if setsSplitKey && setkeys.Find(inEffect, keyEnabled).Value == "false" {
-		fmt.Fprintf(c.out, "Split mode is off. To turn it on, run:\n  %s\n", c.commandLine(keyEnabled+"=true --reconnect"))
+		fmt.Fprintf(c.out, "Split mode is off. To turn it on, run:\n  %s\n",
+			c.commandLine(keyEnabled+"=true --reconnect"))
 	}
 	if window, err := time.ParseDuration(setkeys.Find(shown, "split.confirm_window").Value); err == nil {
 		for _, sentence := range display.ConfirmWindowCaution(window) {
 			fmt.Fprintln(c.out, sentence)
 		}
 	}
-	if profile := setkeys.Find(shown, "profile").Value; !c.scope.Local && profile != "" && profile != string(cmp.Or(c.cfg.Profile, engine.ProfileDefault)) {
-		fmt.Fprintf(c.out, "The hub keeps its own profile, which applies to all sites. To change that too, run:\n  %s\n", c.sheaf("set --local profile="+profile))
+	if profile := setkeys.Find(shown, "profile").Value; !c.scope.Local && profile != "" &&
+		profile != string(cmp.Or(c.cfg.Profile, engine.ProfileDefault)) {
+		fmt.Fprintf(c.out,
+			"The hub keeps its own profile, which applies to all sites. To change that too, run:\n  %s\n",
+			c.sheaf("set --local profile="+profile))
 	}
 	restoresDefault := slices.ContainsFunc(shown, func(s status.Setting) bool {
 		siteCanSet := setkeys.IsSent(s.Key) && s.Key != setkeys.KeyReach && s.Key != setkeys.KeyAdopt
@@ -213,7 +219,8 @@ func (c *command) writeNotes(shown, inEffect []status.Setting, changes []setkeys
 		fmt.Fprintln(c.out, defaultNote)
 	}
 	if hub := c.file.EnrolsAt; hub != "" {
-		fmt.Fprintf(c.out, "From now on, invite sites on the hub %q. The unused tokens of the removed hub do not work there.\n", hub)
+		fmt.Fprintf(c.out,
+			"From now on, invite sites on the hub %q. The unused tokens of the removed hub do not work there.\n", hub)
 	}
 	if c.file.IsChanged() && c.file.HasSeveralHubs() {
 		fmt.Fprintln(c.out, "Make the same change on the other hubs.")
@@ -228,7 +235,8 @@ func (c *command) checkNotOverruled(shown []status.Setting, changes []setkeys.Ch
 	on, _ := setkeys.ParseSet(keyEnabled + "=true")
 	switch value := setkeys.Find(shown, keyEnabled).Value; {
 	case slices.Contains(changes, off) && value == "true", slices.Contains(changes, on) && value == "false":
-		fmt.Fprintln(c.errs, "sheaf: not applied: the hub's settings for its sites decide on split mode; change them on the hub, without --local")
+		fmt.Fprintln(c.errs,
+			"sheaf: not applied: the hub's settings for its sites decide on split mode; change them on the hub, without --local")
 		return false
 	}
 	return true

@@ -27,10 +27,12 @@ func (c *command) readClientCA(a *adoptee) (err error) {
 		return err
 	}
 	if earlier != "" && earlier != a.table.ClientCA {
-		a.note("Warning: the hub keeps one CA for each server, so %s replaces %s. %s", a.table.ClientCA, earlier, otherCAsNote)
+		a.note("Warning: the hub keeps one CA for each server, so %s replaces %s. %s",
+			a.table.ClientCA, earlier, otherCAsNote)
 	}
 	if f := c.clientCA.certificate; len(f.ignored) > 0 {
-		a.note("Warning: only the last --client-ca counts, so the hub uses %s and ignores %s. %s", f.path, strings.Join(f.ignored, ", "), otherCAsNote)
+		a.note("Warning: only the last --client-ca counts, so the hub uses %s and ignores %s. %s",
+			f.path, strings.Join(f.ignored, ", "), otherCAsNote)
 	}
 	files := setkeys.ClientCAFiles(a.table)
 	if a.ca, err = files.ReadOriginal(nil); err == nil {
@@ -51,34 +53,43 @@ func checkClientCA(files brokercert.Files, ca *brokercert.Pair) error {
 	case now.After(ca.Leaf.NotAfter):
 		return fmt.Errorf("%s expired on %s", files.Certificate, ca.Leaf.NotAfter.UTC().Format(time.DateTime))
 	case now.Before(ca.Leaf.NotBefore):
-		return fmt.Errorf("%s is not valid before %s; check this host's clock", files.Certificate, ca.Leaf.NotBefore.UTC().Format(time.DateTime))
+		return fmt.Errorf("%s is not valid before %s; check this host's clock",
+			files.Certificate, ca.Leaf.NotBefore.UTC().Format(time.DateTime))
 	}
 	return nil
 }
 
 func errNeedsClientCA(server string) error {
-	return fmt.Errorf("%s requires client certificates, and a hub that terminates TLS cannot pass on a device's signature. You have three choices. "+
-		"(1) Add %s with the CA that has issued the devices' certificates, so that the hub presents copies of them; that key lets the hub pose as any device. "+
+	return fmt.Errorf("%s requires client certificates, "+
+		"and a hub that terminates TLS cannot pass on a device's signature. You have three choices. "+
+		"(1) Add %s with the CA that has issued the devices' certificates, so that the hub presents copies of them; "+
+		"that key lets the hub pose as any device. "+
 		"(2) Adopt it without --certificate and --key, which saves only about a tenth, and add a key log to save more. "+
-		"(3) Use site identities, for which the devices must trust a further CA, and the hub needs their keys. See docs/tls.md and docs/cloud.md", server, clientCAFlags)
+		"(3) Use site identities, for which the devices must trust a further CA, and the hub needs their keys. "+
+		"See docs/tls.md and docs/cloud.md",
+		server, clientCAFlags)
 }
 
 // noteClientCertificates says what becomes of the devices that present a certificate.
 func (c *command) noteClientCertificates(a *adoptee, l brokercheck.Listener) {
 	switch server := a.table.Server; {
 	case a.ca != nil:
-		a.note("The hub presents a copy of each device's certificate to the broker, and signs it with %s. No site gets that key.", a.table.ClientCAKey)
+		a.note("The hub presents a copy of each device's certificate to the broker, and signs it with %s. No site gets that key.",
+			a.table.ClientCAKey)
 		a.note("The CA's key lets the hub pose as any device, so protect the hub as you protect that key (SECURITY.md).")
-		a.note("A copy has the same names and serial number, but a broker that identifies devices by their certificate's hash sees another one.")
+		a.note("A copy has the same names and serial number, " +
+			"but a broker that identifies devices by their certificate's hash sees another one.")
 		a.note("Each certificate's first connection ends at the hub, which checks the device's key, and is then reset once.")
 		a.warnOfMismatch(l, a.ca)
 	case a.table.ClientCA != "":
 		c.noteKeptClientCA(a, l)
 	case l.Request == brokercheck.Required:
-		a.note("%s requires client certificates, so its TLS stays encrypted and saves little. To change that, run:", server)
+		a.note("%s requires client certificates, so its TLS stays encrypted and saves little. To change that, run:",
+			server)
 		c.noteCommand(a, brokerFlags+" "+clientCAFlags)
 	case l.Request == brokercheck.Optional:
-		a.note("%s also accepts client certificates. Devices that present one stay encrypted and save little, unless you add %s.", server, clientCAFlags)
+		a.note("%s also accepts client certificates. Devices that present one stay encrypted and save little, unless you add %s.",
+			server, clientCAFlags)
 	}
 }
 
@@ -94,7 +105,8 @@ func (c *command) noteKeptClientCA(a *adoptee, l brokercheck.Listener) {
 	} else {
 		a.warnOfMismatch(l, ca)
 	}
-	a.note("The hub keeps the devices' CA %s, whose key lets it pose as any device. To make it forget that key, run:", files.Certificate)
+	a.note("The hub keeps the devices' CA %s, whose key lets it pose as any device. To make it forget that key, run:",
+		files.Certificate)
 	c.noteCommand(a, "--unset client_ca")
 }
 
@@ -105,7 +117,8 @@ func (a *adoptee) warnOfMismatch(l brokercheck.Listener, ca *brokercert.Pair) {
 	case l.Request == brokercheck.NoRequest:
 		a.note("Warning: %s asks for no client certificate, so the hub has no use for the CA's key.", a.table.Server)
 	case !l.Lists(&ca.Certificate):
-		a.note("Warning: %s lists the CAs that it accepts, and neither %q nor its issuers are among them. Devices of other CAs stay encrypted.",
+		a.note("Warning: %s lists the CAs that it accepts, and neither %q nor its issuers are among them. "+
+			"Devices of other CAs stay encrypted.",
 			a.table.Server, ca.Leaf.Subject)
 	}
 }

@@ -102,7 +102,8 @@ func (e *conversionError) add(source string, c *keystore.Conversion, isBroker bo
 	if c.Remark != "" {
 		e.steps = append(e.steps, c.Remark)
 	}
-	const effect = " The hub reads the new file by itself. While it lacks the broker's current certificate, the devices stay encrypted and save little."
+	const effect = " The hub reads the new file by itself. " +
+		"While it lacks the broker's current certificate, the devices stay encrypted and save little."
 	switch {
 	case !isBroker:
 	case c.RenewsItself:

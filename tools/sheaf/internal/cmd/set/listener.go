@@ -36,13 +36,19 @@ type network struct {
 	source     func(server net.Addr) netip.Addr
 	natTargets func(server netip.AddrPort) map[netip.AddrPort]netip.AddrPort
 	firewall   *firewall.Host
-	trySources func(ctx context.Context, hub *engine.Client, site string, servers []netip.AddrPort, serverName string) error
+	trySources func(
+		ctx context.Context, hub *engine.Client, site string, servers []netip.AddrPort, serverName string,
+	) error
 }
 
 var hostNetwork = network{
-	lookup: net.DefaultResolver.LookupNetIP, alias: net.DefaultResolver.LookupCNAME,
-	dial: (&net.Dialer{Timeout: dialTimeout}).DialContext, source: tunnel.HostNetwork{}.Source, natTargets: engine.NATTargets,
-	firewall: firewall.Local(), trySources: trySources,
+	lookup:     net.DefaultResolver.LookupNetIP,
+	alias:      net.DefaultResolver.LookupCNAME,
+	dial:       (&net.Dialer{Timeout: dialTimeout}).DialContext,
+	source:     tunnel.HostNetwork{}.Source,
+	natTargets: engine.NATTargets,
+	firewall:   firewall.Local(),
+	trySources: trySources,
 }
 
 // errUnanswered marks a failure of the DNS that says nothing about the name.
@@ -68,7 +74,9 @@ func (n network) resolve(ctx context.Context, host string) ([]netip.Addr, error)
 		}
 	}
 	if len(remote) == 0 {
-		return nil, fmt.Errorf("%s resolves to %v on this host, which no device can dial; correct /etc/hosts, or adopt the address that the devices dial", host, found)
+		return nil, fmt.Errorf(
+			"%s resolves to %v on this host, which no device can dial; correct /etc/hosts, or adopt the address that the devices dial",
+			host, found)
 	}
 	slices.SortFunc(remote, netip.Addr.Compare) // NAT is a matter of IPv4, whose addresses this puts first.
 	return slices.Compact(remote), nil
@@ -87,7 +95,8 @@ func (n network) checkProvider(ctx context.Context, host string) error {
 		return nil
 	}
 	return fmt.Errorf("%s belongs to %s, whose addresses change, so it cannot be adopted; "+
-		`cloud brokers have their own set-up with "sheaf init --broker" and "sheaf join --tls" (docs/cloud.md)`, host, provider)
+		`cloud brokers have their own set-up with "sheaf init --broker" and "sheaf join --tls" (docs/cloud.md)`,
+		host, provider)
 }
 
 // A connection leads to the listener of an adopted server.
@@ -113,7 +122,9 @@ type search struct {
 }
 
 // connect opens a connection to a server with the given addresses. Its table may already say where the listener is.
-func (n network) connect(ctx context.Context, hub *config.Config, table config.Adoption, addresses []netip.Addr) (*connection, error) {
+func (n network) connect(
+	ctx context.Context, hub *config.Config, table config.Adoption, addresses []netip.Addr,
+) (*connection, error) {
 	_, service, _ := net.SplitHostPort(table.Server) // The server has its standard spelling.
 	port, _ := strconv.ParseUint(service, 10, 16)
 	s := search{network: n, port: uint16(port)}
@@ -150,7 +161,8 @@ func (s *search) tryAddress(ctx context.Context, server netip.AddrPort) *connect
 	return c
 }
 
-// forwardedTo returns where this host's own port forwarding leads the devices, unless it has also applied to c, which may be nil.
+// forwardedTo returns where this host's own port forwarding leads the devices, unless it has also
+// applied to c, which may be nil.
 func (n network) forwardedTo(server netip.AddrPort, c *connection) (to netip.AddrPort, ok bool) {
 	targets := n.natTargets(server)
 	if c != nil {

@@ -14,7 +14,8 @@ import (
 
 // changesOnlyPage reports whether the changes are about the status page alone, and so need no --local.
 func changesOnlyPage(changes []setkeys.Change) bool {
-	return len(changes) > 0 && !slices.ContainsFunc(changes, func(c setkeys.Change) bool { return c.Key != setkeys.KeyPage })
+	return len(changes) > 0 &&
+		!slices.ContainsFunc(changes, func(c setkeys.Change) bool { return c.Key != setkeys.KeyPage })
 }
 
 // checkPage fails if the gateway could not open the page at a new address. That address must not
@@ -34,10 +35,12 @@ func (c *command) writePage() {
 	case address == "":
 		fmt.Fprintln(c.out, "The status page is off.")
 	case c.cfg.HTTPTokenFile != "":
-		fmt.Fprintf(c.out, "The status page is at http://%s/ and asks for the token in %s.\n", address, c.cfg.HTTPTokenFile)
+		fmt.Fprintf(c.out, "The status page is at http://%s/ and asks for the token in %s.\n",
+			address, c.cfg.HTTPTokenFile)
 	default:
 		_, port, _ := net.SplitHostPort(address) // The configuration has been validated.
 		fmt.Fprintf(c.out, "The status page is at http://%s/ for every user of this host.\n", address)
-		fmt.Fprintf(c.out, "To open it from another host, run there: ssh -L %s THIS-HOST\n", display.ShellQuote(port+":"+address))
+		fmt.Fprintf(c.out, "To open it from another host, run there: ssh -L %s THIS-HOST\n",
+			display.ShellQuote(port+":"+address))
 	}
 }

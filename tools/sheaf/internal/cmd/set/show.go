@@ -46,7 +46,8 @@ func (c *command) show(ctx context.Context) error {
 	case c.client == nil:
 		fmt.Fprintln(c.out, "No gateway answered, so these are the settings with which it would start.")
 	case !c.agreesWithFile(inEffect):
-		fmt.Fprintf(c.out, "The files differ from these settings of the running gateway. \"%s\" applies them.\n", c.shell.Here("sheaf reload"))
+		fmt.Fprintf(c.out, "The files differ from these settings of the running gateway. \"%s\" applies them.\n",
+			c.shell.Here("sheaf reload"))
 	}
 	if c.scope.Local {
 		return nil
@@ -106,7 +107,11 @@ func (c *command) limits(keys []string) map[string][]string {
 	found := map[string][]string{}
 	peers, _ := engine.InspectPeers(c.cfg) // A bad file is not in effect.
 	for i := range peers {
-		found[peers[i].Name] = slices.Concat(setkeys.Limits(c.cfg, &peers[i], keys, c.shell), c.adoptionLimits(), c.remaining.limits(peers[i].Name))
+		found[peers[i].Name] = slices.Concat(
+			setkeys.Limits(c.cfg, &peers[i], keys, c.shell),
+			c.adoptionLimits(),
+			c.remaining.limits(peers[i].Name),
+		)
 	}
 	return found
 }

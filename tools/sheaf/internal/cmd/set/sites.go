@@ -65,7 +65,8 @@ func (c *command) awaitSites(ctx context.Context, peers []engine.PeerSummary) (_
 				c.lastUp[p.Name] = time.Now()
 			}
 			at, wasUp := c.lastUp[p.Name]
-			if setkeys.IsPending(p.Settings) && wasUp && (time.Since(at) < absence || p.Settings.State == status.SettingsTrying) {
+			if setkeys.IsPending(p.Settings) && wasUp &&
+				(time.Since(at) < absence || p.Settings.State == status.SettingsTrying) {
 				awaited++
 			}
 		}
@@ -85,12 +86,15 @@ type peerLister func(context.Context) ([]engine.PeerSummary, error)
 
 // awaitDevices gives the sites that cannot read their firewall the time to find out whether it blocks their devices.
 // It takes the sites as they are once they have answered, and returns them.
-func (c *command) awaitDevices(ctx context.Context, peers []engine.PeerSummary, keys []string, list peerLister) (_ []engine.PeerSummary, err error) {
+func (c *command) awaitDevices(
+	ctx context.Context, peers []engine.PeerSummary, keys []string, list peerLister,
+) (_ []engine.PeerSummary, err error) {
 	isOnTrial := func(p engine.PeerSummary) bool {
 		text, _ := c.outcome(&p, keys)
 		return text == inEffectText && c.firewallLimits(&p, keys) != nil
 	}
-	for end := time.Now().Add(min(trialTime, c.timeout)); err == nil && slices.ContainsFunc(peers, isOnTrial) && time.Now().Before(end); {
+	for end := time.Now().Add(min(trialTime, c.timeout)); err == nil &&
+		slices.ContainsFunc(peers, isOnTrial) && time.Now().Before(end); {
 		time.Sleep(pollInterval)
 		peers, err = list(ctx)
 	}
@@ -116,7 +120,9 @@ func (c *command) outcome(p *engine.PeerSummary, keys []string) (text string, ok
 	isOther := func(table string) bool {
 		return keys != nil && !slices.ContainsFunc(keys, func(key string) bool { return setkeys.Table(key) == table })
 	}
-	kept := slices.DeleteFunc(slices.Clone(s.Local), func(table string) bool { return table == "redirect" || isOther(table) })
+	kept := slices.DeleteFunc(slices.Clone(s.Local), func(table string) bool {
+		return table == "redirect" || isOther(table)
+	})
 	unsupported := slices.DeleteFunc(slices.Clone(s.Unsupported), isOther)
 	needsRule := slices.Contains(s.Local, "redirect") && !isOther("protocols")
 	switch {
@@ -159,7 +165,8 @@ func describeKept(kept []string, why sitekeys.Reasons) string {
 		case key == setkeys.KeyRoutes && why.Routes != "":
 			clauses = append(clauses, why.Routes)
 		case key == setkeys.KeyRoutes:
-			clauses = append(clauses, `skips a route into its own networks or keeps its own routes ("sheaf route list" there shows them)`)
+			clauses = append(clauses,
+				`skips a route into its own networks or keeps its own routes ("sheaf route list" there shows them)`)
 		case key == "hub":
 			clauses = append(clauses, "keeps the hubs of its own file")
 		default:
@@ -210,7 +217,8 @@ func (c *command) writeSites(peers []engine.PeerSummary, keys []string) (complet
 	if slices.ContainsFunc(peers, func(p engine.PeerSummary) bool {
 		return p.Settings != nil && p.Settings.State == status.SettingsFellBack
 	}) {
-		fmt.Fprintln(c.out, "The hub still has these settings. If one is wrong, correct it, because a site takes all of them or none.")
+		fmt.Fprintln(c.out,
+			"The hub still has these settings. If one is wrong, correct it, because a site takes all of them or none.")
 	}
 	if len(peers) == 0 && keys != nil {
 		fmt.Fprintln(c.out, "The hub has no sites yet. They get the settings when they join.")
@@ -225,7 +233,8 @@ func (c *command) firewallLimits(p *engine.PeerSummary, keys []string) []string 
 		return nil
 	}
 	doctor := c.shell.Line(advice.On(p.Name, "sudo sheaf doctor"))
-	return []string{fmt.Sprintf(`the site cannot read its firewall (%s), so run "%s" there`, p.Paths.FirewallFault, doctor)}
+	return []string{fmt.Sprintf(`the site cannot read its firewall (%s), so run "%s" there`,
+		p.Paths.FirewallFault, doctor)}
 }
 
 func (c *command) peerList() string { return `"` + c.shell.Here("sheaf peer list") + `"` }
@@ -241,7 +250,9 @@ func (c *command) lanLimits(p *engine.PeerSummary) []string {
 	if len(c.adoptees) == 0 || !hasNoLAN(p) {
 		return nil
 	}
-	return []string{"the hub knows no LAN of the site, so only programs on its gateway move until you run " + c.addSubnet()}
+	return []string{
+		"the hub knows no LAN of the site, so only programs on its gateway move until you run " + c.addSubnet(),
+	}
 }
 
 // writeSitesWithoutLAN names the sites at which only the gateway itself can use a new destination.

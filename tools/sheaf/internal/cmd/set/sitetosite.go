@@ -31,7 +31,8 @@ func (c *command) members() (all []member) {
 	tunnel := c.tunnelPrefixes()
 	for i := range peers {
 		m := member{name: peers[i].Name}
-		m.reach, _ = config.ParseReach(setkeys.AccessOf(c.cfg, peers[i].Site).Reach(peers[i].Reach)) // The files have been validated.
+		// The files have been validated.
+		m.reach, _ = config.ParseReach(setkeys.AccessOf(c.cfg, peers[i].Site).Reach(peers[i].Reach))
 		for _, p := range config.List(peers[i].Allowed) {
 			if slices.ContainsFunc(tunnel, p.Overlaps) {
 				m.addresses = append(m.addresses, p)
@@ -46,7 +47,8 @@ func (c *command) members() (all []member) {
 
 // opens reports whether the hub lets the site send to some addresses of another site's subnet, on every port.
 func (m *member) opens(subnet netip.Prefix) bool {
-	return m.reach.Peers || slices.ContainsFunc(m.reach.Prefixes, func(p netip.Prefix) bool { return cidr.Covers(subnet, p) })
+	return m.reach.Peers ||
+		slices.ContainsFunc(m.reach.Prefixes, func(p netip.Prefix) bool { return cidr.Covers(subnet, p) })
 }
 
 // clients returns the subnets from which the site's clients connect.
@@ -75,7 +77,12 @@ type prefixSet map[netip.Prefix]bool
 // may not be meant for the other sites.
 func (s *siteToSite) add(from *member, destination netip.Prefix, all []member, isForServers bool) {
 	if s.limits == nil {
-		*s = siteToSite{refused: prefixSet{}, wide: prefixSet{}, replies: map[string]prefixSet{}, limits: map[string]string{}}
+		*s = siteToSite{
+			refused: prefixSet{},
+			wide:    prefixSet{},
+			replies: map[string]prefixSet{},
+			limits:  map[string]string{},
+		}
 	}
 	for i := range all {
 		to := &all[i]
@@ -117,10 +124,13 @@ func (c *command) writeSiteToSite(s *siteToSite) {
 		return "reach+=" + strings.ReplaceAll(display.List(sorted[:min(len(sorted), maxNames)]), " ", "")
 	}
 	if len(s.refused) > 0 {
-		fmt.Fprintf(c.out, "\nA wide prefix does not open the LAN of another site. If the sites should reach those LANs, run:\n  %s\n", c.commandLine(argument(s.refused)))
+		fmt.Fprintf(c.out,
+			"\nA wide prefix does not open the LAN of another site. If the sites should reach those LANs, run:\n  %s\n",
+			c.commandLine(argument(s.refused)))
 	}
 	if wide := c.removable(s.wide); len(wide) > 0 && !isCut {
-		fmt.Fprintf(c.out, "A site declines a route that contains its own network. If the sites need nothing else in the wide prefix, remove it:\n  %s\n",
+		fmt.Fprintf(c.out,
+			"A site declines a route that contains its own network. If the sites need nothing else in the wide prefix, remove it:\n  %s\n",
 			c.commandLine("reach-="+strings.ReplaceAll(display.List(wide), " ", "")))
 	}
 	if len(s.replies) > 0 {

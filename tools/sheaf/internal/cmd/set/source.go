@@ -37,7 +37,8 @@ func (c *command) chooseSource(ctx context.Context, a *adoptee, conn *connection
 	default:
 		a.noteHubAddress(conn)
 		if a.table.DeviceAddresses {
-			a.note("Warning: %s has no effect, because it needs TUN mode and a broker at one of this host's addresses.", setkeys.KeyDeviceAddresses)
+			a.note("Warning: %s has no effect, because it needs TUN mode and a broker at one of this host's addresses.",
+				setkeys.KeyDeviceAddresses)
 		}
 	}
 }
@@ -48,7 +49,8 @@ func (c *command) chooseSourceOnHost(ctx context.Context, a *adoptee, conn *conn
 		a.noteHubAddress(conn)
 		return
 	}
-	a.sourceFault = c.network.trySources(ctx, c.client, c.scope.Site, c.network.ownListeners(a.addresses, conn), a.serverName())
+	a.sourceFault = c.network.trySources(ctx, c.client, c.scope.Site,
+		c.network.ownListeners(a.addresses, conn), a.serverName())
 	if a.refusesSources() {
 		a.obstacle = c.network.firewall.FindObstacle(ctx, c.pathsTo(a, conn))
 	}
@@ -60,7 +62,8 @@ func (c *command) chooseSourceOnHost(ctx context.Context, a *adoptee, conn *conn
 		a.sourceFault = nil // A test that could not be made is no reason to doubt an earlier choice.
 	}
 	if a.table.DeviceAddresses {
-		a.note("In split mode, %s sees each new connection at its device's own or mapped address. In packet mode, it sees the hub's.", a.table.Server)
+		a.note("In split mode, %s sees each new connection at its device's own or mapped address. In packet mode, it sees the hub's.",
+			a.table.Server)
 		return
 	}
 	a.noteHubAddress(conn)
@@ -70,8 +73,11 @@ func (c *command) chooseSourceOnHost(ctx context.Context, a *adoptee, conn *conn
 	}
 }
 
-// trySources has a running hub test a server from the addresses of one site, or of all if the name is empty. The hub may be nil.
-func trySources(ctx context.Context, hub *engine.Client, site string, servers []netip.AddrPort, serverName string) error {
+// trySources has a running hub test a server from the addresses of one site, or of all if the
+// name is empty. The hub may be nil.
+func trySources(
+	ctx context.Context, hub *engine.Client, site string, servers []netip.AddrPort, serverName string,
+) error {
 	if hub == nil {
 		return errors.New("no gateway has answered that could test the broker from a site's address")
 	}
@@ -89,7 +95,8 @@ func (a *adoptee) refusesSources() bool {
 }
 
 func (a *adoptee) noteHubAddress(conn *connection) {
-	a.note("%s sees the devices at the hub's address %v, which its access rules must not trust more than theirs.", a.table.Server, conn.from)
+	a.note("%s sees the devices at the hub's address %v, which its access rules must not trust more than theirs.",
+		a.table.Server, conn.from)
 }
 
 // pathsTo returns the paths from the sites to a server on this host. The sites' gateways and their LANs have separate
@@ -103,8 +110,11 @@ func (c *command) pathsTo(a *adoptee, conn *connection) (paths []firewall.Server
 			path.Target, _ = c.network.forwardedTo(server, nil)
 		}
 		for _, clients := range [][]netip.Prefix{gateways, lans} {
-			path.Clients = slices.DeleteFunc(slices.Clone(clients), func(p netip.Prefix) bool { return p.Addr().Is4() != server.Addr().Is4() })
-			if len(path.Clients) > 0 || server == conn.address { // A further IP version that no site uses is no obstacle.
+			path.Clients = slices.DeleteFunc(slices.Clone(clients), func(p netip.Prefix) bool {
+				return p.Addr().Is4() != server.Addr().Is4()
+			})
+			if len(path.Clients) > 0 || server == conn.address {
+				// A further IP version that no site uses is no obstacle.
 				paths = append(paths, path)
 			}
 		}

@@ -26,7 +26,9 @@ func (c *command) extendTerminate(added []string) string {
 	}
 	list := strings.Join(missing, ", ")
 	if c.hasLocalReach() {
-		return fmt.Sprintf(`[terminate] lacks %s: add it by hand, which also opens it to the peers whose reach is "local", and restart the hub`, list)
+		return fmt.Sprintf(
+			`[terminate] lacks %s: add it by hand, which also opens it to the peers whose reach is "local", and restart the hub`,
+			list)
 	}
 	if err := saveTerminated(c.gateway.ConfigPath(), servers); err != nil {
 		return fmt.Sprintf("[terminate] lacks %s (%v): add it by hand, and restart the hub", list, err)
@@ -67,8 +69,12 @@ func (c *command) terminatedWith(added []string) (servers configedit.Terminated,
 
 // hasTableFor reports whether an [[upstream]] or [[tls]] table says where the connections to a server go.
 func (c *command) hasTableFor(server netip.AddrPort) bool {
-	return slices.ContainsFunc(c.cfg.Upstreams, func(u config.Upstream) bool { return slices.Contains(u.Addresses(), server) }) ||
-		slices.ContainsFunc(c.cfg.TLS, func(t config.TLS) bool { return t.To != "" && slices.Contains(t.Servers, server.String()) })
+	return slices.ContainsFunc(c.cfg.Upstreams, func(u config.Upstream) bool {
+		return slices.Contains(u.Addresses(), server)
+	}) ||
+		slices.ContainsFunc(c.cfg.TLS, func(t config.TLS) bool {
+			return t.To != "" && slices.Contains(t.Servers, server.String())
+		})
 }
 
 // hasLocalReach reports whether a peer may reach whatever [terminate] lists.

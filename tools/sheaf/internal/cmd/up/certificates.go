@@ -71,7 +71,8 @@ func (c *certificateCopier) update(ctx context.Context) error {
 			fmt.Fprintln(c.stderr, "sheaf: warning: the previous copy stays:", display.OneLine(err.Error()))
 		}
 		if changed && err == nil {
-			fmt.Fprintf(c.stdout, "copied %s, which is valid until %s\n", display.Escape(files.Certificate), pair.Leaf.NotAfter.UTC().Format(time.DateTime))
+			fmt.Fprintf(c.stdout, "copied %s, which is valid until %s\n",
+				display.Escape(files.Certificate), pair.Leaf.NotAfter.UTC().Format(time.DateTime))
 		}
 	}
 	return nil
