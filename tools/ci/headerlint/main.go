@@ -1,11 +1,17 @@
-// Headerlint reports if and switch statements whose header hides another statement.
+// Headerlint reports if and switch statements whose header hides another statement, and assignments that
+// hide several steps in one line.
 //
 // Usage:
 //
 //	headerlint FILE.go...
 //
 // A header may declare variables with :=, or assign err or ok if the condition tests that variable.
-// Any other statement changes state where a reader expects only a test. Build constraints are ignored.
+// Any other statement changes state where a reader expects only a test.
+//
+// Outside tests, an assignment or a declaration may have at most two expressions on its right, which is enough
+// for a swap or a pair. A call with several results counts as one expression.
+//
+// Build constraints are ignored.
 package main
 
 import (
@@ -16,9 +22,16 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 )
 
-const advice = "move the header's statement to a line of its own; a header may only use :=, or assign the err or ok that it tests"
+const maxValues = 2
+
+const (
+	headerAdvice = "move the header's statement to a line of its own; " +
+		"a header may only use :=, or assign the err or ok that it tests"
+	valuesAdvice = "assign each value on a line of its own; only a swap or a pair may share a line"
+)
 
 func main() {
 	if !check(os.Stderr, os.Args[1:]) {
@@ -37,14 +50,31 @@ func check(w io.Writer, paths []string) (clean bool) {
 			clean = false
 			continue
 		}
+
+		isTest := strings.HasSuffix(path, "_test.go")
 		for n := range ast.Preorder(f) {
 			if init, conditions := header(n); init != nil && !isAllowed(init, conditions) {
-				fmt.Fprintf(w, "%v: %s\n", positions.Position(init.Pos()), advice)
+				fmt.Fprintf(w, "%v: %s\n", positions.Position(init.Pos()), headerAdvice)
+				clean = false
+			}
+			if !isTest && len(values(n)) > maxValues {
+				fmt.Fprintf(w, "%v: %s\n", positions.Position(n.Pos()), valuesAdvice)
 				clean = false
 			}
 		}
 	}
 	return clean
+}
+
+// values returns the expressions on the right of an assignment or a declaration.
+func values(n ast.Node) []ast.Expr {
+	switch s := n.(type) {
+	case *ast.AssignStmt:
+		return s.Rhs
+	case *ast.ValueSpec:
+		return s.Values
+	}
+	return nil
 }
 
 // header returns the initial statement of an if or switch statement, and what that statement tests.

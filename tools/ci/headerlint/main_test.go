@@ -30,13 +30,37 @@ func TestCheck(t *testing.T) {
 		"switch err = f(); { default: use(err) }": "a.go:4:8: move",
 		"if {": "missing condition",
 	} {
-		path := filepath.Join(t.TempDir(), "a.go")
-		if err := os.WriteFile(path, []byte("//go:build never\npackage a\nfunc _() {\n"+statement+"\n}\n"), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		var out strings.Builder
-		if clean := check(&out, []string{path}); clean != (want == "") || !strings.Contains(out.String(), want) {
-			t.Errorf("%s: got %v and %q, want %q", statement, clean, &out, want)
-		}
+		wantFinding(t, "a.go", statement, want)
+	}
+}
+
+func TestAssignmentsOfSeveralValues(t *testing.T) {
+	for statement, want := range map[string]string{
+		"a, b = b, a":     "",
+		"a, b, c := f()":  "",
+		"var a, b, c int": "",
+		"var a, b = 1, 2": "",
+
+		"a, b, c = 1, 2, 3":            "a.go:4:1: assign",
+		"a, b, c, d := 1, 2, 3, 4":     "a.go:4:1: assign",
+		"var a, b, c = 1, 2, 3":        "a.go:4:5: assign",
+		"const a, b, c = 1, 2, 3":      "a.go:4:7: assign",
+		"for a, b, c := 1, 2, 3; ; {}": "a.go:4:5: assign",
+	} {
+		wantFinding(t, "a.go", statement, want)
+		wantFinding(t, "a_test.go", statement, "")
+	}
+}
+
+// wantFinding checks a file with one statement. An empty want means that the file must be clean.
+func wantFinding(t *testing.T, name, statement, want string) {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), name)
+	if err := os.WriteFile(path, []byte("//go:build never\npackage a\nfunc _() {\n"+statement+"\n}\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var out strings.Builder
+	if clean := check(&out, []string{path}); clean != (want == "") || !strings.Contains(out.String(), want) {
+		t.Errorf("%s: got %v and %q, want %q", statement, clean, &out, want)
 	}
 }
