@@ -47,7 +47,8 @@ const MaxHoles = 6
 // key, as in WebSocket. The other holes, the body and the topic then describe the unmasked bytes.
 type Hole struct {
 	Off int // offset inside the span
-	// bytes, 1 to 8 for HoleBig; 1 to MaxHoleDigits for HoleDecimal; 1 to MaxHoleText for HoleText; 4 or 0 for HoleMask
+	// Len is the length in bytes: 1 to 8 for HoleBig, 1 to MaxHoleDigits for HoleDecimal, 1 to MaxHoleText for
+	// HoleText, and 4 or 0 for HoleMask.
 	Len     int
 	Kind    HoleKind // how the field is encoded
 	Counter uint8    // the per-flow counter that predicts the value, 0 to NumCounters-1

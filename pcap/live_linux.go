@@ -26,7 +26,7 @@ const (
 
 // Socket filters, as in the kernel's Documentation/networking/filter.rst.
 const (
-	// SKF_AD_PKTTYPE, SKF_AD_HATYPE
+	// The kernel calls these two offsets SKF_AD_PKTTYPE and SKF_AD_HATYPE.
 	packetType   = 0xfffff000 + 4
 	hardwareType = 0xfffff000 + 28
 	loadWord     = unix.BPF_LD | unix.BPF_W | unix.BPF_ABS

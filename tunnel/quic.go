@@ -62,7 +62,7 @@ type quicConn struct {
 	datagrams [NumClasses]atomic.Pointer[Datagrams]       // They belong to the newest lanes that asked for them.
 	transfers [NumClasses]atomic.Pointer[transfer.Stream] // They belong to the newest lanes.
 	binding   bindingSocket                               // Only the supervisor uses it.
-	// It is the reconnect window of the last welcome, as a time.Duration.
+	// sentWindow is the reconnect window of the last welcome, as a time.Duration.
 	sentWindow atomic.Int64
 }
 

@@ -112,8 +112,8 @@ func (o *outline) expected() string {
 // suggest returns advice about a key that table lacks. The root type is that of the whole file.
 func suggest(root, table reflect.Type, key string) string {
 	var all []string
-	// Up to two typing errors are tolerated.
 	nearest := ""
+	// Up to two typing errors are tolerated.
 	least := min(3, len(key))
 	for k := range keysOf(table) {
 		all = append(all, k)

@@ -58,7 +58,7 @@ type BridgeCondition string
 
 // These are the conditions of a bridge.
 const (
-	// It is connected, but does not send what the site's broker has accepted.
+	// The bridge is connected, but does not send what the site's broker has accepted.
 	BridgeStalled      BridgeCondition = "stalled"
 	BridgeDisconnected BridgeCondition = "disconnected" // It is not connected, although the tunnel is up.
 	BridgeSilent       BridgeCondition = "silent"       // The site's broker does not connect to the gateway.

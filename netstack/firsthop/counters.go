@@ -14,9 +14,9 @@ type Counters struct {
 	Spoofed   Spoofed `json:"spoofed"`   // frames with a source address that the guest does not own
 	Malformed uint64  `json:"malformed"` // invalid or truncated frames, packets and messages
 	VLAN      uint64  `json:"vlan"`      // frames with a VLAN tag
-	// frames for a MAC address other than the router's, or with an unknown EtherType
+	// Foreign counts frames for a MAC address other than the router's, or with an unknown EtherType.
 	Foreign uint64 `json:"foreign"`
-	// broadcast and multicast that the router does not handle, such as mDNS, MLD and IGMP
+	// Group counts broadcasts and multicasts that the router does not handle, such as mDNS, MLD and IGMP.
 	Group      uint64 `json:"group"`
 	Local      uint64 `json:"local"`      // packets from or to link-local and other unroutable addresses
 	Isolated   uint64 `json:"isolated"`   // packets to another guest while Config.Between is off

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// outstanding queries per guest; a host looks up a few names at a time, A and AAAA for each
+	// portQueries limits a guest's outstanding queries. A host looks up a few names at a time, A and AAAA for each.
 	portQueries     = 32
 	allQueries      = 512             // outstanding queries of all guests; each holds a socket
 	resolverTimeout = 2 * time.Second // time per resolver, below the 5 s after which clients retry

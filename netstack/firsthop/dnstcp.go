@@ -17,7 +17,7 @@ import (
 // TCP/IP stack, so that guests do not compete for its connections or memory.
 const (
 	tcpConnections = 8 // the limit per guest on established connections, and also on pending ones
-	// bytes per connection and direction, enough for the longest message (RFC 1035 section 4.2.2)
+	// tcpBuffer is the size per connection and direction. It holds the longest message (RFC 1035 section 4.2.2).
 	tcpBuffer = 1 << 16
 )
 

@@ -128,7 +128,7 @@ func (p *port) handleSolicitation(h *ip.Header, m *ndp.NeighborSolicitation) {
 
 // solicit sends a neighbour solicitation for the guest's address a.
 func (p *port) solicit(a netip.Addr) {
-	// the solicited-node group (RFC 4291 section 2.7.1)
+	// The message goes to the address's solicited-node group (RFC 4291 section 2.7.1).
 	b := a.As16()
 	group := netip.MustParseAddr("ff02::1:ff00:0").As16()
 	copy(group[13:], b[13:])

@@ -19,9 +19,9 @@ import (
 )
 
 const (
-	// rate per second and burst size of ICMP errors to a guest (RFC 4443 section 2.4 (f))
+	// portErrors is the rate per second and the burst size of ICMP errors to a guest (RFC 4443 section 2.4 (f)).
 	portErrors = 100
-	// minimum interval between requests for a guest's MAC address (RFC 1122 section 2.3.2.1)
+	// resolveEvery is the minimum interval between requests for a guest's MAC address (RFC 1122 section 2.3.2.1).
 	resolveEvery = time.Second
 	claimEvery   = time.Second      // interval between a guest's IPv6 address claims, after a burst of maxClaims
 	warnEvery    = 10 * time.Second // minimum interval between log warnings about one port

@@ -59,10 +59,10 @@ type Link interface {
 // A Status describes a Link. Its counters are totals over all guests since the link was opened.
 type Status struct {
 	Up bool `json:"up"` // whether a guest is connected and its NIC is ready
-	// whether a hypervisor is connected, but has not started or has stopped the device
+	// Idle is set if a hypervisor is connected, but has not started or has stopped the device.
 	Idle  bool      `json:"idle,omitempty"`
 	Since time.Time `json:"since,omitzero"` // when Up last changed
-	// why the last guest was disconnected or is unreachable; cleared when the link comes up
+	// Fault says why the last guest was disconnected or is unreachable. It is cleared when the link comes up.
 	Fault    string `json:"fault,omitempty"`
 	Connects uint64 `json:"connects"` // how often Up became true
 	Received uint64 `json:"received"` // frames from the guest

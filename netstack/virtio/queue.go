@@ -16,7 +16,7 @@ const (
 	FeatureAccess     = 1 << 33 // VIRTIO_F_ACCESS_PLATFORM: addresses may be behind an IOMMU
 	FeaturePacked     = 1 << 34 // VIRTIO_F_RING_PACKED
 
-	// the ring features that a device should offer
+	// FeaturesOfRings holds the ring features that a device should offer.
 	FeaturesOfRings = FeatureIndirect | FeatureEventIndex | FeatureVersion1
 )
 

@@ -35,7 +35,8 @@ type Scanner struct {
 	deflated    bool   // that message is compressed
 	at          [2]int // bytes seen of the data message [0], and of a control frame or upgrade [1]
 	headerBytes int    // bytes of frame headers that the inner message's spans include so far
-	// XORed into span keys, so that inner messages that began in mid-frame are compared only with each other
+	// keySalt is XORed into span keys, so that inner messages that began in mid-frame are compared only with each
+	// other.
 	keySalt uint64
 
 	unmasked       []byte // owned: the unmasked bytes of the last Scan

@@ -195,9 +195,9 @@ func (x *codec) codeAck(g *Group) error {
 // The functions take the index of a member of the group.
 type selectedField struct {
 	column *model.Column // model for the selectors
-	// model for the differences from base, used if no selector matches
+	// explicit is the model for the differences from base, which are coded if no selector matches.
 	explicit *model.Column
-	// number of likely values, and the selector that means none of them
+	// other is the number of likely values, and the selector that means none of them.
 	other   int
 	field   func(i int) *uint32                       // returns the member's field
 	predict func(i, selector int) (v uint32, ok bool) // returns the selector's value, or false if it has none

@@ -333,7 +333,7 @@ func notifiesSealer(g *Group, payload []byte) bool {
 		return false
 	}
 
-	// content type and major version in a TLS record header (RFC 8446 section 5.1)
+	// These are the content type and the major version in a TLS record header (RFC 8446 section 5.1).
 	const (
 		handshake = 22
 		major     = 3

@@ -118,7 +118,7 @@ const (
 	fieldModelBytes = int(unsafe.Sizeof(models{}))
 	contextBytes    = int(unsafe.Sizeof(context{}))
 	templateBytes   = int(unsafe.Sizeof(template{})+15)&^15 + 160 // as allocated, including its holes
-	// an entry of Encoder.unpaired, just after the map has grown
+	// unpairedBytes is the size of an entry of Encoder.unpaired, just after the map has grown.
 	unpairedBytes = 112
 	notesBytes    = 240 // a template's entries in the Encoder's two maps, just after they have grown
 

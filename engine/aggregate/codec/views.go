@@ -80,7 +80,7 @@ func (s *state) apply(it *item) {
 		}
 	}
 
-	// A segment that does not move the flow's end, such as a pure ACK or a retransmission, adds no edge.
+	// A segment that ends at the newest edge, such as a pure ACK, adds no edge.
 	if v.count == 0 || v.edges[0].end != it.end {
 		copy(v.edges[1:], v.edges[:3])
 		v.edges[0] = edge{it.begin, it.end, it.tsval}

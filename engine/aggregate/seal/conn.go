@@ -22,7 +22,7 @@ type Conn struct {
 	receiving  bool // whether the decoder tracks the inbound flow
 	outClosed  bool // whether the outbound direction has ended
 	inClosed   bool // whether the inbound direction has ended
-	// whether the outbound direction has ever ended, after which the peer may discard the keys that it promised to keep
+	// ended is set once the outbound direction has ended. The peer may then discard the keys that it promised to keep.
 	ended bool
 
 	usage       usage // its current contribution to table.usage

@@ -9,7 +9,7 @@ const (
 	CarriedSuite                   // The cipher suite is not supported.
 	CarriedMismatch                // The secrets do not decrypt it, or its sequence number was not found.
 	CarriedUnnamed                 // The server is not configured for decryption.
-	// It is part of a handshake so short that sending the secret would cost more than it saves.
+	// The record is part of a handshake so short that sending the secret would cost more than it saves.
 	CarriedShort
 	CarriedMemory // The peer has no memory for the keys or the record.
 	NumCarried

@@ -284,7 +284,7 @@ func (r *relay) readAnswer(from *receiver, h mqttpacket.Header) ([]byte, error) 
 	case h.Type == mqttpacket.PUBCOMP:
 		code = 0 // The only other code of a PUBCOMP says that the exchange has already ended.
 	case code >= mqttpacket.FirstFailure && (code == codeTooLarge || from == &r.site):
-		// Package logins reports the others.
+		// Package logins reports the other failures.
 		r.report(from, q, code, true)
 	}
 	if from == &r.centre {

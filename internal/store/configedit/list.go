@@ -112,9 +112,9 @@ func commaAfter(text string, at int) int {
 func findList(text string, in Table, key string) (found list, ok bool) {
 	var p unstable.Parser
 	p.Reset([]byte(text))
-	// root is true before the first table.
 	tables := 0
 	here := in == Table{}
+	// root is true before the first table.
 	root := true
 	for p.NextExpression() {
 		e := p.Expression()

@@ -48,8 +48,8 @@ func (d Dir) provesUnshared(ctx context.Context) bool {
 			if polls == 0 {
 				first[path] = nonce
 			}
+			// An unreadable file may be changing.
 			if isRunning := nonce == "" || nonce != first[path]; isRunning && !isGone(path) {
-				// An unreadable file may be changing.
 				running++
 			}
 		}

@@ -86,14 +86,14 @@ func Start(path string, o Options) (*Guest, error) {
 // boot allocates the guest's memory, eventfds and rings, and creates the socket if the hypervisor listens.
 func (g *Guest) boot() (err error) {
 	slots := g.slots()
-	// rest is the space for the rings and the indirect descriptor tables.
 	const (
 		page = 4096
+		// rest is the space for the rings and the indirect descriptor tables.
 		rest = 1 << 20
 	)
 	size := (g.options.Size*(slots[0]+slots[1]) + rest) &^ (page - 1)
+	// Use two regions, like a machine with a hole below 4 GiB.
 	if g.Memory, err = virtiotest.NewMemory(rest, size); err != nil {
-		// Use two regions, like a machine with a hole below 4 GiB.
 		return err
 	}
 	for i := range g.rings {

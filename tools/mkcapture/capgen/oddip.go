@@ -44,7 +44,7 @@ var ipOddities = []oddity{
 			o.put(appendDatagram(nil, &h, 40000, 514, []byte("<13>pump 7: pressure low, code "+string(rune('0'+i)))))
 		}
 		p := appendDatagram(nil, &h, 40000, 5353, o.random(33))
-		// no checksum
+		// The datagram has no checksum.
 		p[26] = 0
 		p[27] = 0
 		o.put(p)

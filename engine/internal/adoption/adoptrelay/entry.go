@@ -220,8 +220,8 @@ func (h *Hub) isOnHost(server netip.AddrPort) bool {
 // whether a [[tls]] table provides their keys.
 func tablesFor(cfg *config.Config, server netip.AddrPort) (endsHere, hasKeys bool) {
 	for i := range cfg.TLS {
+		// The servers were validated earlier.
 		if servers, _ := config.TLSServers(&cfg.TLS[i]); slices.Contains(servers, server) {
-			// This was validated earlier.
 			return cfg.TLS[i].Certificate != "", true
 		}
 	}

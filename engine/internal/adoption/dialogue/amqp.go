@@ -43,10 +43,10 @@ func judgeAMQP(request, response []byte) reply {
 
 // judgeAMQP09Frame reads the frame of AMQP 0-9-1 at the start of b.
 func judgeAMQP09Frame(b []byte) (_ reply, length int, _ error) {
-	// The code 530 denies the user access to a virtual host.
 	const (
 		accessRefused = 403
-		notAllowed    = 530
+		// The code 530 denies the user access to a virtual host.
+		notAllowed = 530
 	)
 	frame, length, err := amqp.Parse(b)
 	field, hasCode := frame.Field("reply-code")

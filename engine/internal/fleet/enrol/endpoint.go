@@ -30,8 +30,8 @@ func checkOwnEndpoint(cfg *config.Config, own tunnel.Fingerprint) error {
 			other = &hub
 		}
 	}
+	// Under the same name, only the key has been replaced.
 	if this == nil && other != nil && other.Name != e.HubName() {
-		// Under the same name, only the key has been replaced.
 		return fmt.Errorf(
 			"this hub's key is not in the list of hubs in [sites], and its tokens would lead to the hub %q at %s: invite the site there",
 			other.Name, other.Endpoint)

@@ -122,7 +122,7 @@ func (t timeouts) parseMessage(b []byte) (c Conn, ok bool) {
 	c.Server = end(original, nl.CTA_IP_V4_DST, nl.CTA_IP_V6_DST, nl.CTA_PROTO_DST_PORT)
 	c.Target = end(reply, nl.CTA_IP_V4_SRC, nl.CTA_IP_V6_SRC, nl.CTA_PROTO_SRC_PORT)
 	c.Translated = end(reply, nl.CTA_IP_V4_DST, nl.CTA_IP_V6_DST, nl.CTA_PROTO_DST_PORT)
-	// An offloaded entry has neither.
+	// An offloaded entry has neither a state nor a timeout.
 	state := uint8(nl.TCP_CONNTRACK_ESTABLISHED)
 	seconds := uint32(0)
 	if v := attribute(b, nl.CTA_PROTOINFO, nl.CTA_PROTOINFO_TCP, nl.CTA_PROTOINFO_TCP_STATE); len(v) == 1 {

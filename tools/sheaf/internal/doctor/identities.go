@@ -70,8 +70,8 @@ func (d *doctor) checkSitesHaveIdentities(u *engine.Upstream, rejection error) {
 	store := siteidentity.StoreOf(d.cfg)
 	var lacking []string
 	for i := range peers {
+		// checkIdentities reports the error.
 		if all, err := store.Load(siteidentity.Peer(&peers[i])); err == nil && len(all) == 0 {
-			// checkIdentities reports the error.
 			lacking = append(lacking, peers[i].Name)
 		}
 	}

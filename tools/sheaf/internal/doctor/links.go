@@ -155,8 +155,8 @@ func (d *doctor) fixForLookup(err error, fixName string) remedy {
 		return plain(fixName)
 	}
 	var resolvers []netip.Addr
+	// A local resolver asks an unknown one.
 	if at, err := netip.ParseAddrPort(dns.Server); err == nil && !at.Addr().IsLoopback() {
-		// A local resolver asks an unknown one.
 		resolvers = append(resolvers, at.Addr())
 	}
 	if fault := d.uplinkFault(resolvers...); fault != "" {

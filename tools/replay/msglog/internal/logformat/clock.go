@@ -135,7 +135,7 @@ var epochUnits = []struct {
 
 func (c *clock) fromNumber(text string, n float64, unit time.Duration, spreadsheet bool) (Stamp, error) {
 	const (
-		// These are the years 2000, 2100 and 1970 in a spreadsheet.
+		// The three days begin the years 2000, 2100 and 1970 in a spreadsheet.
 		firstDay   = 36526
 		lastDay    = 73051
 		unixDay    = 25569

@@ -180,8 +180,8 @@ func sentKeys(shown []status.Setting, changes []setkeys.Change) (keys []string) 
 		keys = append(keys, change.Key)
 	}
 	for _, s := range shown {
+		// Routes that follow from reach apply to every site.
 		if s.Source != setkeys.SourceDefault && s.Key != setkeys.KeyRoutes {
-			// Routes that follow from reach apply to every site.
 			keys = append(keys, s.Key)
 		}
 	}

@@ -113,8 +113,8 @@ func (c *command) pathsTo(a *adoptee, conn *connection) (paths []firewall.Server
 			path.Clients = slices.DeleteFunc(slices.Clone(clients), func(p netip.Prefix) bool {
 				return p.Addr().Is4() != server.Addr().Is4()
 			})
+			// A further IP version that no site uses is no obstacle.
 			if len(path.Clients) > 0 || server == conn.address {
-				// A further IP version that no site uses is no obstacle.
 				paths = append(paths, path)
 			}
 		}
