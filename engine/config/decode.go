@@ -115,7 +115,7 @@ func (w *walker) descend(o *outline, n *unstable.Node) (_ *outline, err error) {
 	for parts := n.Key(); parts.Next(); {
 		raw := parts.Node().Raw
 		end := int(raw.Offset + raw.Length)
-		w.line = w.line + bytes.Count(w.Data()[w.offset:end], []byte("\n"))
+		w.line += bytes.Count(w.Data()[w.offset:end], []byte("\n"))
 		w.offset = end
 		if isTableArray(o.typ) && len(o.items) == 0 {
 			o = w.soleItem(o)

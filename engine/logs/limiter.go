@@ -117,7 +117,7 @@ func (l *Limiter) Handle(ctx context.Context, r slog.Record) error {
 			s.release()
 		})
 	}
-	s.held = s.held + 1
+	s.held++
 	s.last = r.Clone()
 	s.next = l.next
 	return nil

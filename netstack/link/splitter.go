@@ -64,8 +64,8 @@ func (s *splitter) next() ([]byte, error) {
 	for {
 		if s.skip > 0 {
 			n := min(s.skip, s.end-s.start)
-			s.start = s.start + n
-			s.skip = s.skip - n
+			s.start += n
+			s.skip -= n
 		}
 		rest := s.buf[s.start:s.end]
 		if len(rest) < lengthSize {

@@ -57,7 +57,7 @@ func (u *Suite[B]) checkSplit(t TB, whole, pieces []parsers.Span) {
 			if len(w.Event) > 0 && len(w.Event) <= parsers.MaxKeyEvent && identified != 1 {
 				t.Fatalf("%d spans identify %+v", identified, w)
 			}
-			i = i + 1
+			i++
 			end = 0
 			identified = 0
 		}

@@ -303,9 +303,9 @@ func (d *demo) figures() Figures {
 		f.Crossed -= min(f.Setup, f.Crossed)
 		f.Packets = d.relay.Packets.Load()
 	}
-	f.Plain = f.Plain - d.before.Plain
-	f.InPackets = f.InPackets - d.before.InPackets
-	f.Packets = f.Packets - d.before.Packets
+	f.Plain -= d.before.Plain
+	f.InPackets -= d.before.InPackets
+	f.Packets -= d.before.Packets
 	f.Crossed -= min(d.before.Crossed, f.Crossed)
 	return f
 }

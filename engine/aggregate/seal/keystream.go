@@ -59,7 +59,7 @@ func (c *counterMode) xor(dst, src []byte, off int) {
 		c.block.Encrypt(c.stream[:], c.counter[:])
 		n := subtle.XORBytes(dst, src, c.stream[skip:])
 		dst, src = dst[n:], src[n:]
-		block = block + 1
+		block++
 		skip = 0
 	}
 }

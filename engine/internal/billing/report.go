@@ -61,10 +61,10 @@ func (s *sheet) sum(index int, now time.Time) status.FleetBill {
 	costs := map[string]*status.FleetCost{}
 	for _, e := range s.Peers {
 		b := s.billOf(e, index, now)
-		f.Link = f.Link + b.Link
-		f.Plain = f.Plain + b.Plain
-		f.Saved = f.Saved + b.Saved
-		f.Forecast = f.Forecast + b.Forecast
+		f.Link += b.Link
+		f.Plain += b.Plain
+		f.Saved += b.Saved
+		f.Forecast += b.Forecast
 		if b.Early {
 			early += b.Forecast
 		}
@@ -85,8 +85,8 @@ func (s *sheet) sum(index int, now time.Time) status.FleetBill {
 			c = &status.FleetCost{Currency: b.Currency}
 			costs[b.Currency] = c
 		}
-		c.Cost = c.Cost + b.Cost
-		c.ForecastCost = c.ForecastCost + b.ForecastCost
+		c.Cost += b.Cost
+		c.ForecastCost += b.ForecastCost
 	}
 	f.Early = early > f.Forecast/10 // One new site does not make a large fleet's forecast uncertain.
 	f.Pending = pending > active/10 || (index == current && f.Forecast == 0)

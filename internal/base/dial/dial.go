@@ -74,7 +74,7 @@ func dialFirst(ctx context.Context, dial dialFunc, addrs []netip.Addr, port stri
 				results <- result{c, err}
 			}()
 			addrs = addrs[1:]
-			running = running + 1
+			running++
 			next = time.After(attemptDelay)
 		}
 		if running == 0 {

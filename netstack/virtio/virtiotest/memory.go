@@ -137,7 +137,7 @@ func (m *Memory) Write(guest uint64, p []byte) {
 			return
 		}
 		p = p[n:]
-		guest = guest + uint64(n)
+		guest += uint64(n)
 	}
 }
 
@@ -149,8 +149,8 @@ func (m *Memory) AppendRead(dst []byte, guest uint64, n int) []byte {
 			break
 		}
 		dst = append(dst, b...)
-		guest = guest + uint64(len(b))
-		n = n - len(b)
+		guest += uint64(len(b))
+		n -= len(b)
 	}
 	return dst
 }

@@ -121,7 +121,7 @@ func (r *Reader) Next() (Message, error) {
 	rec := r.window[0]
 	r.window[0] = logformat.Record{}
 	r.window = r.window[1:]
-	r.held = r.held - size(rec)
+	r.held -= size(rec)
 	at, err := r.sendTime(rec)
 	if err == nil && len(r.clients) == maxClients && !r.clients[rec.Client] {
 		err = fmt.Errorf("more than %d clients", maxClients)
@@ -163,7 +163,7 @@ func (r *Reader) fill() {
 			r.retained++
 		default:
 			r.window = append(r.window, rec)
-			r.held = r.held + size(rec)
+			r.held += size(rec)
 		}
 	}
 	if r.rate > 0 || len(r.window) == 0 {

@@ -53,7 +53,7 @@ func (t *timeline) chooseReading(records []logformat.Record) {
 			if at == logformat.NoReading {
 				break
 			}
-			valid[i] = valid[i] + 1
+			valid[i]++
 			first = min(first, at)
 			last = max(last, at)
 		}

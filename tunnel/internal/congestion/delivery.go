@@ -22,8 +22,8 @@ type DatagramCount struct {
 
 // Add counts a datagram.
 func (t *DatagramCount) Add(f SentDatagram) {
-	t.packets = t.packets + 1
-	t.bytes = t.bytes + f.size
+	t.packets++
+	t.bytes += f.size
 	if f.sent.After(t.last) {
 		t.last = f.sent
 	}

@@ -149,8 +149,8 @@ func (w *window) arrived(now time.Time, p record, rtt time.Duration) {
 	if r.samples == 0 || rtt < r.least {
 		r.least = rtt
 	}
-	r.samples = r.samples + 1
-	r.sum = r.sum + rtt
+	r.samples++
+	r.sum += rtt
 	r.peak = max(r.peak, p.ahead+p.Size)
 	if !p.sent.Before(r.start) {
 		w.adjust(now, *r)
@@ -194,7 +194,7 @@ func (w *window) rebase(rtt time.Duration, size int) {
 	if step.Abs() < w.noise() {
 		step /= 4
 	}
-	w.base = w.base + step
+	w.base += step
 	*previous = rtt
 	w.draining = false
 }
@@ -231,7 +231,7 @@ func (w *window) adjust(now time.Time, r round) {
 	used := float64(min(w.size, r.peak))
 	rate := float64(r.bytes) / max(now.Sub(r.start), mean).Seconds()
 	capacity := max(rate, w.lastRate)
-	w.rate = w.rate + (rate-w.rate)/4
+	w.rate += (rate - w.rate) / 4
 	w.lastRate = rate
 	w.tested = true
 	w.bestRate = max(w.bestRate, w.rate)

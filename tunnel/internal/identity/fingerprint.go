@@ -33,7 +33,7 @@ func (f Fingerprint) String() string {
 	var bits, n uint
 	for _, c := range b {
 		bits = bits<<8 | uint(c)
-		n = n + 8
+		n += 8
 		for ; n >= 5; n -= 5 {
 			if k := s.Len(); k%(group+1) == group {
 				s.WriteByte('-')
@@ -69,7 +69,7 @@ func ParseFingerprint(s string) (Fingerprint, error) {
 			continue
 		}
 		bits = bits<<5 | uint(v)
-		n = n + 5
+		n += 5
 		if n >= 8 {
 			n -= 8
 			b = append(b, byte(bits>>n))

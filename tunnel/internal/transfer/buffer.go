@@ -29,7 +29,7 @@ func (f *buffer) write(offset int64, b []byte) {
 			f.pages[i] = freePages.Get().(*page)
 		}
 		n := copy(f.pages[i][offset%pageSize:], b)
-		offset = offset + int64(n)
+		offset += int64(n)
 		b = b[n:]
 	}
 }
@@ -40,7 +40,7 @@ func (f *buffer) appendSpan(dst []byte, s span) []byte {
 		b := f.pages[s.from/pageSize-f.first][s.from%pageSize:]
 		b = b[:min(len(b), s.len())]
 		dst = append(dst, b...)
-		s.from = s.from + int64(len(b))
+		s.from += int64(len(b))
 	}
 	return dst
 }

@@ -90,7 +90,7 @@ func (r *receiver) addRecords(b []byte) error {
 		if _, err := r.add(r.record.from, b[:n], creditLimit(r.firstGap()), maxSpans); err != nil {
 			return err
 		}
-		r.record.from = r.record.from + int64(n)
+		r.record.from += int64(n)
 		b = b[n:]
 		if r.record.repair && r.record.len() == 0 {
 			r.owed = true

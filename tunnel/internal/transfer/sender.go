@@ -275,7 +275,7 @@ func (s *sender) lose(d *congestion.Delivery, before time.Time, below int64) {
 			s.lostUntil = max(s.lostUntil, c.to)
 			s.inFlight -= c.len()
 			c.state = waiting
-			s.waiting = s.waiting + 1
+			s.waiting++
 			s.next = min(s.next, i)
 		}
 	}

@@ -37,7 +37,7 @@ func Worked() []Sending {
 			acks.Packets = append(acks.Packets, up.Packet())
 			s.Seq = up.Ack
 			s.Ack = up.Seq + 4
-			s.ID = s.ID + 1
+			s.ID++
 			s.TSval, s.TSecr = s.TSval+50, up.TSval
 		}
 		all = append(all, messages, acks)

@@ -234,7 +234,7 @@ func (m *Model) mixNibble(coder *model.Coder, p *prediction, x *byteMix, t *tree
 		*biases[fromField] += field * step
 		*biases[fromMatch] += match * step
 		if y == 1 {
-			first = first + width
+			first += width
 			lower = middle
 		} else {
 			upper = middle

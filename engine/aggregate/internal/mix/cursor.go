@@ -16,7 +16,7 @@ const (
 )
 
 func (s *source) advance(hit bool) {
-	s.at = s.at + 1
+	s.at++
 	s.hits = s.hits<<1 | bit(hit)
 }
 
@@ -204,7 +204,7 @@ func (m *Model) advanceText(c *cursor, b, old byte) {
 		return
 	}
 	c.token = extendToken(c.token, b)
-	c.offset = c.offset + 1
+	c.offset++
 	c.classes = c.classes | kind
 	if b == old {
 		return

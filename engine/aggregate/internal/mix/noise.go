@@ -35,7 +35,7 @@ func (m *Model) codeNoise(coder *model.Coder, c *cursor, b []byte) (n int, err e
 		return 0, err
 	}
 	m.window.append(b[:n])
-	c.offset = c.offset + uint32(n)
+	c.offset += uint32(n)
 	c.recent = 0
 	c.carry = 0
 	for i := range c.sources {

@@ -27,14 +27,14 @@ func (w *window) decimal(at uint32) (d decimal) {
 	at += bit(w.at(at) == '-')
 	for ; d.digits < maxDigits && at != w.end && w.at(at)-'0' < 10; at++ {
 		d.value = 10*d.value + int64(w.at(at)-'0')
-		d.digits = d.digits + 1
+		d.digits++
 	}
 	d.point = min(fractionDigits, maxDigits-d.digits)
 	d.last = d.point
 	if w.at(at) == '.' && at != w.end {
 		for at++; d.last > 0 && at != w.end && w.at(at)-'0' < 10; at++ {
 			d.value = 10*d.value + int64(w.at(at)-'0')
-			d.last = d.last - 1
+			d.last--
 		}
 	}
 	d.value *= powersOfTen[d.last]

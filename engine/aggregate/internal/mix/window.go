@@ -26,7 +26,7 @@ func (w *window) push(b byte) {
 func (w *window) append(b []byte) {
 	for len(b) > 0 {
 		n := copy(w.bytes[w.end&uint32(len(w.bytes)-1):], b)
-		w.end = w.end + uint32(n)
+		w.end += uint32(n)
 		b = b[n:]
 	}
 }

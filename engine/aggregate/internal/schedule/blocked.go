@@ -120,7 +120,7 @@ type blockDetector struct {
 // received records a frame from the peer.
 func (d *blockDetector) received() {
 	d.responded = true
-	d.responses = d.responses + 1
+	d.responses++
 }
 
 // tick records the arrival of any packet.
@@ -203,7 +203,7 @@ func (d *blockDetector) flushed(now time.Duration) {
 	clear(d.pending)
 	d.pending = d.pending[:0]
 	if now >= d.windowEnd {
-		d.windows = d.windows + 1
+		d.windows++
 		d.windowEnd = now + d.window
 	}
 }

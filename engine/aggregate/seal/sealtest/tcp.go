@@ -113,7 +113,7 @@ func (c *Conn) recut(all []Segment, i int) Segment {
 		}
 	}
 	from := c.choose(len(s.Payload) + 1)
-	s.Seq = s.Seq + uint32(from)
+	s.Seq += uint32(from)
 	s.Payload = s.Payload[from:]
 	return s
 }

@@ -174,7 +174,7 @@ func (s *Site) add(chain [][]byte) (isNew bool, err error) {
 		p.chain = append(p.chain, slices.Clone(der))
 	}
 	s.chains[id] = p
-	s.bytes = s.bytes + cost
+	s.bytes += cost
 	s.hasChanges = true
 	return true, nil
 }

@@ -219,7 +219,7 @@ func (s *Site) poll(now time.Duration, v *server, w *watch) (isLost bool) {
 	case w.state == watchAsking:
 		isLost = true
 	case forwarded != 0 && forwarded != w.forwarded:
-		w.drops = w.drops + 1
+		w.drops++
 		w.alertUntil = now + alertTime
 		v.overridesAt = now // The cause may be a new policy rule instead of the firewall.
 	}

@@ -80,7 +80,7 @@ func (c *Calendar) Advance(day Day, now time.Time, elapsed time.Duration, counts
 	case !start.Equal(m.Start) || !end.Equal(m.End): // The billing day has changed.
 		c.realign(day, now, counts)
 	default:
-		m.Running = m.Running + elapsed
+		m.Running += elapsed
 		c.Behind = 0
 		return false
 	}

@@ -102,14 +102,14 @@ func (l *ProcessBudget) update(b *Budget) {
 	if held == 0 {
 		delete(l.running, b)
 	}
-	l.lent = l.lent - b.loan()
-	l.committed = l.committed - b.committed
+	l.lent -= b.loan()
+	l.committed -= b.committed
 	b.committed = held
 	if b.admitted {
 		b.committed = max(held+transportBytes, reservedBytes)
 	}
-	l.lent = l.lent + b.loan()
-	l.committed = l.committed + b.committed
+	l.lent += b.loan()
+	l.committed += b.committed
 	l.resizePool()
 	l.probation.update(b)
 	if !b.admitted || held > 0 {

@@ -48,8 +48,8 @@ func (p *packet) take(end int) (in int, out float64) {
 				out += cost * float64(end-p.start) / float64(n)
 				break
 			}
-			p.start = p.start + n
-			p.before = p.before + cost
+			p.start += n
+			p.before += cost
 		}
 		out += p.before
 	}

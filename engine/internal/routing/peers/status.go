@@ -115,8 +115,8 @@ func chargeTopics(s *status.Peer, lanes [tunnel.NumClasses]*lanestatus.Snapshot)
 		overhead := float64(link.Frames + link.Headers + link.Retransmissions)
 		packets := 0.0
 		for _, l := range lanes {
-			overhead = overhead - l.Content[d].Bytes
-			packets = packets + l.Content[d].LinkPackets
+			overhead -= l.Content[d].Bytes
+			packets += l.Content[d].LinkPackets
 		}
 		perPacket[d] = max(overhead, 0) / max(packets, 1)
 	}

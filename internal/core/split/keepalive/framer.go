@@ -45,8 +45,8 @@ func (f *framer) advance(b []byte) (n int, ok bool) {
 	}
 	if f.inBody {
 		body := min(f.remaining, len(b)-n)
-		n = n + body
-		f.remaining = f.remaining - body
+		n += body
+		f.remaining -= body
 		if f.remaining == 0 {
 			f.headerLen = 0
 			f.inBody = false

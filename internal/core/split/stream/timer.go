@@ -148,7 +148,7 @@ func (t *frameTimer) resume(now time.Duration, resends bool) {
 func (t *frameTimer) add(now time.Duration, size int, d Delivery) {
 	t.due = min(t.due, now+d.Wait)
 	t.kind = max(t.kind, d.Kind)
-	t.bytes = t.bytes + size
+	t.bytes += size
 	if d.Kind == OneWay {
 		t.longest = max(t.longest, d.Wait)
 	}
@@ -200,7 +200,7 @@ func (t *frameTimer) probeAt() time.Duration {
 // took records that a segment with the given number of payload bytes has been added to the frame.
 func (t *frameTimer) took(payload int) {
 	t.filled = true
-	t.payload = t.payload + payload
+	t.payload += payload
 	t.bytes = max(t.bytes-payload, 0)
 	t.owesBytes = t.owesBytes && payload == 0
 }

@@ -25,9 +25,9 @@ type Portion struct {
 
 // Add adds the counters of o to s.
 func (s *Portion) Add(o Portion) {
-	s.Count = s.Count + o.Count
-	s.In = s.In + o.In
-	s.Link = s.Link + o.Link
+	s.Count += o.Count
+	s.In += o.In
+	s.Link += o.Link
 }
 
 // Top returns the first limit named portions, followed by the sum of the others.
@@ -40,7 +40,7 @@ func Top(all []Portion, limit int) (out []Portion) {
 			out = append(out, s)
 			continue
 		}
-		more = more + 1
+		more++
 		uncounted = uncounted || s.Name == ""
 		rest.Add(s)
 	}

@@ -136,7 +136,7 @@ func (j *jsonFormat) skipSpace() (byte, error) {
 			if !j.lineHasValue && len(j.open) == 0 {
 				j.blank++
 			}
-			j.line = j.line + 1
+			j.line++
 			j.lineHasValue = false
 		case strings.IndexByte(" \t\r,\x00", b[0]) < 0:
 			j.lineHasValue = true

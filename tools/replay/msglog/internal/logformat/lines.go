@@ -148,14 +148,14 @@ func (l *linesFormat) fit(lines []string) (f fit) {
 		if !ok || (l.separator != " " && strings.ContainsAny(topic, `{"`)) {
 			continue
 		}
-		f.lines = f.lines + 1
-		f.topicBytes = f.topicBytes + len(topic)
-		f.payloadBytes = f.payloadBytes + len(payload)
+		f.lines++
+		f.topicBytes += len(topic)
+		f.payloadBytes += len(payload)
 		if strings.ContainsAny(strings.Trim(topic, "./"), "./") {
 			f.paths++
 		}
 		if hexPayload().MatchString(payload) {
-			f.hex = f.hex + 1
+			f.hex++
 			f.hexLetters = f.hexLetters || strings.ContainsFunc(payload, unicode.IsLetter)
 		}
 	}

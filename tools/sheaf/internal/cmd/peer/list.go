@@ -196,7 +196,7 @@ func writeTable(w io.Writer, t *display.Table, list *engine.PeerList, shell advi
 	var states []string
 	for _, state := range slices.Backward(append([]string{engine.StateRemoved}, engine.PeerStates...)) {
 		if n := list.States[state]; n > 0 {
-			total = total + n
+			total += n
 			states = append(states, display.Number(uint64(n))+" "+view.StateAtHub(state, list.OtherReplicas))
 		}
 	}

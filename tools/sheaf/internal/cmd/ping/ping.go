@@ -139,7 +139,7 @@ type roundTrips struct {
 
 // add takes those of a ping, and returns them as a line.
 func (r *roundTrips) add(p *engine.Ping, shell advice.Shell) string {
-	r.asked = r.asked + 1
+	r.asked++
 	r.last = *p
 	var parts []string
 	if p.Carrier == "" {
