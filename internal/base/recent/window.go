@@ -33,10 +33,11 @@ type counter struct {
 	steps []step // steps is oldest first.
 }
 
-// A step is the growth that was sampled between two times.
+// A step is the growth that was sampled within one stepLength. The steps of all counters begin at the same times, so
+// the growth of a counter never exceeds that of a counter that includes it.
 type step struct {
-	first, last time.Duration
-	growth      uint64
+	last   time.Duration // last is when the latest growth was sampled.
+	growth uint64
 }
 
 // Sample records the totals that read returns, and returns the growth of each counter that it has ever been given.
@@ -75,8 +76,8 @@ func (c *counter) record(now time.Duration, total uint64) {
 		return
 	}
 
-	if len(c.steps) == 0 || now-c.steps[len(c.steps)-1].first >= stepLength {
-		c.steps = append(c.steps, step{first: now})
+	if len(c.steps) == 0 || c.steps[len(c.steps)-1].last < now.Truncate(stepLength) {
+		c.steps = append(c.steps, step{})
 	}
 	latest := &c.steps[len(c.steps)-1]
 	latest.last = now

@@ -49,3 +49,19 @@ func TestUnreadCounterIsStillReported(t *testing.T) {
 		t.Errorf("got %v, want no growth of one counter and nothing on the other", growth)
 	}
 }
+
+// The hints divide one counter by another, so a part must not outlast its whole.
+func TestPartNeverExceedsItsWhole(t *testing.T) {
+	var w Window
+	var part, whole uint64
+	bursts := map[time.Duration]uint64{40 * time.Second: 300_000, 85 * time.Second: 100}
+	for now := time.Duration(0); now < 2*Period; now += 5 * time.Second {
+		part += bursts[now]
+		whole += bursts[now] + 850
+
+		growth := w.Sample(now, func() Counts { return Counts{OpaqueBytes: part, MessageBytes: whole} })
+		if growth[OpaqueBytes] > growth[MessageBytes] {
+			t.Fatalf("after %v: %v", now, growth)
+		}
+	}
+}
