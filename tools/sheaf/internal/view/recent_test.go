@@ -67,3 +67,26 @@ func TestNoHintWhileAllRecordsAreDecrypted(t *testing.T) {
 		}
 	}
 }
+
+func TestUnknownProtocolNeedsMoreThanAFewBytes(t *testing.T) {
+	const plenty = 100 * MinOpaqueBytes
+	for name, c := range map[string]struct {
+		known, opaque, recentOpaque uint64
+		want                        bool
+	}{
+		"a stray reply":              {plenty, 2 * MinOpaqueBytes, 102, false},
+		"just too little of late":    {plenty, 2 * MinOpaqueBytes, MinOpaqueBytes - 1, false},
+		"a new protocol":             {plenty, MinOpaqueBytes, MinOpaqueBytes, true},
+		"a quiet site":               {0, MinOpaqueBytes, 102, true},
+		"a quiet site that is young": {0, MinOpaqueBytes - 1, 102, false},
+	} {
+		events := []status.Event{{Protocol: "mqtt", BytesIn: c.known}, {Protocol: "opaque", BytesIn: c.opaque}}
+		growth := recent.Counts{recent.OpaqueBytes: c.recentOpaque, recent.MessageBytes: c.recentOpaque}
+
+		var b strings.Builder
+		writeOpaque(&b, events, growth, &Options{})
+		if got := b.String(); strings.Contains(got, "unknown protocol") != c.want {
+			t.Errorf("%s: got %q", name, got)
+		}
+	}
+}
