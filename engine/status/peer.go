@@ -49,7 +49,7 @@ type Peer struct {
 	// Refused is the sum of Refusals.
 	Refused  uint64   `json:"refused"`
 	Refusals Refusals `json:"refusals"`
-	// Throttled is how long the peer's frames waited because it exceeded its share of CPU time.
+	// Throttled is how long the peer's frames waited because it exceeded a limit in [rate].
 	Throttled time.Duration `json:"throttled_ns"`
 	Memory    PeerMemory    `json:"memory"`
 	Lanes     []Lane        `json:"lanes"`

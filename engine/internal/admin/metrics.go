@@ -99,7 +99,7 @@ var (
 	peerRefused = metric("refused_packets_total",
 		"Packets from the peer that were refused, by reason: source, reach or rate.", "peer", "reason")
 	peerThrottled = metric("throttled_seconds_total",
-		"Time that frames waited because the peer exceeded its share of CPU time.", "peer")
+		"Time that frames waited because the peer exceeded a rate limit.", "peer")
 	peerMemory = metric("memory_bytes", "Compression state held for the peer.", "peer", "direction")
 	peerBudget = metric("memory_budget_bytes",
 		"Limit on the compression state for traffic from the peer.", "peer")

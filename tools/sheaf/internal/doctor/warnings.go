@@ -22,7 +22,7 @@ var topicFixes = map[view.Topic]string{
 	view.TopicBudget:    "see docs/lower-the-bill.md, or raise the budget",
 	view.TopicTransport: fixTransport,
 	view.TopicFallback:  "restore the tunnel to that peer",
-	view.TopicLimits:    `see "Memory" and "CPU" in docs/reference/tuning.md`,
+	view.TopicLimits:    `see "Memory", "CPU" and "Rate limits" in docs/reference/tuning.md`,
 	view.TopicSuites:    `see "Cipher suites" in docs/tls.md`,
 	view.TopicGuests:    "check the guests' addresses; see docs/vm.md",
 }
