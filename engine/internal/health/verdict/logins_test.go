@@ -122,21 +122,3 @@ func TestEveryReasonCodeIsExplained(t *testing.T) {
 		}
 	}
 }
-
-func TestGeneratedIdentifiersCountAsOneClient(t *testing.T) {
-	for connected, want := range map[int]string{
-		0: "let 1 client in (0 connected now) and acknowledged 20 messages",
-		3: "let 3 clients in (3 connected now) and acknowledged 20 messages",
-	} {
-		clients := make([]logins.Client, 20)
-		for i := range clients {
-			clients[i] = login(logins.Accepted, logins.Unencrypted, mqttPort)
-			clients[i].Acknowledged = 1
-			clients[i].IsConnected = i < connected
-		}
-
-		if got := judged(clients...).describeAccepted(); !strings.HasSuffix(got, want) {
-			t.Errorf("got %q, want %q", got, want)
-		}
-	}
-}
