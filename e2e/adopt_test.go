@@ -130,6 +130,13 @@ const (
 // awaitNoRules waits until the site has finished giving the server back.
 func (l *adoptionLab) awaitNoRules() { l.Plant.AwaitOutput(listRules, "^0\n") }
 
+// awaitIdleClients waits until the clients on the direct path have acknowledged all of the broker's data.
+// The link loses packets, and a client answers the broker's retransmission with another ACK.
+func (l *adoptionLab) awaitIdleClients() {
+	l.Hub.AwaitOutput(fmt.Sprintf("ss -Htni state established dst '[%v]' sport = :%d | grep -c unacked: || true",
+		l.uplink, l.server.Port()), "^0\n")
+}
+
 // TestAdoptedDevicesChangePaths takes devices into the tunnel and out again in each way. Whenever the path changes, the
 // idle subscribers on the old one must be reset. The other port and the other LAN must never notice.
 func TestAdoptedDevicesChangePaths(t *testing.T) {
@@ -216,6 +223,7 @@ func (l *adoptionLab) changePaths(isBlocked, packetMode bool) {
 	l.T.Log("the site is killed, and starts again without its hub")
 	l.killPlant()
 	direct := l.wantPath(true)
+	l.awaitIdleClients()
 	l.Hub.StopGateway()
 	l.Plant.StartGateway("exec sheaf up")
 	l.wantReset(clients)
