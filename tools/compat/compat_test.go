@@ -59,6 +59,7 @@ var releases = []release{
 	{commit: "3fa27bd4", version: "0.9.0", enrols: true, wire7: true, wire8: true, wire9: true, wire10: true, wire11: true, wire12: true, wire13: true},
 	{commit: "440e4b96", version: "0.10.0", enrols: true, wire7: true, wire8: true, wire9: true, wire10: true, wire11: true, wire12: true, wire13: true, replicates: true},
 	{commit: "ca211012", version: "0.11.0", enrols: true, wire7: true, wire8: true, wire9: true, wire10: true, wire11: true, wire12: true, wire13: true, replicates: true},
+	{commit: "d03f318e", version: "0.12.0", enrols: true, wire7: true, wire8: true, wire9: true, wire10: true, wire11: true, wire12: true, wire13: true, replicates: true},
 }
 
 // A package manager upgrades only to a higher version.
