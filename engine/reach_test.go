@@ -2,7 +2,9 @@ package engine
 
 import (
 	"encoding/binary"
+	"net"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +14,7 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/internal/packet/packettest"
 	"sheaf/engine/internal/routing/peers"
+	"sheaf/internal/base/hostpoll"
 	"sheaf/internal/core/split/stream"
 	"sheaf/netstack"
 	"sheaf/parsers"
@@ -102,6 +105,34 @@ func TestReachWithoutADevice(t *testing.T) {
 	for dst, want := range map[string]bool{"10.2.0.10": true, "10.2.0.1": false, "192.0.2.2": true, "10.99.0.2": true, "10.3.0.7": false} {
 		if passes(g, 0, p, packettest.UDP("10.1.0.7", dst)) != want {
 			t.Errorf("%s: reached is not %v", dst, want)
+		}
+	}
+}
+
+// Under gVisor and outside Linux, the gateway knows only the addresses of the host's interfaces.
+func TestReachOnAPolledHost(t *testing.T) {
+	poller, err := hostpoll.New(func() ([]net.Addr, error) {
+		return []net.Addr{&net.IPNet{IP: net.IPv4(10, 2, 0, 1), Mask: net.CIDRMask(24, 32)}}, nil
+	})
+	must(t, err)
+	networks, err := poller.Networks()
+	must(t, err)
+
+	const all = "10.2.0.1 10.2.0.10 10.2.0.255"
+	for reach, want := range map[string]string{
+		"":              "10.2.0.10",
+		"10.2.0.0/24":   "10.2.0.10",
+		"10.2.0.1:1883": "10.2.0.1",
+		"10.2.0.1:1884": "",
+		"local gateway": all,
+	} {
+		g, p := onHost(t, reach)
+		g.cfg.Terminate = &Terminate{Prefixes: Prefixes{{Prefix: netip.MustParsePrefix("10.2.0.0/24")}}}
+		g.router.SetLocal(g.cfg, netstack.HostNetworks(networks), false)
+
+		isRefused := func(dst string) bool { return !passes(g, 0, p, packettest.UDP("10.1.0.7", dst)) }
+		if got := slices.DeleteFunc(strings.Fields(all), isRefused); strings.Join(got, " ") != want {
+			t.Errorf("reach %q has %v, want %s", reach, got, want)
 		}
 	}
 }

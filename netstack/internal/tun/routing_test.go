@@ -133,7 +133,7 @@ func TestRouteChangesListNothing(t *testing.T) {
 	h, err := OpenHost(d)
 	must(t, err, d.SetInstalled(sitePrefix(0), true))
 	defer h.Close()
-	events := routeSocket{fd: h.events.GetFd(), buffer: make([]byte, maxDatagram)}
+	events := routeSocket{fd: h.source.(*netlinkHost).events.GetFd(), buffer: make([]byte, maxDatagram)}
 	events.pending(func(m syscall.NetlinkMessage) {
 		if r, _ := parseRoute(m.Data); r.prefix == sitePrefix(0) {
 			t.Error("the interface's own change woke the Host")
