@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"sheaf/internal/base/system"
 )
 
 // guestSuffix is appended to the gateway's socket path to form the default path of the guest's socket.
@@ -222,7 +224,7 @@ func dialGuest(path string) (*guestSocket, error) {
 func (c *guestSocket) gone() bool {
 	info, err := os.Stat(c.path)
 	return err != nil || !os.SameFile(info, c.file) || !info.ModTime().Equal(c.file.ModTime()) ||
-		errors.Is(probeSocket(c.path), unix.ECONNREFUSED)
+		errors.Is(system.ProbeSocket(c.path), unix.ECONNREFUSED)
 }
 
 // isGone reports whether err means that the remote socket is closed or missing.

@@ -6,7 +6,6 @@ import (
 	"net"
 	"os"
 	"strings"
-	"syscall"
 
 	"sheaf/internal/base/system"
 )
@@ -56,9 +55,9 @@ func removeStale(path string) error {
 	case info.Mode().Type() != os.ModeSocket:
 		return fmt.Errorf("socket %s: %w: remove the file, or choose another path", path, ErrOccupied)
 	}
-	switch err := probeSocket(path); {
+	switch err := system.ProbeSocket(path); {
 	case errors.Is(err, system.ECONNREFUSED):
-	case err == nil || errors.Is(err, syscall.EPROTOTYPE) || errors.Is(err, syscall.EAGAIN):
+	case err == nil:
 		return fmt.Errorf("socket %s: %w: stop it, or choose another path", path, ErrInUse)
 	default:
 		return fmt.Errorf("socket %s: checking whether it is in use: %w", path, err)

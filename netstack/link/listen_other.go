@@ -23,15 +23,6 @@ func listenPrivate(path string) (net.Listener, error) {
 	return l, nil
 }
 
-// probeSocket tests whether a process has the socket at path open. It returns ECONNREFUSED if none has.
-func probeSocket(path string) error {
-	c, err := net.Dial("unix", path)
-	if err != nil {
-		return err
-	}
-	return c.Close()
-}
-
 // receiveGuest closes helper and fails, because passt exists only on Linux.
 func receiveGuest(helper *net.UnixConn) (guest, _ *net.UnixConn, err error) {
 	helper.Close()

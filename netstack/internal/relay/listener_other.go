@@ -7,9 +7,6 @@ import (
 	"net"
 )
 
-// UnixProbeNetwork is the network to dial to test whether a socket file is stale.
-const UnixProbeNetwork = "unix"
-
 // ListenUnix opens a Unix socket for a [Listener].
 func ListenUnix(path string) (net.Listener, error) { return net.Listen("unix", path) }
 

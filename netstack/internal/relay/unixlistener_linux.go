@@ -11,10 +11,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// UnixProbeNetwork is the network to dial to test whether a socket file is stale. A datagram socket is refused only
-// if no socket is bound there, whereas a stream is also refused by one that does not listen yet.
-const UnixProbeNetwork = "unixgram"
-
 // A unixListener keeps its socket file through a pause, so that the file's mode, owner and bind mounts stay.
 //
 // It refuses clients until it is first resumed. A Unix socket cannot stop listening and start again, so in later
