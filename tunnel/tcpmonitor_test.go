@@ -33,3 +33,23 @@ func TestReceivingOverTCPFollowsLargeReads(t *testing.T) {
 		}
 	})
 }
+
+// A reportingConn has fixed kernel statistics.
+type reportingConn struct {
+	endlessConn
+	info socket.TCPInfo
+}
+
+func (c reportingConn) Info() (socket.TCPInfo, bool) { return c.info, true }
+
+// gVisor counts no segments, so an acknowledgement that the monitor awaited there would never seem to arrive.
+func TestOnlyCountedSegmentsAreAwaited(t *testing.T) {
+	for segments := range uint64(2) {
+		conn := reportingConn{info: socket.TCPInfo{Received: segments, RTT: time.Second}}
+		m := tcpMonitor{tcp: socket.NewMeter().AcceptedTCP(conn), activity: &activity{poll: time.NewTimer(time.Hour)}}
+		m.writing()
+		if got := m.observe(); got.Awaiting.IsZero() != (segments == 0) || got.Path.RTT != time.Second {
+			t.Errorf("with %d counted segments: %+v", segments, got)
+		}
+	}
+}
