@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"sheaf/internal/testbed/lab"
+	_ "sheaf/internal/testbed/testenv"
 )
 
 // roles lists the processes that these tests start on nodes, besides those of the lab.

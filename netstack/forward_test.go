@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	_ "sheaf/internal/testbed/testenv"
 	"sheaf/netstack/internal/nettest"
 )
 

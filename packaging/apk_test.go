@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"sheaf/engine/version"
+	_ "sheaf/internal/testbed/testenv"
 )
 
 func apkPath(architecture string) string {

@@ -12,6 +12,7 @@ import (
 	"sheaf/engine/internal/billing/calendar"
 	"sheaf/engine/internal/billing/monthfile"
 	"sheaf/internal/base/durable"
+	_ "sheaf/internal/testbed/testenv"
 )
 
 var may = time.Date(2030, 5, 1, 0, 0, 0, 0, time.UTC)

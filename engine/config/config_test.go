@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sheaf/engine/aggregate"
+	_ "sheaf/internal/testbed/testenv"
 	"sheaf/tunnel"
 )
 

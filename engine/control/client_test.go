@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	_ "sheaf/internal/testbed/testenv"
 	"sheaf/netstack/link"
 )
 

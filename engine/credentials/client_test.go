@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	_ "sheaf/internal/testbed/testenv"
 	"sheaf/netstack/certtest"
 )
 

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"sheaf/internal/base/usertext"
+	_ "sheaf/internal/testbed/testenv"
 )
 
 // The report has the file, the line number and the cause, and none of the line's text.

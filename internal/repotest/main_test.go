@@ -4,6 +4,8 @@ import (
 	"log"
 	"os"
 	"testing"
+
+	_ "sheaf/internal/testbed/testenv"
 )
 
 // TestMain runs the tests in the repository's root, to which all their paths are relative.

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	_ "sheaf/internal/testbed/testenv"
 )
 
 const storedGuest = `{"version":1,"ports":{"a":{"mac":"52:54:00:12:34:0a","lease":"10.1.0.11","claims":["fd01::11"]}}}`

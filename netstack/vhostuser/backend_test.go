@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 
+	_ "sheaf/internal/testbed/testenv"
 	"sheaf/netstack/link"
 	"sheaf/netstack/vhostuser/vhosttest"
 )

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	_ "sheaf/internal/testbed/rapidseed"
+	_ "sheaf/internal/testbed/testenv"
 )
 
 func TestParseAddr(t *testing.T) {

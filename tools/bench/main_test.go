@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	_ "sheaf/internal/testbed/testenv"
 	"sheaf/tools/mkcapture/capgen"
 )
 

@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"golang.org/x/exp/apidiff"
+
+	_ "sheaf/internal/testbed/testenv"
 )
 
 // apiPrefix starts every name in a merged package. Its capital letter makes the name exported.

@@ -19,6 +19,7 @@ import (
 
 	"sheaf/engine/aggregate/seal"
 	"sheaf/engine/keylog"
+	_ "sheaf/internal/testbed/testenv"
 	"sheaf/netstack/certtest"
 	"sheaf/netstack/porttest"
 )

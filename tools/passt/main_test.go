@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	_ "sheaf/internal/testbed/testenv"
 	"sheaf/netstack/link"
 )
 

@@ -4,6 +4,7 @@ import (
 	"io"
 	"testing"
 
+	_ "sheaf/internal/testbed/testenv"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 

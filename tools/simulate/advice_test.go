@@ -16,6 +16,7 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/config"
 	"sheaf/engine/status"
+	_ "sheaf/internal/testbed/testenv"
 	"sheaf/netstack/certtest"
 	"sheaf/tunnel"
 )

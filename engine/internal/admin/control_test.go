@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	_ "sheaf/internal/testbed/testenv"
 )
 
 func TestStaleSocketIsReplaced(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"sheaf/engine/bill"
 	"sheaf/internal/base/durable"
 	"sheaf/internal/base/durable/durabletest"
+	_ "sheaf/internal/testbed/testenv"
 )
 
 // storedHub returns a stopped hub whose file has 100 bytes for peer a.

@@ -10,6 +10,7 @@ import (
 
 	"sheaf/internal/base/durable"
 	"sheaf/internal/base/mqttpacket"
+	_ "sheaf/internal/testbed/testenv"
 )
 
 // TestRetainedMessages runs scripts on one topic of the commands. ">x" is a retained message of the site that crosses, and

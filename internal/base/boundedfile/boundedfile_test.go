@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	_ "sheaf/internal/testbed/testenv"
 )
 
 func TestRegularFile(t *testing.T) {

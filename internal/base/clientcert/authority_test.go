@@ -24,6 +24,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	_ "sheaf/internal/testbed/testenv"
 )
 
 func must[T any](v T, err error) T {

@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	_ "sheaf/internal/testbed/testenv"
 )
 
 func must(t *testing.T, err error) {

@@ -12,6 +12,7 @@ import (
 
 	"sheaf/internal/base/durable"
 	"sheaf/internal/base/durable/durabletest"
+	_ "sheaf/internal/testbed/testenv"
 )
 
 func TestChangesSurviveAPowerFailure(t *testing.T) {

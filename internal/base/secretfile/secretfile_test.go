@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"testing/fstest"
+
+	_ "sheaf/internal/testbed/testenv"
 )
 
 // An inode is the owner, group and mode of a file or a directory.

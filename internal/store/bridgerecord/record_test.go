@@ -7,6 +7,8 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	_ "sheaf/internal/testbed/testenv"
 )
 
 const format1 = `{"version": 1, "port": 18830, "broker": "h:1883", "client_id": "plant-7", "in": ["cmd/#"], "relay": {"max_inflight": 5, "max_command": 9000}}`

@@ -8,6 +8,7 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/status"
 	"sheaf/internal/base/durable/durabletest"
+	_ "sheaf/internal/testbed/testenv"
 )
 
 func TestConfigurationSurvivesAPowerFailure(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"sheaf/engine/config"
+	_ "sheaf/internal/testbed/testenv"
 )
 
 func must(t *testing.T, err error) {

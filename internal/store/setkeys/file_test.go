@@ -12,6 +12,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/internal/store/sitekeys"
+	_ "sheaf/internal/testbed/testenv"
 	"sheaf/tunnel"
 )
 

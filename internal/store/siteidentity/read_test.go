@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	_ "sheaf/internal/testbed/testenv"
 	"sheaf/netstack/certtest"
 )
 

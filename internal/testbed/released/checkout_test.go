@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
+
+	_ "sheaf/internal/testbed/testenv"
 )
 
 func TestParallelTestsExtractOneCommit(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	_ "sheaf/internal/testbed/testenv"
 	"sheaf/netstack/internal/budget"
 )
 

@@ -19,6 +19,7 @@ import (
 	nats "github.com/nats-io/nats-server/v2/server"
 
 	"sheaf/internal/testbed/pubsub"
+	_ "sheaf/internal/testbed/testenv"
 )
 
 // brokers holds functions that start an in-process broker and return its

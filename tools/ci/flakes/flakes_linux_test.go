@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
+
+	_ "sheaf/internal/testbed/testenv"
 )
 
 func TestFlakesListsWhatFails(t *testing.T) {

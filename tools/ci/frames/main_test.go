@@ -18,6 +18,7 @@ import (
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/wire"
+	_ "sheaf/internal/testbed/testenv"
 	"sheaf/parsers/builtin"
 	"sheaf/pcap"
 	"sheaf/pcap/pcaptest"

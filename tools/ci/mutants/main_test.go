@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	_ "sheaf/internal/testbed/testenv"
 )
 
 // write makes a file below the working directory.

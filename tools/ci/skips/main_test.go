@@ -6,11 +6,15 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
+
+	_ "sheaf/internal/testbed/testenv"
 )
 
 const tests = `package m
 
-import "testing"
+import (
+	"testing"
+)
 
 func TestFine(t *testing.T) { t.Log("unheard") }
 

@@ -6,6 +6,8 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	_ "sheaf/internal/testbed/testenv"
 )
 
 func TestCheck(t *testing.T) {

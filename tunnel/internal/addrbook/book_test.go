@@ -14,6 +14,7 @@ import (
 
 	"sheaf/engine/logs/logtest"
 	"sheaf/internal/base/durable/durabletest"
+	_ "sheaf/internal/testbed/testenv"
 )
 
 const version1 = `{"version":1,"peers":{"hub":{"remote":"[2001:db8::1]:4747","endpoint":"hub.example:4747"},"site":{"remote":"192.0.2.1:9","local":"192.0.2.2"}}}` + "\n"

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"sheaf/internal/base/durable/durabletest"
+	_ "sheaf/internal/testbed/testenv"
 )
 
 func TestKeySurvivesAPowerFailure(t *testing.T) {

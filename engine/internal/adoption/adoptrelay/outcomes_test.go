@@ -10,6 +10,7 @@ import (
 
 	"sheaf/engine/status"
 	"sheaf/internal/base/system"
+	_ "sheaf/internal/testbed/testenv"
 	"sheaf/netstack"
 )
 

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	_ "sheaf/internal/testbed/testenv"
 )
 
 const host = "mqtt.example.net"

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"sheaf/internal/base/clientcert"
+	_ "sheaf/internal/testbed/testenv"
 )
 
 func client(i int) Client {

@@ -15,6 +15,7 @@ import (
 	"sheaf/engine/internal/adoption/keyless"
 	"sheaf/engine/internal/adoption/ways"
 	"sheaf/internal/base/brokercert"
+	_ "sheaf/internal/testbed/testenv"
 	"sheaf/netstack/certtest"
 )
 

@@ -12,6 +12,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/logs/logtest"
+	_ "sheaf/internal/testbed/testenv"
 	"sheaf/netstack/link"
 )
 

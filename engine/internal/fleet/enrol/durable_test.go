@@ -11,6 +11,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/internal/base/durable/durabletest"
+	_ "sheaf/internal/testbed/testenv"
 	"sheaf/tunnel"
 )
 

@@ -15,6 +15,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/host/tabledir"
+	_ "sheaf/internal/testbed/testenv"
 	"sheaf/tunnel"
 )
 

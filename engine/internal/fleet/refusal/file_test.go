@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"sheaf/internal/base/durable/durabletest"
+	_ "sheaf/internal/testbed/testenv"
 )
 
 // version1 must open whole in every later release. A synctest bubble starts on 1 January 2000.

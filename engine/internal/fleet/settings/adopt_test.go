@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"sheaf/engine/config"
+	_ "sheaf/internal/testbed/testenv"
 )
 
 func adopting(servers ...string) *config.Sites {

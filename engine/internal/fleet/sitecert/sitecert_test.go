@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	_ "sheaf/internal/testbed/testenv"
 )
 
 func must(t *testing.T, err error) {

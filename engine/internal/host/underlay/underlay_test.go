@@ -5,6 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	_ "sheaf/internal/testbed/testenv"
 )
 
 func TestNameServersBehindAStub(t *testing.T) {

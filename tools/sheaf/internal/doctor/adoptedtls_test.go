@@ -17,6 +17,7 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/status"
 	"sheaf/internal/store/setkeys"
+	_ "sheaf/internal/testbed/testenv"
 	"sheaf/netstack/certtest"
 	"sheaf/tools/sheaf/internal/clitest"
 )

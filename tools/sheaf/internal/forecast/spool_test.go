@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	_ "sheaf/internal/testbed/testenv"
 )
 
 func TestSpoolKeepsOrderInBoundedMemory(t *testing.T) {

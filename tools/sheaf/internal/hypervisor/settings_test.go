@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"sheaf/engine/config"
+	_ "sheaf/internal/testbed/testenv"
 	"sheaf/tools/sheaf/internal/base/machine"
 )
 

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"sheaf/internal/base/certfile"
+	_ "sheaf/internal/testbed/testenv"
 	"sheaf/netstack/certtest"
 	"sheaf/tools/sheaf/internal/clitest"
 )

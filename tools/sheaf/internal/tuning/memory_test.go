@@ -9,6 +9,7 @@ import (
 	"testing/fstest"
 
 	"sheaf/engine"
+	_ "sheaf/internal/testbed/testenv"
 	"sheaf/tools/sheaf/internal/clitest"
 	"sheaf/tunnel"
 )

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	_ "sheaf/internal/testbed/testenv"
 )
 
 func TestOutputIsBounded(t *testing.T) {

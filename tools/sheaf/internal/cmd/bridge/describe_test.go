@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	_ "sheaf/internal/testbed/testenv"
 	"sheaf/tools/sheaf/internal/mosquitto"
 )
 

@@ -18,6 +18,7 @@ import (
 	"unicode"
 
 	"sheaf/engine/aggregate"
+	_ "sheaf/internal/testbed/testenv"
 	"sheaf/pcap/pcaptest"
 	"sheaf/tools/internal/framedesc"
 	"sheaf/tools/replay"

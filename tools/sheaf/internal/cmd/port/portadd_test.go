@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"sheaf/engine"
+	_ "sheaf/internal/testbed/testenv"
 )
 
 func TestGatewaysChooseDifferentSockets(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 
 	"sheaf/internal/testbed/results"
 	"sheaf/internal/testbed/sites"
+	_ "sheaf/internal/testbed/testenv"
 	"sheaf/pcap"
 	"sheaf/tools/sheaf/internal/clitest"
 )

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"sheaf/engine/status"
+	_ "sheaf/internal/testbed/testenv"
 )
 
 func TestReconnectSaysWhatItDid(t *testing.T) {

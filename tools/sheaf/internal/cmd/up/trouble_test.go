@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"sheaf/engine"
+	_ "sheaf/internal/testbed/testenv"
 	"sheaf/tunnel"
 )
 
