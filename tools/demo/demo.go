@@ -42,6 +42,9 @@ type Config struct {
 	For         time.Duration // how long to publish; 15 s
 	Progress    func(Figures) // called each second
 
+	// Timeout limits each wait for the tunnel, for an answer and for the next delivery. The default is 15 s.
+	Timeout time.Duration
+
 	// Site puts the subscribers beside the broker and publishes at QoS 0, over gateways with the
 	// metered profile. The figures then leave out the clients' connection set-up.
 	Site bool
@@ -63,11 +66,14 @@ type Figures struct {
 	Split     uint64 // Split counts the connections that the gateways opened in split mode.
 }
 
+// errAbandoned ends a run whose figures are not needed, so it does not wait for the messages that are under way.
+var errAbandoned = errors.New("another part of the demo has failed")
+
 // Run runs the demo and returns the figures at its end. Ending ctx ends the
 // publishing early. The error says what could not be set up or went wrong.
 func Run(ctx context.Context, cfg Config) (Figures, error) {
 	cfg = cfg.withDefaults()
-	dir, err := os.MkdirTemp("", "sheaf-demo-")
+	dir, err := makeDir()
 	if err != nil {
 		return Figures{}, err
 	}
@@ -77,9 +83,30 @@ func Run(ctx context.Context, cfg Config) (Figures, error) {
 	if err := d.setUp(ctx); err != nil {
 		return Figures{}, err
 	}
+	return d.run(ctx)
+}
+
+// makeDir creates the directory of the keys and the clients' socket.
+func makeDir() (string, error) {
+	// A socket's path has at most 103 bytes on macOS, of which the demo's own names take 32.
+	const maxParent = 71
+
+	parent := os.TempDir()
+	if len(parent) > maxParent {
+		parent = "/tmp"
+	}
+	return os.MkdirTemp(parent, "sheaf-demo-")
+}
+
+// run waits for the tunnel, sends the messages through it, and checks what has arrived.
+func (d *demo) run(ctx context.Context) (Figures, error) {
+	cfg := d.cfg
+	if err := d.waitUp(ctx); err != nil {
+		return Figures{}, d.explain(err)
+	}
 	defer d.fleet.close() // The figures leave out the disconnections.
 	if err := d.play(ctx); err != nil {
-		return d.figures(), err
+		return d.figures(), d.explain(err)
 	}
 	f := d.figures()
 	if want := f.Published * uint64(cfg.Subscribers); f.Wrong > 0 || f.Delivered != want {
@@ -104,6 +131,9 @@ func (c Config) withDefaults() Config {
 	if c.For == 0 {
 		c.For = 15 * time.Second
 	}
+	if c.Timeout == 0 {
+		c.Timeout = timeout
+	}
 	return c
 }
 
@@ -115,6 +145,7 @@ type demo struct {
 	broker  *broker
 	relay   *netem.Relay
 	ends    [2]*engine.Gateway // beside the clients, beside the broker
+	logs    [2]lastLine        // logs holds the last warning of each of the ends.
 	stop    context.CancelFunc
 	running sync.WaitGroup
 	fleet   fleet
@@ -174,7 +205,7 @@ map = { %q = %q }
 		d.ends[1].Addr(), netem.Link{}, netem.Link{}); err != nil {
 		return fmt.Errorf("relay: %w", err)
 	}
-	err = d.start(run, 0, fmt.Sprintf(`
+	return d.start(run, 0, fmt.Sprintf(`
 key = %q
 control = "off"
 profile = %q
@@ -190,10 +221,6 @@ from = "unix:%s"
 to = %q
 %s
 `, keys[0], profile, clientAddress, prints[1], d.relay.Addr(), d.socket(), brokerAddress, d.cfg.Split))
-	if err != nil {
-		return err
-	}
-	return d.waitUp(ctx)
 }
 
 // socket is the path of the socket that the clients connect to.
@@ -204,17 +231,22 @@ func (d *demo) start(ctx context.Context, i int, text string) error {
 	if err != nil {
 		return err
 	}
-	g, err := engine.New(cfg, slog.New(slog.DiscardHandler))
+	log := slog.New(slog.NewTextHandler(&d.logs[i], &slog.HandlerOptions{Level: slog.LevelWarn}))
+	g, err := engine.New(cfg, log)
 	if err != nil {
 		return err
 	}
 	d.ends[i] = g
-	d.running.Go(func() { _ = g.Run(ctx) })
+	d.running.Go(func() {
+		if err := g.Run(ctx); err != nil {
+			log.Error("the gateway has stopped", "err", err)
+		}
+	})
 	return nil
 }
 
 func (d *demo) waitUp(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	ctx, cancel := context.WithTimeoutCause(ctx, d.cfg.Timeout, fmt.Errorf("no answer in %v", d.cfg.Timeout))
 	defer cancel()
 	for {
 		up := true
@@ -230,7 +262,10 @@ func (d *demo) waitUp(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("the gateways did not connect: %w", ctx.Err())
+			if up {
+				return fmt.Errorf("connecting to the broker over TCP on loopback: %w", context.Cause(ctx))
+			}
+			return fmt.Errorf("the gateways did not connect: %w", context.Cause(ctx))
 		case <-time.After(10 * time.Millisecond):
 		}
 	}
@@ -261,10 +296,10 @@ func (d *demo) play(ctx context.Context) error {
 		d.before = d.figures()
 	}
 	d.begin = time.Now()
-	ctx, cancel := context.WithTimeout(ctx, d.cfg.For)
+	publishing, cancel := context.WithTimeout(ctx, d.cfg.For)
 	defer cancel()
 	done := make(chan error, 1)
-	go func() { done <- d.fleet.publish(ctx) }()
+	go func() { done <- d.fleet.publish(publishing) }()
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for {
@@ -274,7 +309,10 @@ func (d *demo) play(ctx context.Context) error {
 				d.cfg.Progress(d.figures())
 			}
 		case err := <-done:
-			return errors.Join(err, d.fleet.settle(30*time.Second))
+			if err != nil {
+				return err
+			}
+			return d.fleet.settle(ctx)
 		}
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	_ "sheaf/internal/testbed/testenv"
 )
 
 // The demo is interrupted after 100 messages and must still deliver all of them.

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"sync"
@@ -10,6 +9,7 @@ import (
 	"time"
 
 	paho "github.com/eclipse/paho.mqtt.golang"
+	"golang.org/x/sync/errgroup"
 
 	"sheaf/internal/testbed/mqttclient"
 )
@@ -39,52 +39,48 @@ const (
 	timeout = 15 * time.Second
 )
 
-func connectClient(connect func() (net.Conn, error), id string) (paho.Client, error) {
+func (f *fleet) connectClient(connect func() (net.Conn, error), id string) (paho.Client, error) {
 	dial := func(context.Context, string, string) (net.Conn, error) { return connect() }
-	return mqttclient.Connect(mqttclient.Options("tcp://broker", dial, id).SetKeepAlive(30 * time.Second))
+	options := mqttclient.Options("tcp://broker", dial, id).
+		SetKeepAlive(30 * time.Second).
+		SetProtocolVersion(4). // Otherwise the client repeats a failed attempt with MQTT 3.1.
+		SetConnectTimeout(f.cfg.Timeout)
+	return mqttclient.Connect(options)
 }
 
-func wait(t paho.Token) error { return mqttclient.Wait(t, timeout) }
+func (f *fleet) wait(t paho.Token) error { return mqttclient.Wait(t, f.cfg.Timeout) }
 
-// connect brings all clients up, some at a time.
+// connect brings all clients up, some at a time. It starts no further client after a failure.
 func (f *fleet) connect(ctx context.Context) error {
 	f.subscribers = make([]*subscriber, f.cfg.Subscribers)
 	f.publishers = make([]paho.Client, f.cfg.Publishers)
-	errs := make(chan error, f.cfg.Subscribers+f.cfg.Publishers)
-	slots := make(chan struct{}, 16)
-	var all sync.WaitGroup
+	all, ctx := errgroup.WithContext(ctx)
+	all.SetLimit(16)
 	do := func(connect func() error) {
-		all.Go(func() {
-			slots <- struct{}{}
-			defer func() { <-slots }()
-			if ctx.Err() == nil {
-				errs <- connect()
+		all.Go(func() error {
+			if err := ctx.Err(); err != nil {
+				return err
 			}
+			return connect()
 		})
 	}
 	for i := range f.subscribers {
 		do(func() (err error) {
 			s := &subscriber{next: make([]uint64, f.cfg.Publishers)}
-			if s.client, err = connectClient(f.dialSubscriber, fmt.Sprintf("subscriber-%04d", i)); err != nil {
+			if s.client, err = f.connectClient(f.dialSubscriber, fmt.Sprintf("subscriber-%04d", i)); err != nil {
 				return err
 			}
 			f.subscribers[i] = s
-			return wait(s.client.Subscribe(filter, 0, func(_ paho.Client, m paho.Message) { f.check(s, m) }))
+			return f.wait(s.client.Subscribe(filter, 0, func(_ paho.Client, m paho.Message) { f.check(s, m) }))
 		})
 	}
 	for i := range f.publishers {
 		do(func() (err error) {
-			f.publishers[i], err = connectClient(f.dialPublisher, fmt.Sprintf("publisher-%04d", i))
+			f.publishers[i], err = f.connectClient(f.dialPublisher, fmt.Sprintf("publisher-%04d", i))
 			return err
 		})
 	}
-	all.Wait()
-	close(errs)
-	err := ctx.Err()
-	for e := range errs {
-		err = errors.Join(err, e)
-	}
-	return err
+	return all.Wait()
 }
 
 // message is what publisher i sends as its n-th.
@@ -113,48 +109,50 @@ func (f *fleet) check(s *subscriber, m paho.Message) {
 	f.delivered.Add(1)
 }
 
-// publish has every publisher send at its own phase until ctx ends.
+// publish has every publisher send at its own phase until ctx ends or one of them fails.
 func (f *fleet) publish(ctx context.Context) error {
-	var all sync.WaitGroup
-	errs := make(chan error, len(f.publishers))
+	all, ctx := errgroup.WithContext(ctx)
 	for i, c := range f.publishers {
-		all.Go(func() {
+		all.Go(func() error {
 			phase := f.cfg.Interval * time.Duration(i) / time.Duration(len(f.publishers))
 			timer := time.NewTimer(phase)
 			defer timer.Stop()
 			for n := uint64(0); ; n++ {
 				select {
 				case <-ctx.Done():
-					return
+					return nil
 				case <-timer.C:
 				}
 				timer.Reset(f.cfg.Interval)
-				if err := wait(c.Publish(fmt.Sprintf(topic, i), f.qos, false, message(i, n))); err != nil {
-					errs <- fmt.Errorf("publisher %d: %w", i, err)
-					return
+				if err := f.wait(c.Publish(fmt.Sprintf(topic, i), f.qos, false, message(i, n))); err != nil {
+					return fmt.Errorf("publisher %d: %w", i, err)
 				}
 				f.published.Add(1)
 			}
 		})
 	}
-	all.Wait()
-	close(errs)
-	var err error
-	for e := range errs {
-		err = errors.Join(err, e)
-	}
-	return err
+	return all.Wait()
 }
 
-// settle waits for what is still under way.
-func (f *fleet) settle(most time.Duration) error {
+// settle waits for the messages that are still under way, as long as some of them keep arriving.
+func (f *fleet) settle(ctx context.Context) error {
 	want := f.published.Load() * uint64(len(f.subscribers))
-	for end := time.Now().Add(most); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		if f.delivered.Load()+f.wrong.Load() >= want {
+	var before uint64
+	progressed := time.Now()
+	for {
+		switch arrived := f.delivered.Load() + f.wrong.Load(); {
+		case arrived >= want:
 			return nil
+		case context.Cause(ctx) == errAbandoned:
+			return errAbandoned
+		case arrived > before:
+			before = arrived
+			progressed = time.Now()
+		case time.Since(progressed) >= f.cfg.Timeout:
+			return fmt.Errorf("%d deliveries are missing", want-arrived)
 		}
+		time.Sleep(10 * time.Millisecond)
 	}
-	return fmt.Errorf("%d deliveries are missing", want-f.delivered.Load()-f.wrong.Load())
 }
 
 func (f *fleet) close() {

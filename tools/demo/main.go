@@ -59,8 +59,8 @@ func show(ctx context.Context, cfg Config, stdout io.Writer) error {
 	fmt.Fprintf(stdout, "%d subscribers, %d publishers -- gateway ~~ QUIC on loopback ~~ gateway -- broker\n\n",
 		cfg.Subscribers, cfg.Publishers)
 	fmt.Fprintf(stdout, "  time  published  delivered  wrong  without sheaf  with sheaf   ratio\n")
-	ctx, end := context.WithCancel(ctx)
-	defer end()
+	ctx, end := context.WithCancelCause(ctx)
+	defer end(nil)
 	var last Figures
 	cfg.Progress = func(f Figures) {
 		f.Crossed = max(f.Crossed, last.Crossed) // Set-up is counted before it reaches the relay.
@@ -70,13 +70,13 @@ func show(ctx context.Context, cfg Config, stdout io.Writer) error {
 			quotient(f.Plain-last.Plain, f.Crossed-last.Crossed))
 		last = f
 		if err != nil { // nobody looks at it any more
-			end()
+			end(nil)
 		}
 	}
 	site := startSite(ctx, cfg.For)
 	f, err := Run(ctx, cfg)
 	if err != nil {
-		end()
+		end(errAbandoned)
 	}
 	if f.Published > 0 {
 		fmt.Fprintf(stdout, "\n%d messages published, %d delivered, %d wrong, in %.1f s\n",
