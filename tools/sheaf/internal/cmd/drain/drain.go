@@ -22,6 +22,8 @@ new connections from them, and fails its readiness check. Each site moves to ano
 hub of its group. A site that lists no other hub stays offline until the drain ends.
 Peers that have an endpoint in the hub's configuration are not affected.
 
+The command waits up to 30 s for the messages that split mode still holds.
+
 The drain ends with --undo, or when the hub restarts. Sites that have moved stay with
 their new hub for as long as it works.`,
 		Example: `  sudo sheaf drain
