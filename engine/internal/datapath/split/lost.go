@@ -3,6 +3,7 @@ package split
 import (
 	"net/netip"
 	"sync"
+	"time"
 
 	"sheaf/internal/core/split/servers"
 	"sheaf/internal/core/split/stream"
@@ -19,6 +20,8 @@ const maxLost = 2 * stream.MaxStreams
 type lostConns struct {
 	proxy    *Proxy
 	remoteOf func(stream.Key) netip.AddrPort // remoteOf is [Peer.remoteOf].
+	// onLost is [PeerConfig.OnLost].
+	onLost func(now time.Duration, local, remote netip.AddrPort)
 
 	mu        *sync.Mutex  // mu is the peer's lock, and guards the fields below.
 	queue     []stream.Key // queue has the connections whose reset has not begun.
@@ -33,13 +36,11 @@ func (l *lostConns) add(key stream.Key) {
 		return
 	}
 	remote := l.remoteOf(key)
-	if x.isIntercepted(remote, key.Local) {
-		backend, wasInStack := x.cfg.Interceptor.DialsAsClient(remote, key.Local)
-		if !wasInStack { // The kernel has reset the gateway's socket.
-			return
-		}
-		key.Local = backend
+	host, wasInStack := x.hostOf(key.Local, remote)
+	if !wasInStack { // The kernel has reset the gateway's socket.
+		return
 	}
+	key.Local = host
 	l.queue = append(l.queue, key)
 	l.halfOpen.add(stream.Key{Local: key.Local, Remote: remote})
 	if !l.isRunning {
@@ -53,13 +54,8 @@ func (l *lostConns) endSession() { l.halfOpen.clear() }
 // run starts the resets of the queued connections until none is left.
 func (l *lostConns) run() {
 	for key, ok := l.next(); ok; key, ok = l.next() {
-		remote := l.remoteOf(key)
-		l.startReset(remote, key.Local)
-		// The client may have dialled an address whose TLS this gateway terminates and forwards to that server.
-		for server, t := range l.proxy.cfg.TLS {
-			if t.To == remote && server != remote {
-				l.startReset(server, key.Local)
-			}
+		for _, remote := range l.proxy.aliasesOf(l.remoteOf(key)) {
+			l.startReset(remote, key.Local)
 		}
 	}
 }
@@ -82,6 +78,9 @@ func (l *lostConns) startReset(from, host netip.AddrPort) {
 	x := l.proxy
 	key := stream.Key{Local: host, Remote: from}
 	x.resets.slots <- struct{}{}
+	if l.onLost != nil {
+		l.onLost(x.cfg.Clock(), host, from)
+	}
 	started := x.hosts.Go(func() {
 		defer func() { <-x.resets.slots }()
 		answered := x.resets.reset(x.hosts.Context(), key, func() bool { return x.isInUse(key) })
@@ -121,3 +120,24 @@ func (l *lostConns) resetPredecessors(client netip.Addr, server netip.AddrPort) 
 // isInUse reports whether the stack has a connection with the host key.Local. It does if the host has
 // connected again, or if this end has not crashed.
 func (x *Proxy) isInUse(key stream.Key) bool { return x.hosts.HasConnection(key.Remote, key.Local) }
+
+// hostOf returns the host at this end of a stream, which is the backend if the stream is intercepted.
+// It reports false if the gateway reaches that backend through a socket of the kernel.
+func (x *Proxy) hostOf(local, remote netip.AddrPort) (host netip.AddrPort, isInStack bool) {
+	if x.isIntercepted(remote, local) {
+		return x.cfg.Interceptor.DialsAsClient(remote, local)
+	}
+	return local, true
+}
+
+// aliasesOf returns the addresses under which a host may know the other end of its stream. A client may have
+// dialled an address whose TLS this gateway terminates and forwards to remote.
+func (x *Proxy) aliasesOf(remote netip.AddrPort) []netip.AddrPort {
+	aliases := []netip.AddrPort{remote}
+	for server, t := range x.cfg.TLS {
+		if t.To == remote && server != remote {
+			aliases = append(aliases, server)
+		}
+	}
+	return aliases
+}

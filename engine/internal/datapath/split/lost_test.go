@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"sheaf/engine/internal/datapath/hosttcp"
 	"sheaf/engine/internal/packet/layer4"
@@ -58,7 +59,8 @@ func TestLostRelayIsResetWhereItHasConnected(t *testing.T) {
 			p, x := l.hub.Peer, l.hub.proxy
 			x.hosts = l.startHosts(hosttcp.Config{NoStack: true, Reflection: hosttcp.NewReflection(tunnel.Fingerprint{}, nil, x.cfg.Log)})
 			x.cfg.Interceptor = backendInterceptor{backend: backend}
-			var got netip.AddrPort
+			var got, reported netip.AddrPort
+			p.lost.onLost = func(_ time.Duration, local, _ netip.AddrPort) { reported = local }
 			x.resets.write = func(packets [][]byte) {
 				var h ip.Header
 				_ = h.Parse(packets[0])
@@ -71,7 +73,42 @@ func TestLostRelayIsResetWhereItHasConnected(t *testing.T) {
 			if got != backend {
 				t.Errorf("the reset goes to %v, not to %v", got, backend)
 			}
+			if reported != backend {
+				t.Errorf("the lost host is reported as %v, not as %v", reported, backend)
+			}
 			x.hosts.Close()
+		})
+	}
+}
+
+// No host sends a FIN or a reset in these cases, so only the gateway knows that the connection has ended.
+func TestOwnResetsAreReported(t *testing.T) {
+	for name, end := range map[string]func(l *link, server *host){
+		"the site restarts": func(l *link, _ *host) {
+			l.down()
+			l.site.Reset()
+			l.up()
+		},
+		"the site stays away": func(l *link, _ *host) { l.down() },
+		"the relay gives up":  func(_ *link, server *host) { server.Reset() },
+	} {
+		bubble(t, func(t *testing.T, l *link) {
+			ended := make(chan stream.Key, 10)
+			l.hub.mu.Lock()
+			l.hub.cfg.OnEnded = func(_ time.Duration, local, remote netip.AddrPort) {
+				ended <- stream.Key{Local: local, Remote: remote}
+			}
+			l.hub.mu.Unlock()
+			_, server := l.connect(connect)
+			if len(ended) > 0 {
+				t.Fatalf("%s: an open connection is reported", name)
+			}
+
+			end(l, server)
+			time.Sleep(2 * retention)
+			if n := len(ended); n != 1 || <-ended != server.stream.Key() {
+				t.Errorf("%s: %d reports, want one of %v", name, n, server.stream.Key())
+			}
 		})
 	}
 }

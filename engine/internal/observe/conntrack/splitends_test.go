@@ -16,6 +16,11 @@ func TestLateACKOfASplitConnectionDoesNotCount(t *testing.T) {
 	for name, end := range map[string]func(*Table){
 		"closed here": func(table *Table) { table.Diverted(0, tcp(local, remote, fin|ack, 0, 0, 0)) },
 		"reset there": func(table *Table) { table.Received(0, peersReset) },
+		"reset here":  func(table *Table) { table.SplitEnded(0, local, remote) },
+		"lost in a crash": func(table *Table) {
+			table.Sent(0, tcp(local, remote, ack, 0, 0, 0), true, never)
+			table.SplitLost(0, local, remote)
+		},
 	} {
 		var table Table
 		send := func(to netip.AddrPort, flags header.TCPFlags, want int) {
