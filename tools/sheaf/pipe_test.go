@@ -2,6 +2,9 @@ package main
 
 import (
 	"bufio"
+	"context"
+	"io"
+	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,6 +18,7 @@ import (
 	"sheaf/engine"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
+	"sheaf/tools/sheaf/internal/cmd/up"
 )
 
 // piped starts a command whose standard output, or both outputs, are read through a
@@ -112,6 +116,32 @@ func TestUpWithoutReader(t *testing.T) {
 	}
 	if _, err := os.Stat(p.Control); err == nil {
 		t.Error("the control socket is still there")
+	}
+}
+
+// A gateway connects and stops although nothing reads its output. A late reader still gets the first line.
+func TestUpWithAFullPipe(t *testing.T) {
+	p := clitest.NewPair(t, "127.0.0.1:1")
+	output, stdout := io.Pipe()
+	defer output.Close()
+	log, stderr := io.Pipe()
+	defer log.Close()
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+
+	started(t, p.Broker)
+	done := make(chan error, 1)
+	unconfined := func(*engine.Config, string, *slog.Logger) error { return nil }
+	go func() { done <- up.Serve(ctx, p.Clients, unconfined, stdout, stderr) }()
+	eventually(t, "the tunnel", func() bool {
+		s, err := engine.NewClient(p.Control).Status(t.Context())
+		return err == nil && s.Peers[0].Up
+	})
+
+	stop()
+	clitest.Must(t, <-done)
+	if s, err := bufio.NewReader(output).ReadString('\n'); !strings.HasPrefix(s, "sheaf is up: ") {
+		t.Errorf("the reader gets %q and %v", s, err)
 	}
 }
 
