@@ -35,8 +35,11 @@ That is refused while any site may still need it.
 Both steps reload the gateway, or restart the packaged systemd service, which reads its
 key only at start-up. Both can be repeated.
 
-Three cases need more work:
+Four cases need more work:
 
+  - A site that loses its stored settings, as with a read-only card or an older image,
+    expects the old key again. Put the new fingerprint into its own file, on the card
+    or in the image, before --finish.
   - If a peer does not take the hub's settings, put the new fingerprint into its file
     and reload it, before --finish.
   - If a site joined with its own --endpoint, set that address as the site's
