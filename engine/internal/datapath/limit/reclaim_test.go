@@ -325,3 +325,19 @@ func TestOnePeerAtATimeGetsAReprieve(t *testing.T) {
 		t.Error("the reprieve has not passed to the second peer")
 	}
 }
+
+// The alert SheafMemoryShort rests on this counter.
+func TestOnlyShrinkingCountsAsAnEndedEpoch(t *testing.T) {
+	for pause, want := range map[time.Duration]uint64{refillTime - 1: 1, refillTime: 0} {
+		h := newTestHub(16<<20, 2)
+		h.join(1)
+		s := h.sites[0]
+		s.overfill()
+		h.step(pause)
+		s.overfill()
+		h.run(day, time.Hour) // The return to the full size does not count.
+		if got := s.Status().Ended; got != want {
+			t.Errorf("with a refill after %v, %d epochs count, want %d", pause, got, want)
+		}
+	}
+}
