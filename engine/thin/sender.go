@@ -37,6 +37,8 @@ type sender struct {
 	useStream    bool
 	// wasLate is set from repeats for a late answer until an answer is in time or the stream takes over.
 	wasLate bool
+	// timeoutAt is about when the latest request for an acknowledgement times out. It serves only the statistics.
+	timeoutAt time.Duration
 }
 
 type sent struct {
@@ -96,8 +98,24 @@ func (e *End) Send(out *Output, now time.Duration, frame []byte, packets int, re
 	e.flight = append(e.flight, sent{d, now, e.rebuilt})
 	e.inFlight += d.size()
 	e.stats.Datagrams++
+	e.countCrossings(now, d)
 	out.Datagrams = append(out.Datagrams, d)
 	return asks && packets > 0
+}
+
+// countCrossings counts a datagram that is sent, and the answer that it asks for. Requests in quick succession count
+// as one, because the next answer reveals a lost one, which the peer then repeats before the timeout.
+func (e *End) countCrossings(now time.Duration, d Datagram) {
+	e.stats.Crossings++
+	if d.Flags&flagAsks == 0 {
+		return
+	}
+
+	rtt := e.rtt()
+	if now+2*rtt >= e.timeoutAt {
+		e.stats.Crossings++
+	}
+	e.timeoutAt = now + rtt + d.hold() + grace
 }
 
 // OutageEnded lets datagrams resume. The losses of an outage say nothing about whether

@@ -1,0 +1,52 @@
+package thin
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+)
+
+// A lost answer also counts as a loss, so the number of sent datagrams alone would double the figure.
+func TestLossesPerCrossingMatchTheLink(t *testing.T) {
+	const loss = 0.03
+	for name, c := range map[string]struct {
+		gap, delay time.Duration
+		asks       bool
+	}{
+		"one way":           {time.Second, 50 * ms, false},
+		"requests":          {2 * time.Second, 50 * ms, true},
+		"frequent requests": {100 * ms, 20 * ms, true},
+		"satellite":         {5 * time.Second, 300 * ms, true},
+	} {
+		random := rand.New(rand.NewPCG(1, 2))
+		l := newLink(t, c.delay, Config{Repeats: true})
+		l.a.fate = func(Datagram) []time.Duration {
+			if random.Float64() < loss {
+				return nil
+			}
+			return []time.Duration{0}
+		}
+		l.b.fate = l.a.fate
+
+		for range 10_000 {
+			l.a.write(report+1, c.asks)
+			for end := l.now + c.gap; l.now < end; {
+				l.run(c.delay)
+				if _, isOwed := l.b.AnswerAt(); isOwed {
+					l.b.write(report+1, false)
+				}
+			}
+		}
+
+		ends := []*side{l.a}
+		if c.asks {
+			ends = append(ends, l.b)
+		}
+		for i, end := range ends {
+			s := end.Stats()
+			if got := float64(s.Losses) / float64(s.Crossings); got < 0.75*loss || got > 1.25*loss {
+				t.Errorf("%s: end %d measures %.3f from %+v", name, i, got, s)
+			}
+		}
+	}
+}
