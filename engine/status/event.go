@@ -25,6 +25,9 @@ type Event struct {
 	// plus the overhead of those packets.
 	LinkPackets float64 `json:"link_packets"`
 	BytesLink   float64 `json:"bytes_link"`
+	// IsLowerBound is set once the lane has dropped the counters of any topic. A part of this topic's traffic may then
+	// be in the row that Rest marks.
+	IsLowerBound bool `json:"lower_bound,omitempty"`
 }
 
 // Add adds the counts of o to e.
@@ -34,6 +37,7 @@ func (e *Event) Add(o *Event) {
 	e.BytesOut += o.BytesOut
 	e.LinkPackets += o.LinkPackets
 	e.BytesLink += o.BytesLink
+	e.IsLowerBound = e.IsLowerBound || o.IsLowerBound
 }
 
 // MaxEvents is how many topics a [Lane] lists for each sort order.

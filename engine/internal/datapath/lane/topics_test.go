@@ -46,6 +46,17 @@ func TestAgedLaneKeepsItsBounds(t *testing.T) {
 			if len(s.Sent.Messages) != rows {
 				t.Errorf("%s: %d rows, want %d", when, len(s.Sent.Messages), rows)
 			}
+			isLowerBound := func(e status.Event) bool { return e.IsLowerBound }
+			sent := slices.ContainsFunc(s.Status.Events, isLowerBound)
+			received := slices.ContainsFunc(s.Status.ReceivedEvents, isLowerBound)
+			if sent != (messages > maxSentTopics) || received != (messages > 1) {
+				t.Errorf("%s: lower bounds among the sent topics: %t, among the received: %t", when, sent, received)
+			}
+
+			brief := l.BriefSnapshot(nil).Status
+			if len(brief.Events) != 1 || brief.Events[0].Messages != uint64(messages) || brief.ReceivedEvents != nil {
+				t.Errorf("%s: the brief snapshot has %+v and %+v", when, brief.Events, brief.ReceivedEvents)
+			}
 			for _, events := range [][]status.Event{s.Status.Events, s.Status.ReceivedEvents} {
 				sum := 0
 				for _, e := range events {
@@ -63,6 +74,7 @@ func TestAgedLaneKeepsItsBounds(t *testing.T) {
 			fmt.Fprint(&heavy, i*i*i%9973)
 		}
 		publish(1, heavy.String())
+		check("with one topic", 1)
 		publish(maxSentTopics-1, "1")
 		check("at the bound", maxSentTopics)
 		publish(1, "1")

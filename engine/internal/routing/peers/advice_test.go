@@ -28,6 +28,7 @@ func TestAdviceCommands(t *testing.T) {
 		{"protocols", "both", settings.RoleSite, true, "protocols=mqtt@11883 --reconnect"},
 		{"protocols", "both", settings.RoleHub, false, "protocols=mqtt@11883 on the hub"},
 		{"protocols", "both", settings.RoleNone, true, "--local protocols=mqtt@11883 on the peer; --local protocols=mqtt@11883 --reconnect"},
+		{"confirm_window", "peer", settings.RoleSite, true, site + "split.confirm_window=4s"},
 		{"tls", "both", settings.RoleSite, false, ""},
 	} {
 		var lines []string
