@@ -2,6 +2,7 @@ package view
 
 import (
 	"cmp"
+	"fmt"
 	"io"
 	"slices"
 
@@ -20,6 +21,9 @@ func writeMessages(w io.Writer, direction string, rows []engine.EventStatus, v *
 		return e.Event == "" && !e.Rest
 	})
 	writeSums(w, direction+" by topic", events, v.Topics, true)
+	if slices.ContainsFunc(events, func(e engine.EventStatus) bool { return e.IsLowerBound }) {
+		fmt.Fprintln(w, "  Each topic's counts are lower bounds, because there were too many topics.")
+	}
 }
 
 // sumEvents merges the rows of all lanes that are equal after simplify, which may be nil. It sorts
