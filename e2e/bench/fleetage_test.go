@@ -158,7 +158,8 @@ func (b *fleetBench) measureAge() {
 	b.age(staying, b.size)
 
 	b.record("bytes per reading, young / aged", "", "%.0f / %.0f", youngBytes, b.bytesPerReading())
-	b.record("status, young / aged", "", "%.2f / %.2f s", youngStatus, b.statusSeconds())
+	agedStatus := b.statusSeconds()
+	b.check(agedStatus <= 1.5*youngStatus, "status, young / aged", "1.5 times", "%.2f / %.2f s", youngStatus, agedStatus)
 
 	r := b.order(fleetOrder{Talking: true})
 	memory := b.memoryStatus()
