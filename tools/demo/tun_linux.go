@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"sheaf/netstack"
 	"sheaf/tools/demo/internal/sandbox"
 )
 
@@ -69,6 +70,12 @@ func launch() (int, error) {
 			fmt.Errorf(`%w; load the driver with "sudo modprobe tun", or give this container the device`, err)
 	}
 	driver.Close()
+
+	// gVisor has the driver, but not the routing. Other errors concern this host's network, and not the sandbox's.
+	if _, err := netstack.CheckTUN(netstack.TUNConfig{}, netstack.TUNPlan{}); errors.Is(err, netstack.ErrNoTUN) {
+		return codeSetUp, err
+	}
+
 	code, err := sandbox.Launch()
 	if err != nil {
 		return codeSetUp, adviseOnPrivileges(err)
