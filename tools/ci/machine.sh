@@ -76,8 +76,9 @@ user)
 		env -i -C /src "${environment[@]}" TZ=America/Los_Angeles TMPDIR="$long_dir" "$@"
 	;;
 gvisor)
+	# runsc would write to a log file from its beginning, so its output goes through a pipe.
 	"${RUNSC:?}" --root "$MACHINE_DIR/runsc" --ignore-cgroups --network=none \
-		do --root "$root" --cwd / --force-overlay=false /usr/bin/env -i -C /src "${environment[@]}" "$@"
+		do --root "$root" --cwd / --force-overlay=false /usr/bin/env -i -C /src "${environment[@]}" "$@" 2>&1 | cat
 	;;
 *)
 	echo "machine.sh: the machine is user or gvisor, not $machine" >&2
