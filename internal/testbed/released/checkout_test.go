@@ -12,6 +12,7 @@ import (
 
 func TestParallelTestsExtractOneCommit(t *testing.T) {
 	t.Chdir(t.TempDir())
+	t.Setenv("GIT_CONFIG_GLOBAL", os.DevNull) // The user may sign commits, or have hooks.
 	const script = `git init -q && echo text >file && git add file && git -c user.name=test -c user.email=test@example.com commit -qm test`
 	if out, err := exec.Command("sh", "-c", script).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)

@@ -31,6 +31,7 @@ func TestScript(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("GO", stub)
+	t.Setenv("GIT_CONFIG_GLOBAL", os.DevNull) // The user may sign commits, or have hooks.
 	git := func(args ...string) {
 		t.Helper()
 		args = append([]string{"-c", "user.name=x", "-c", "user.email=x@example.net"}, args...)

@@ -131,7 +131,8 @@ func TestRejoinAHubThatWasRestoredToItsOldKey(t *testing.T) {
 
 func TestRejoinLeavesOtherFilesAlone(t *testing.T) {
 	s := newSite(t)
-	text := readText(t, s.Config)
+	// Join has named the interface if this host runs a gateway of its own.
+	text := s.edit(layoutOf(s.Config).renderTUN(), layout{}.renderTUN())
 	s.Token = s.invite(terms("other", 1, "", ""))
 	_, _, err := Join(t.Context(), s.JoinOptions)
 	wantError(t, err, "already belongs to the peer plant")

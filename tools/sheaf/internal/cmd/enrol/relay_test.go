@@ -140,6 +140,8 @@ func TestInitAcceptsItsFileFromBeforePassthrough(t *testing.T) {
 	h.sheaf(line, 0, "b.test:443")
 	added := regexp.MustCompile(`\n# After.*\n.*\n.*\n.*\npassthrough = true\n|, "10.99.0.1:8?443"`)
 	earlier := added.ReplaceAllString(clitest.ReadText(t, h.DefaultConfig()), "")
+	// Those releases also lacked the lines that init adds if this host runs a gateway of its own.
+	earlier = regexp.MustCompile(`# This host has another.*\n.*\n|name = "sheaf-.*\n`).ReplaceAllString(earlier, "")
 	clitest.Must(t, os.WriteFile(h.DefaultConfig(), []byte(earlier), 0o644))
 	h.sheaf(line, 0, "unchanged")
 }
