@@ -184,12 +184,11 @@ func (c *Config) checkConsent() error {
 		}
 	}
 	from := c.SettingsFrom
+	isSource := func(p Peer) bool { return p.Endpoint != "" && (p.Name == from || p.Group == from) }
 	switch {
 	case from == "":
 		return nil
-	case !slices.ContainsFunc(c.Peers, func(p Peer) bool {
-		return p.Endpoint != "" && (p.Name == from || p.Group == from)
-	}):
+	case !slices.ContainsFunc(c.Peers, isSource):
 		return fmt.Errorf("settings_from = %q: expected the name or group of a [[peer]] table that has an endpoint", from)
 	case c.StateFile == off:
 		return errors.New(`settings_from needs storage for the hub's settings: remove state_file = "off"`)

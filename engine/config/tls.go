@@ -49,10 +49,11 @@ func (c *Config) checkTLS() error {
 	if len(c.TLS) == 0 {
 		return nil
 	}
-	if slices.ContainsFunc(c.Carrier, func(name string) bool {
+	isPlain := func(name string) bool {
 		v, err := tunnel.ParseCarrier(name)
 		return err == nil && v == tunnel.Plain
-	}) {
+	}
+	if slices.ContainsFunc(c.Carrier, isPlain) {
 		// An eavesdropper would learn the session keys, and peers would not be authenticated.
 		return errors.New(
 			`[[tls]] cannot be combined with carrier "plain": session keys require an encrypted transport; remove one of the two`)

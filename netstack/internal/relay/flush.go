@@ -38,8 +38,8 @@ type Backlog struct {
 func AwaitDelivery(read func() Backlog, changed, reset <-chan struct{}) {
 	backlog := read()
 	movedAt := time.Now()
-	for pause := minFlushPoll; backlog.Bytes > 0 &&
-		time.Since(movedAt) < stallTimeout; pause = min(2*pause, maxFlushPoll) {
+	isDelivering := func() bool { return backlog.Bytes > 0 && time.Since(movedAt) < stallTimeout }
+	for pause := minFlushPoll; isDelivering(); pause = min(2*pause, maxFlushPoll) {
 		select {
 		case <-time.After(pause):
 		case <-changed:

@@ -75,8 +75,9 @@ func (x *Proxy) dialInPacketMode(client netip.Addr, server netip.AddrPort) (far 
 
 // awaitStream opens a stream for a redirected client. It returns nil if the client must use packet mode.
 func (x *Proxy) awaitStream(client, server netip.AddrPort) *conn {
-	for end := x.cfg.Clock() + agreementTimeout; x.covers(server) &&
-		x.cfg.Clock() < end && x.hosts.Context().Err() == nil; x.pause() {
+	end := x.cfg.Clock() + agreementTimeout
+	mayWait := func() bool { return x.covers(server) && x.cfg.Clock() < end && x.hosts.Context().Err() == nil }
+	for ; mayWait(); x.pause() {
 		p := x.cfg.Router.PeerOf(server)
 		if p == nil {
 			return nil

@@ -138,9 +138,8 @@ func (s *Server) replace(id string, inv *Invitation, key tunnel.Fingerprint, req
 	}
 	// One key in common is enough, because the peer may be in the middle of a key rotation.
 	invited, _ := inv.Replaces.Parse() // The store has validated them.
-	if !slices.ContainsFunc(config.TunnelPeer(p).Fingerprints, func(k tunnel.Fingerprint) bool {
-		return slices.Contains(invited, k)
-	}) {
+	isInvited := func(k tunnel.Fingerprint) bool { return slices.Contains(invited, k) }
+	if !slices.ContainsFunc(config.TunnelPeer(p).Fingerprints, isInvited) {
 		return Assignment{}, refusef(
 			"the peer %s has been replaced or given another key since this token was issued; ask for a new one",
 			p.Name)

@@ -492,9 +492,8 @@ func newGrant(cfg *config.Config, inv *Invitation, a Assignment) *Grant {
 	})
 	g.Brokers = g.Brokers[:min(len(g.Brokers), config.MaxEnrolPrefixes)]
 	for _, b := range g.Brokers {
-		if slices.ContainsFunc(cfg.Upstreams, func(u config.Upstream) bool {
-			return !u.Plaintext && slices.Contains(u.Addresses(), b)
-		}) {
+		relaysWithTLS := func(u config.Upstream) bool { return !u.Plaintext && slices.Contains(u.Addresses(), b) }
+		if slices.ContainsFunc(cfg.Upstreams, relaysWithTLS) {
 			g.Managed = append(g.Managed, b)
 		}
 	}

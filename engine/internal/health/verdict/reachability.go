@@ -69,9 +69,8 @@ func (e Reachability) Judge() []status.Verdict {
 			"the link is overloaded: the send queue has dropped over %s, the last from %v",
 			count(e.Dropped, "packet"), e.DroppedFrom)
 	}
-	if i := slices.IndexFunc(e.Attempts, func(a monitor.Attempt) bool {
-		return a.Result == monitor.Inconclusive
-	}); i >= 0 {
+	isInconclusive := func(a monitor.Attempt) bool { return a.Result == monitor.Inconclusive }
+	if i := slices.IndexFunc(e.Attempts, isInconclusive); i >= 0 {
 		return a.otherwise(status.AnswerUnknown,
 			"%v did not answer a probe, but it has served clients in spite of that before", e.Attempts[i].Server)
 	}

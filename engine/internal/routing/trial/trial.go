@@ -257,10 +257,11 @@ func (t *trial) connectByName(ctx context.Context, address string) error {
 // loopback.
 func listensOnLoopback(ctx context.Context, server netip.AddrPort) bool {
 	own, _ := net.InterfaceAddrs()
-	if !slices.ContainsFunc(own, func(a net.Addr) bool {
+	isServer := func(a net.Addr) bool {
 		p, _ := netip.ParsePrefix(a.String())
 		return p.Addr() == server.Addr()
-	}) {
+	}
+	if !slices.ContainsFunc(own, isServer) {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, trialTimeout)

@@ -37,9 +37,10 @@ func (d *doctor) checkRunningInterface() {
 		d.fail(subjectInterface, fix, "%s is down", d.runningInterface())
 	}
 	for _, a := range d.cfg.TUN.Address {
-		if !slices.ContainsFunc(d.net.Addresses, func(l machine.Entry) bool {
+		isAssigned := func(l machine.Entry) bool {
 			return l.Prefix == a.Prefix && l.Interface == d.runningInterface()
-		}) {
+		}
+		if !slices.ContainsFunc(d.net.Addresses, isAssigned) {
 			d.fail(subjectAddress, fix, "%v is missing on interface %s", a.Prefix, d.runningInterface())
 		}
 	}

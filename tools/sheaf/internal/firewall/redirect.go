@@ -63,9 +63,8 @@ func (r Redirect) Names(name string) bool {
 func (r Redirect) DeleteCommand() string {
 	t := r.Chain.table
 	if t.isNft() {
-		if slices.ContainsFunc(r.Chain.rules, func(other rule) bool {
-			return other.action != redirect || other.argument != r.rule.argument
-		}) {
+		isUnrelated := func(other rule) bool { return other.action != redirect || other.argument != r.rule.argument }
+		if slices.ContainsFunc(r.Chain.rules, isUnrelated) {
 			return ""
 		}
 		return fmt.Sprintf("nft flush chain %s %s %s",

@@ -98,9 +98,8 @@ const csvHeader = "peer,state,last_seen,month,bytes_link,bytes_plain,bytes_saved
 
 // writeCSV writes a record for each listed peer. Only the name needs quoting.
 func writeCSV(w io.Writer, list *engine.PeerList, q *engine.PeerQuery) {
-	if slices.ContainsFunc(list.Peers, func(p engine.PeerSummary) bool {
-		return !isASCII(p.Name + q.BillOf(&p).Currency)
-	}) {
+	needsUnicode := func(p engine.PeerSummary) bool { return !isASCII(p.Name + q.BillOf(&p).Currency) }
+	if slices.ContainsFunc(list.Peers, needsUnicode) {
 		fmt.Fprint(w, usertext.BOM) // Without it, Excel assumes a legacy encoding.
 	}
 	fmt.Fprint(w, csvHeader)
