@@ -130,6 +130,17 @@ func (r *Reader) Next() (Packet, error) {
 	return p, nil
 }
 
+// Truncated describes the record that Next has just skipped with SkipTruncated. It returns the captured start of the IP
+// packet, which may be empty and is borrowed until the next Next, and the frame's original size without its link layer.
+func (r *Reader) Truncated() (head []byte, size int64) {
+	size = max(int64(r.rec.wireLen), int64(len(r.rec.data)))
+	head, skip := stripLink(r.rec.link, r.rec.data)
+	if skip != SkipNone {
+		return nil, size
+	}
+	return head, size - int64(len(r.rec.data)-len(head))
+}
+
 // Records returns how many records Next has returned, skipped ones included.
 func (r *Reader) Records() int { return r.records }
 

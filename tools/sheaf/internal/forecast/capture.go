@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"math"
 	"net/netip"
 	"time"
 
@@ -37,6 +38,8 @@ type Capture struct {
 	kept      []waitingPacket
 	keptBytes int
 
+	coverage                      Coverage
+	attempts                      attemptMeter
 	gaps                          gapMeter
 	packets, crossing, unassigned uint64
 	replayed                      uint64 // replayed counts the packets that Finish has read from the spool.
@@ -48,7 +51,22 @@ type waitingPacket struct {
 	at     time.Duration
 	client netip.Addr
 	data   []byte // data is owned.
+	// originalSize is 0 unless data is only the start of the packet.
+	originalSize int
 }
+
+func (w *waitingPacket) parse() packet {
+	p := parsePacket(w.client, w.data)
+	if w.originalSize > 0 {
+		p.size = w.originalSize
+		p.isTruncated = true
+	}
+	return p
+}
+
+// Coverage divides the bytes that would cross the link by how their packets were captured. The forecast has only the
+// whole packets.
+type Coverage struct{ Whole, Truncated uint64 }
 
 // NewCapture returns a Capture without packets. The caller must close it.
 func NewCapture(cfg Config) (*Capture, error) {
@@ -77,12 +95,27 @@ func (c *Capture) Add(at time.Duration, client netip.Addr, packet []byte) {
 		c.waiting = nil
 		c.err = ErrTooManyPackets
 	}
+	c.enqueue(waitingPacket{at: at, client: client, data: bytes.Clone(packet)})
+}
+
+// AddTruncated takes the start of a packet that had the given size. The start is borrowed for the call. Such a packet
+// cannot be replayed, but it helps to locate the link, and counts in the Coverage.
+func (c *Capture) AddTruncated(head []byte, size int64) {
+	c.enqueue(waitingPacket{
+		client:       c.network.clientOf(head),
+		data:         bytes.Clone(head),
+		originalSize: int(min(max(size, 1), math.MaxInt32)),
+	})
+}
+
+// enqueue adds a packet to the lookahead.
+func (c *Capture) enqueue(p waitingPacket) {
 	if c.err != nil {
 		return
 	}
-	c.network.add(at, parsePacket(client, packet))
-	c.waiting = append(c.waiting, waitingPacket{at, client, bytes.Clone(packet)})
-	c.waitingBytes += len(packet) + packetOverhead
+	c.network.add(p.at, p.parse())
+	c.waiting = append(c.waiting, p)
+	c.waitingBytes += len(p.data) + packetOverhead
 	c.release(lookahead)
 }
 
@@ -104,7 +137,9 @@ func (c *Capture) release(limit int) {
 
 // carry gives a packet to its site's link, unless it stays within the site.
 func (c *Capture) carry(p waitingPacket) error {
-	if !c.network.admit(parsePacket(p.client, p.data)) {
+	parsed := p.parse()
+	c.count(parsed)
+	if parsed.isTruncated || !c.network.admit(parsed) {
 		return nil
 	}
 	c.crossing++
@@ -119,6 +154,19 @@ func (c *Capture) carry(p waitingPacket) error {
 		return nil
 	}
 	return c.spool.add(site, p.at, p.data)
+}
+
+// count adds a packet to the coverage and the attempts, if it crosses the link.
+func (c *Capture) count(p packet) {
+	if !c.network.carries(p) {
+		return
+	}
+	if p.isTruncated {
+		c.coverage.Truncated += uint64(p.size)
+	} else {
+		c.coverage.Whole += uint64(p.size)
+	}
+	c.attempts.add(p, c.network.isBroker(p.server), c.network.hops.between(p.client, p.server.Addr()))
 }
 
 // keep stores a packet for Repeat.
@@ -228,6 +276,12 @@ func (c *Capture) Local() LocalTraffic { return c.network.local }
 
 // Other returns the bytes that cross the link, but belong to no TCP broker. It must be called after Finish.
 func (c *Capture) Other() uint64 { return c.network.other }
+
+// Coverage returns how much of the link's traffic the forecast has. It must be called after Finish.
+func (c *Capture) Coverage() Coverage { return c.coverage }
+
+// IsUnanswered reports whether the clients only tried to connect. It must be called after Finish.
+func (c *Capture) IsUnanswered() bool { return c.attempts.isUnanswered() }
 
 // Close removes the temporary file, if there is one.
 func (c *Capture) Close() { c.spool.close() }

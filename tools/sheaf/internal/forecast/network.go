@@ -84,11 +84,38 @@ func (n *network) crosses(client netip.Addr, s service) bool {
 	return d >= n.farthest && (!n.hasBroker || n.isBroker(s))
 }
 
-// admit reports whether a packet crosses the link, and counts it if it is local.
-func (n *network) admit(p packet) bool {
+// carries reports whether a packet crosses the link.
+func (n *network) carries(p packet) bool {
 	// Between two peers of UDP, the port of the broker's protocol may be at the clients' end.
 	atClient := service{netip.AddrPortFrom(p.client, p.clientPort), p.server.proto}
-	if !n.crosses(p.client, p.server) && !(p.server.proto == ip.UDP && n.crosses(p.server.Addr(), atClient)) {
+	return n.crosses(p.client, p.server) || (p.server.proto == ip.UDP && n.crosses(p.server.Addr(), atClient))
+}
+
+// clientOf returns the client's address in the start of a packet, which is borrowed for the call. The address is
+// invalid if the IP header is incomplete.
+func (n *network) clientOf(head []byte) netip.Addr {
+	var h ip.Header
+	if h.ParseShallow(head) != nil {
+		return netip.Addr{}
+	}
+	sourcePort, destinationPort := h.Ports()
+	source := service{netip.AddrPortFrom(h.Src(), sourcePort), h.Proto}
+	destination := service{netip.AddrPortFrom(h.Dst(), destinationPort), h.Proto}
+
+	isServer := func(s service) bool { return n.servers.all[s] != nil || n.isBroker(s) }
+	isFromServer := sourcePort < destinationPort
+	if isServer(source) != isServer(destination) {
+		isFromServer = isServer(source)
+	}
+	if isFromServer {
+		return h.Dst()
+	}
+	return h.Src()
+}
+
+// admit reports whether a packet crosses the link, and counts it if it is local.
+func (n *network) admit(p packet) bool {
+	if !n.carries(p) {
 		n.leaveOut(p)
 		return false
 	}

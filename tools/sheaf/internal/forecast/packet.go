@@ -23,6 +23,8 @@ type packet struct {
 	from       tlsshape.End
 	size       int
 	ttl        uint8
+	// isTruncated is set if only the start of the packet was captured.
+	isTruncated bool
 	// tcp is nil unless the packet has a whole TCP header, and data is the payload of TCP or UDP.
 	// Both are borrowed from the packet.
 	tcp  header.TCP
@@ -71,3 +73,6 @@ func (p *packet) sender() netip.Addr {
 	}
 	return p.client
 }
+
+// hasData reports whether the packet has a payload, which a truncated one is taken to have.
+func (p *packet) hasData() bool { return len(p.data) > 0 || p.isTruncated }

@@ -60,19 +60,19 @@ func (t *serverTable) add(at time.Duration, p packet) *server {
 	s := t.all[p.server]
 	if s == nil {
 		hasRoom := len(t.all) < maxServers/2 || (len(t.all) < maxServers && t.registry.IsServerPort(p.server.Port()))
-		if len(p.data) == 0 || !hasRoom {
+		if !p.hasData() || !hasRoom {
 			return nil
 		}
 		s = &server{service: p.server, client: p.client}
 		t.all[p.server] = s
 	}
-	if len(p.data) > 0 {
+	if p.hasData() {
 		s.bytes += uint64(p.size)
 	}
-	if len(p.data) > 0 && p.tcp != nil {
+	if p.hasData() && p.server.proto == ip.TCP {
 		t.probe(s, p.data)
 	}
-	if s.usesTLS && p.tcp != nil {
+	if s.usesTLS && p.tcp != nil && !p.isTruncated {
 		t.followTLS(at, s, p)
 	}
 	return s

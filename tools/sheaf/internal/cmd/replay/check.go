@@ -33,7 +33,7 @@ func newCheck(res result, o *options) *check {
 		c.Reason = res.Error
 	case replayed == 0:
 		c.Reason = "nothing could be replayed"
-	case res.isLogInDoubt, len(res.doubts) > 0 && o.hasBudgetCheck(): // The times matter only to a forecast.
+	case res.isLogInDoubt, len(res.doubts) > 0 && o.hasBudgetCheck(): // Other doubts matter only to a forecast.
 		c.Reason = res.NoVerdict
 	default:
 		c = check{Passed: true, Reason: display.Count(replayed, "packet") + " came out identical"}
@@ -43,6 +43,9 @@ func newCheck(res result, o *options) *check {
 		var remark string
 		c.Passed, remark = checkBudget(res, o)
 		remarks = append(remarks, remark)
+	}
+	if res.unanswered != nil {
+		remarks = append(remarks, unansweredCause)
 	}
 	if res.Skipped > 0 {
 		remarks = append(remarks, "skipped: "+display.Reasons(res.SkipReasons))
@@ -57,13 +60,16 @@ func newCheck(res result, o *options) *check {
 
 // checkBudget compares the month with sheaf with the budget, which applies to each site.
 func checkBudget(res result, o *options) (passed bool, remark string) {
-	v := res.Verdict
-	if v == nil {
+	fleet := res.unanswered
+	if res.Verdict != nil {
+		fleet = res.Verdict.Fleet
+	}
+	if fleet == nil {
 		return false, "the budget could not be checked: " + res.NoVerdict
 	}
 	budget := uint64(o.gateway.Tariff().Budget)
-	worst := v.Sites[0]
-	over := slices.DeleteFunc(slices.Clone(v.Sites), func(s forecast.Site) bool { return s.With <= budget })
+	worst := fleet.Sites[0]
+	over := slices.DeleteFunc(slices.Clone(fleet.Sites), func(s forecast.Site) bool { return s.With <= budget })
 	month := "a month"
 	relation := "within"
 	if o.sites != "" {

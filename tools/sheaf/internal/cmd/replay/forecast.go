@@ -27,8 +27,11 @@ type result struct {
 	TimeNotes []string `json:"time_notes,omitempty"`
 	// Check is nil without --check.
 	Check *check `json:"check,omitempty"`
-	// undecided has the lines that replace the verdict in the text if replay cannot tell what sheaf would save.
-	undecided []string
+	// undecided replaces the verdict in the text if replay cannot tell what sheaf would save.
+	undecided *openQuestion
+	// unanswered is nil unless the clients only tried to connect. It then has the month of those attempts, which is no
+	// Verdict, but is still compared with a budget.
+	unanswered *forecast.Fleet
 	// doubts has the cause and the remedy for each ambiguity of the input. Any of them rules out a Verdict.
 	doubts []string
 	// isLogInDoubt is set if a doubt is about the records themselves, and not only about their times.
@@ -43,7 +46,7 @@ type result struct {
 func (r result) hasVerdict() bool { return r.Verdict != nil && r.undecided == nil }
 
 // isTypical reports whether the bytes of the Report may be scaled to a month.
-func (r result) isTypical() bool { return len(r.doubts) == 0 && !r.lacksPings }
+func (r result) isTypical() bool { return len(r.doubts) == 0 && !r.lacksPings && r.unanswered == nil }
 
 // A forecaster is a *forecast.Log or a *forecast.Capture.
 type forecaster interface {
@@ -173,6 +176,9 @@ func (r *runner) startForecast(main *replay.Config, in *input, bar *progress) (f
 		return nil, r.opts.sitesError(err)
 	}
 	main.Observe = capture.Add
+	if in != nil {
+		in.truncated = capture.AddTruncated
+	}
 	return capture, nil
 }
 
@@ -200,10 +206,19 @@ func (r *runner) conclude(res result, month forecaster, bar *progress) (result, 
 	}
 	length := time.Duration(p.Seconds * float64(time.Second))
 	fleet, err := month.Finish(length)
+	capture, isCapture := month.(*forecast.Capture)
+	if err == nil && isCapture {
+		res.doubts = coverageDoubts(capture.Coverage())
+	}
 	switch {
+	case len(res.doubts) > 0:
+		res.NoVerdict = res.doubts[0]
+	case err == nil && isCapture && capture.IsUnanswered():
+		res.unanswered = fleet
+		res.NoVerdict = unansweredCause + "; capture both directions while the clients can reach their broker"
 	case err == nil:
 		res.Verdict = newVerdict(fleet, res, &r.forecast, r.opts.gateway.Tariff())
-		if capture, ok := month.(*forecast.Capture); ok {
+		if isCapture {
 			r.qualify(&res, capture)
 		}
 		if res.hasVerdict() {

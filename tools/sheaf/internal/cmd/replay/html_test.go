@@ -123,7 +123,7 @@ func TestHTMLStatesEachMonthOnce(t *testing.T) {
 			t.Errorf("%s stands %d times in: %s", month, n, summary)
 		}
 	}
-	clitest.WantWords(t, summary, "Assumed:", "sudo sheaf init --metered")
+	clitest.WantWords(t, summary, "Assumptions", "sudo sheaf init --metered")
 }
 
 func TestOtherPortExplainsTheMissingSplitMode(t *testing.T) {
@@ -212,5 +212,42 @@ func TestChartFits(t *testing.T) {
 	c.fit(marks, 5, display.Size)
 	if top := c.YTicks[len(c.YTicks)-1]; top != (chartMark{Y: -chartHeight, Text: "8 kB"}) || marks[1].Y != -chartHeight/2 {
 		t.Errorf("%v on %v", marks, c.YTicks)
+	}
+}
+
+func TestHTMLListsTheAdvice(t *testing.T) {
+	for input, wants := range map[string][]string{
+		adoptCapture(t, "5x10s"): {
+			"<li>All traffic crosses one link.", "<pre>" + initCommand + "</pre><pre>sudo sheaf set adopt+=",
+			"<pre>sudo sheaf set split.window=4s split.confirm_window=4s</pre>", "1.4 to 3.5x less",
+			"The month with longer windows as well can differ because it is for decrypted TLS.",
+		},
+		clitest.ReadText(t, captured("telemetry-40.pcap.gz")): {
+			"The month with longer windows can differ because it is for an adopted broker",
+		},
+		exchangeCapture(t, tlsExchange("192.0.2.2:443", 8, 4)): {
+			"<li>A month without sheaf", "<pre>sheaf peer list --bill</pre>",
+		},
+	} {
+		path := filepath.Join(t.TempDir(), "report.html")
+		replayText(t, input, "--html", path)
+		page := regexp.MustCompile(`</?span>`).ReplaceAllString(clitest.ReadText(t, path), "")
+		clitest.WantWords(t, page, wants...)
+		if block := regexp.MustCompile(`<pre>[^<]*\n`).FindString(page); block != "" {
+			t.Errorf("a block has several lines: %s", block)
+		}
+	}
+}
+
+func TestChangesRunFromLowToHigh(t *testing.T) {
+	for r, want := range map[replay.Range]string{
+		{Low: 25, High: 25}:   "75.0% fewer bytes",
+		{Low: 25, High: 50}:   "between 50.0% and 75.0% fewer bytes",
+		{Low: 25, High: 150}:  "between 75.0% fewer bytes and 50.0% more bytes",
+		{Low: 125, High: 150}: "between 25.0% and 50.0% more bytes",
+	} {
+		if got := changeRange(100, r); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	}
 }

@@ -23,6 +23,8 @@ type input struct {
 	// isSparse is set for a log whose pings are too many to replay.
 	isSparse bool
 	batch    parallel.Batch
+	// truncated, if set, receives the result of [pcap.Reader.Truncated] for each packet that was cut short.
+	truncated func(head []byte, size int64)
 }
 
 // sniffLength is the size of a pcap file header, so detection never waits for a first packet.
@@ -73,6 +75,9 @@ func (in *input) Next() (pcap.Packet, error) {
 		return p, err
 	}
 	in.records++
+	if in.truncated != nil && p.Skip == pcap.SkipTruncated {
+		in.truncated(in.capture.Truncated())
+	}
 	if in.times != nil && in.capture != nil && p.Skip == pcap.SkipNone {
 		p.Time = in.times.At(in.records, p.Time)
 	}

@@ -98,13 +98,55 @@ A projected month repeats this capture for 30 days, so it is accurate only if th
 
 // verdict appends the chart and the text of the verdict.
 func (d *document) verdict(res result, o *options) {
-	write := writeVerdict
-	if res.hasVerdict() { // The headline and the chart show the rest of the verdict.
+	switch {
+	case res.hasVerdict(): // The headline and the chart show the rest of the verdict.
 		d.bills(res, o)
-		write = writeAdvice
+		d.add("<section><h2>Assumptions</h2>\n")
+		d.list(res.assumed())
+		d.add("</section>\n")
+		d.steps(nextSteps(res.Verdict, o)...)
+	case res.undecided != nil:
+		d.add("<section><p>No verdict: %s.</p>\n", res.undecided.doubt)
+		d.list(res.undecided.facts)
+		d.add("</section>\n")
+		d.steps(pilotStep)
+	case res.NoVerdict != "":
+		d.add("<section><p>No verdict: %s.</p></section>\n", res.NoVerdict)
 	}
-	text := textOf(func(w io.Writer) { write(w, res, o) })
-	d.addIf(text != "", "<section><pre>%s</pre></section>\n", text)
+}
+
+func (d *document) list(sentences []string) {
+	d.add("<ul>\n")
+	for _, sentence := range sentences {
+		d.add("<li>%s</li>\n", sentence)
+	}
+	d.add("</ul>\n")
+}
+
+// steps appends the section that says what to do next.
+func (d *document) steps(all ...step) {
+	d.add("<section><h2>What to do</h2>\n<ol>\n")
+	for _, s := range all {
+		d.add("<li>%s", s.text)
+		if s.quoted != "" {
+			d.command(s.quoted)
+		}
+		for _, command := range s.commands {
+			d.command(command)
+		}
+		d.add("</li>\n")
+	}
+	d.add("</ol></section>\n")
+}
+
+// command appends a block with a command. Each word has an element, so that no line ends in the hyphens of a flag.
+func (d *document) command(line string) {
+	d.add("<pre>")
+	for i, word := range strings.Split(line, " ") {
+		d.addIf(i > 0, " ")
+		d.add("<span>%s</span>", word)
+	}
+	d.add("</pre>")
 }
 
 // bills appends the chart of the verdict's bills. A bar is paler between the ends of its range.
@@ -194,6 +236,7 @@ Only the verdict's row has the settings and assumptions above. The other rows de
 			}
 			d.add(`<i class="after" style="width: %s%"></i>`, number(r.Bar))
 			d.add("<td>%s<td>%s<td>%s<td>%s<td>%s\n", r.Window, r.ConfirmWindow, r.After, r.Ratio, r.Month)
+			d.addIf(r.Difference != "", `<tr class="remark"><td colspan="6">%s`+"\n", r.Difference)
 		}
 		d.endTable()
 	}

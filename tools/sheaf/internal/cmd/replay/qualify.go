@@ -9,6 +9,20 @@ import (
 	"sheaf/tools/sheaf/internal/view"
 )
 
+// An openQuestion says why replay cannot tell what sheaf would save, and what it does know.
+type openQuestion struct {
+	doubt string
+	facts []string
+}
+
+// pilotStep says how to answer an openQuestion.
+var pilotStep = step{
+	text: "To find out, adopt the broker with its certificate at one site (see docs/existing-fleet.md), " +
+		"and compare that month\n" +
+		`with "per 30 days" in "sheaf peer list --bill". You can also replay a capture of the same clients without TLS.`,
+	quoted: "sheaf peer list --bill",
+}
+
 // qualify adds what a capture shows about its broker and its LAN to the verdict. If the verdict would recommend
 // an adoption whose bill replay cannot predict, it sets the text that says so.
 func (r *runner) qualify(res *result, capture *forecast.Capture) {
@@ -30,16 +44,8 @@ func (r *runner) qualify(res *result, capture *forecast.Capture) {
 	}
 	reason := fmt.Sprintf("the TLS records of %s do not show MQTT directly over TLS", b.Server())
 	doubt := "replay cannot tell what sheaf would save, because " + reason
-	res.undecided = []string{
-		"No verdict: " + doubt + ".",
-		"  A month without sheaf:  " + view.Priced(v.Without, r.opts.gateway.Tariff()),
-	}
-	for _, sentence := range scope {
-		res.undecided = append(res.undecided, "  "+sentence)
-	}
-	res.undecided = append(res.undecided,
-		"To find out, adopt the broker with its certificate at one site (see docs/existing-fleet.md), and compare that month",
-		`with "per 30 days" in "sheaf peer list --bill". You can also replay a capture of the same clients without TLS.`)
+	without := "A month without sheaf:  " + view.Priced(v.Without, r.opts.gateway.Tariff())
+	res.undecided = &openQuestion{doubt: doubt, facts: append([]string{without}, scope...)}
 
 	// The JSON keeps the figures for encrypted traffic. On another port they are those of packet mode,
 	// which an adoption would not use.

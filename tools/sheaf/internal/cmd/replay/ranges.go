@@ -36,9 +36,12 @@ func pricedRange(r replay.Range, tariff bill.Tariff) string {
 	return sizeRange(r) + ", " + moneyRange(r, tariff)
 }
 
-// ratioRange compares a range with the bytes without sheaf, as in "3.5 to 1.4x less".
-func ratioRange(without uint64, r replay.Range) string {
-	text := formatEnds(r, func(bytes uint64) string { return display.Ratio(float64(without), float64(bytes)) })
+// ratioRange compares the ends of a range with the bytes without sheaf, as in "3.5 to 1.4x less".
+func ratioRange(without, first, second uint64) string {
+	text := display.Ratio(float64(without), float64(first))
+	if second != first {
+		text += " to " + display.Ratio(float64(without), float64(second))
+	}
 	if strings.HasSuffix(text, "x less") {
 		return strings.Replace(text, "x less to ", " to ", 1)
 	}

@@ -1,10 +1,6 @@
 package replay
 
-import (
-	"testing"
-
-	"sheaf/tools/replay"
-)
+import "testing"
 
 func TestRatioRange(t *testing.T) {
 	for high, want := range map[uint64]string{
@@ -13,7 +9,7 @@ func TestRatioRange(t *testing.T) {
 		100: "4.0x less to the same",
 		200: "4.0x less to 2.0x more",
 	} {
-		if got := ratioRange(100, replay.Range{Low: 25, High: high}); got != want {
+		if got := ratioRange(100, 25, high); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

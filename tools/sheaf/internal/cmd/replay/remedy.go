@@ -37,16 +37,16 @@ func (m *remedy) label() string {
 func (m *remedy) delay() string { return fmt.Sprintf("up to %d s late", m.window/time.Second) }
 
 // step says how to get the remedy.
-func (m *remedy) step() string {
+func (m *remedy) step() step {
 	if m.isBridged {
-		return "For store and forward, add a broker at the site (see docs/store-and-forward.md)."
+		return newStep("For store and forward, add a broker at the site (see docs/store-and-forward.md).")
 	}
 	advice := fmt.Sprintf("If clients can wait %d s for each acknowledgement", m.window/time.Second)
 	if !m.hasCertificate { // The answer for TLS has no line to spare on a terminal.
 		advice += ", lengthen the windows"
 	}
-	return fmt.Sprintf("%s (see docs/lower-the-bill.md):\n  sudo sheaf set split.window=%v split.confirm_window=%[2]v",
-		advice, m.window)
+	return newStep(advice+" (see docs/lower-the-bill.md):",
+		fmt.Sprintf("sudo sheaf set split.window=%v split.confirm_window=%[1]v", m.window))
 }
 
 // offersRemedy reports whether the output has room for a remedy. The sites of a fleet would each need their own,

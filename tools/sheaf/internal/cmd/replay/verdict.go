@@ -133,8 +133,8 @@ func assumptions(fleet *forecast.Fleet, res result, cfg *forecast.Config) (all [
 
 // writeVerdict writes the answer, the month's figures, the assumptions and the next step.
 func writeVerdict(w io.Writer, res result, o *options) {
-	if res.undecided != nil {
-		fmt.Fprintf(w, "\n%s\n", strings.Join(res.undecided, "\n"))
+	if q := res.undecided; q != nil {
+		fmt.Fprintf(w, "\nNo verdict: %s.\n  %s\n%s\n", q.doubt, strings.Join(q.facts, "\n  "), pilotStep)
 		return
 	}
 	v := res.Verdict
@@ -159,7 +159,7 @@ func writeVerdict(w io.Writer, res result, o *options) {
 	row("without sheaf", format(v.Without, tariff))
 	row(o.settingsLabel(), saving(v.With))
 	if r := v.WithCertificate; v.hasRange() {
-		row(certificateLabel, fmt.Sprintf("%s (%s)", pricedRange(r, tariff), ratioRange(v.Without, r)))
+		row(certificateLabel, fmt.Sprintf("%s (%s)", pricedRange(r, tariff), ratioRange(v.Without, r.Low, r.High)))
 	}
 	switch m := v.remedy; {
 	case m == nil:
@@ -186,13 +186,21 @@ func (o *options) monthLabel() string {
 // writeAdvice writes a verdict's assumptions and the next step.
 func writeAdvice(w io.Writer, res result, o *options) {
 	fmt.Fprintln(w, "Assumed:")
-	for _, sentence := range res.Verdict.Assumptions {
+	for _, sentence := range res.assumed() {
 		fmt.Fprintf(w, "  %s\n", sentence)
 	}
-	if res.hasCautions {
-		fmt.Fprintln(w, "  The log is reliable. Check the notes about it at the top of this report.")
+	for _, s := range nextSteps(res.Verdict, o) {
+		fmt.Fprintln(w, s)
 	}
-	fmt.Fprintln(w, nextStep(res.Verdict, o))
+}
+
+// assumed returns the assumptions that the text and the page list below a verdict.
+func (r result) assumed() []string {
+	all := slices.Clone(r.Verdict.Assumptions)
+	if r.hasCautions {
+		all = append(all, "The log is reliable. Check the notes about it at the top of this report.")
+	}
+	return all
 }
 
 func (v *verdict) answer() string {
@@ -231,18 +239,19 @@ func (o *options) settingsLabel() string {
 	return "after init --metered"
 }
 
-// nextStep says what to do about a verdict.
-func nextStep(v *verdict, o *options) string {
+// nextSteps says what to do about a verdict.
+func nextSteps(v *verdict, o *options) []step {
 	switch {
 	case o.path != "":
-		return fmt.Sprintf(`Next: "%s" shows and changes the settings; see docs/lower-the-bill.md.`,
-			o.shell.Here("sudo sheaf set"))
+		set := o.shell.Here("sudo sheaf set")
+		text := fmt.Sprintf(`Next: "%s" shows and changes the settings; see docs/lower-the-bill.md.`, set)
+		return []step{{text: text, quoted: set}}
 	case v.remedy != nil:
-		return setupAdvice(v.broker) + "\n" + v.remedy.step()
+		return []step{setupAdvice(v.broker), v.remedy.step()}
 	case v.Helps || v.isEncrypted:
-		return setupAdvice(v.broker)
+		return []step{setupAdvice(v.broker)}
 	}
-	return "Next: docs/reference/guarantees.md describes the traffic that gains little, and why."
+	return []step{newStep("Next: docs/reference/guarantees.md describes the traffic that gains little, and why.")}
 }
 
 // writeSites writes the most expensive sites, the median one and the fleet.

@@ -1,0 +1,64 @@
+package forecast
+
+import (
+	"slices"
+
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+
+	"sheaf/parsers/ip"
+)
+
+// supportPorts has the ports of DNS, DHCP, NTP and mDNS, which a device also uses while its broker is unreachable.
+var supportPorts = []uint16{53, 67, 68, 123, 546, 547, 5353}
+
+// An attemptMeter finds out whether a capture shows failed attempts to connect in place of a site's usual traffic.
+type attemptMeter struct {
+	// toBrokers and toOthers count the bytes of the SYNs.
+	toBrokers, toOthers uint64
+	// brokerDistance is the distance of the farthest broker that was sent a SYN.
+	brokerDistance distance
+	// traffic counts the bytes that may belong to a working application, by their distance.
+	traffic [remote + 1]uint64
+
+	hasBrokerTraffic, hasConnection bool
+}
+
+// add takes a packet whose hosts are at the distance d.
+func (m *attemptMeter) add(p packet, isBroker bool, d distance) {
+	var flags header.TCPFlags
+	if p.tcp != nil {
+		flags = p.tcp.Flags()
+	}
+	isAttempt := flags&(header.TCPFlagSyn|header.TCPFlagAck) == header.TCPFlagSyn
+	isICMP := p.server.proto == uint8(header.ICMPv4ProtocolNumber) ||
+		p.server.proto == uint8(header.ICMPv6ProtocolNumber)
+	isSupport := !isBroker && slices.Contains(supportPorts, p.server.Port())
+
+	switch {
+	case flags.Contains(header.TCPFlagRst), isICMP, isSupport:
+	case isAttempt && isBroker:
+		m.toBrokers += uint64(p.size)
+		m.brokerDistance = max(m.brokerDistance, d)
+	case isAttempt:
+		m.toOthers += uint64(p.size)
+	default:
+		m.traffic[d] += uint64(p.size)
+		m.hasBrokerTraffic = m.hasBrokerTraffic || isBroker
+		m.hasConnection = m.hasConnection || p.server.proto == ip.TCP
+	}
+}
+
+// isUnanswered reports whether no broker has answered, and the attempts outweigh the other traffic.
+func (m *attemptMeter) isUnanswered() bool {
+	var traffic uint64
+	for _, bytes := range m.traffic[m.brokerDistance:] { // Nearer traffic would be local if the broker answered.
+		traffic += bytes
+	}
+	switch {
+	case m.hasBrokerTraffic:
+		return false
+	case m.hasConnection: // That connection may have a broker that was not recognised.
+		return m.toBrokers > traffic
+	}
+	return m.toBrokers+m.toOthers > traffic
+}
