@@ -121,7 +121,9 @@ func (al allocator) name(e *Entry, suffix string) (string, error) {
 			refusef("the site's name is too long, or has characters other than letters, digits, '.', '_' and '-'")
 	}
 	if al.roster.HasName(name) {
-		return "", refusef("another peer has the name %s", name)
+		// The site prints a refusal in double quotes, so the command has single ones.
+		return "", refusef("another peer has the name %s; if this host replaces it or was flashed again, "+
+			"run 'sheaf invite --replace %[1]s' on the hub, and join with that token", name)
 	}
 	if al.leaseLog.hasFile(name) {
 		return "",

@@ -202,7 +202,7 @@ func TestFactoryToken(t *testing.T) {
 	if got := h.peers[1].Map["192.168.1.0/24"]; got != "10.128.1.0/24" {
 		t.Errorf("the subnet is mapped to %q", got)
 	}
-	for suffix, want := range map[string]string{"2": "another peer has the name", "x/../y": "characters", strings.Repeat("x", 200): "too long"} {
+	for suffix, want := range map[string]string{"2": "was flashed again, run 'sheaf invite --replace ", "x/../y": "characters", strings.Repeat("x", 200): "too long"} {
 		_, err := h.request(first, 3, suffix)
 		wantError(t, err, want)
 	}

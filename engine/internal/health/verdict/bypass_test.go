@@ -9,9 +9,10 @@ import (
 )
 
 func TestBypassVerdicts(t *testing.T) {
-	const seen, move = "1 connection from 10.1.0.7 to broker:1883 passes beside the tunnel", "to move the connections into the tunnel, "
-	const atSite = move + `run on the hub, .* set '?adopt\+=broker:1883'? \| $`
-	const atHub = move + `run this, .* \| sudo sheaf set --site pump '?adopt\+=broker:1883'?$`
+	const seen, move = "1 connection from 10.1.0.7 to broker:1883 passes beside the tunnel", "to move the connections into the tunnel, [^;]*"
+	const forAll, forOne = `sudo sheaf set '?adopt\+=broker:1883'?`, `sudo sheaf set --site pump '?adopt\+=broker:1883'?`
+	atSite := func(rest string) string { return `run "` + forAll + `" on the hub ` + move + rest + ` \| $` }
+	atHub := func(rest string) string { return `run "` + forOne + `" ` + move + rest + ` \| ` + forOne + `$` }
 	found := func(b Bypassing) []Bypassing {
 		b.Adopt, b.Connections = "broker:1883", 1
 		if !b.Server.IsValid() {
@@ -45,17 +46,17 @@ func TestBypassVerdicts(t *testing.T) {
 		"no direct devices":          {&Bypass{Site: "pump", Adopts: true, Paths: new(status.Paths)}, []string{"yes .* reports no device"}},
 		"a site that does not count": {&Bypass{Site: "pump", Adopts: true}, []string{"unknown not checked: the site needs release"}},
 
-		"at a site":          {&Bypass{Found: one}, fix(atSite)},
-		"at a hub":           {&Bypass{Site: "pump", Found: one}, fix(atHub)},
-		"an old hub":         {&Bypass{Found: one, Obstacle: PeerTooOld}, fix("first upgrade sheaf on the hub [^;]*; " + atSite)},
-		"an old site":        {&Bypass{Site: "pump", Found: one, Obstacle: PeerTooOld}, fix("first upgrade sheaf on the site [^;]*; " + atHub)},
+		"at a site":          {&Bypass{Found: one}, fix(atSite(""))},
+		"at a hub":           {&Bypass{Site: "pump", Found: one}, fix(atHub(""))},
+		"an old hub":         {&Bypass{Found: one, Obstacle: PeerTooOld}, fix(atSite("; before that, upgrade sheaf on the hub [^;]*"))},
+		"an old site":        {&Bypass{Site: "pump", Found: one, Obstacle: PeerTooOld}, fix(atHub("; before that, upgrade sheaf on the site [^;]*"))},
 		"userspace mode":     {&Bypass{Found: one, Obstacle: Userspace}, fix(`point the clients .* \| $`)},
 		"no settings":        {&Bypass{Site: "pump", Found: one, Obstacle: NoSettings}, fix(`route the server .* \| $`)},
-		"a site without LAN": {&Bypass{Site: "pump", Found: one, HasNoLAN: true}, fix("the hub knows no LAN [^;]*; " + atHub)},
-		"clients in a LAN":   {&Bypass{Found: found(Bypassing{LAN: "10.1.0.0/24"})}, fix(`unless .* NAME 10.1.0.0/24"; ` + atSite)},
-		"a public server":    {&Bypass{Found: found(Bypassing{Server: public})}, fix("a cloud broker[^;]*; " + atSite)},
-		"the public hub":     {&Bypass{Found: found(Bypassing{Server: public, IsHub: true})}, fix(atSite)},
-		"a TLS port":         {&Bypass{Found: found(Bypassing{Server: netip.AddrPortFrom(broker.Addr(), 8883)})}, fix("clients with TLS [^;]*; " + atSite)},
+		"a site without LAN": {&Bypass{Site: "pump", Found: one, HasNoLAN: true}, fix(atHub("; the hub knows no LAN [^;]*"))},
+		"clients in a LAN":   {&Bypass{Found: found(Bypassing{LAN: "10.1.0.0/24"})}, fix(atSite(`; unless .* NAME 10.1.0.0/24"`))},
+		"a public server":    {&Bypass{Found: found(Bypassing{Server: public})}, fix(atSite("; a cloud broker[^;]*"))},
+		"the public hub":     {&Bypass{Found: found(Bypassing{Server: public, IsHub: true})}, fix(atSite(""))},
+		"a TLS port":         {&Bypass{Found: found(Bypassing{Server: netip.AddrPortFrom(broker.Addr(), 8883)})}, fix(atSite("; clients with TLS [^;]*"))},
 	} {
 		wantVerdicts(t, name, c.evidence.Judge(), c.want...)
 		if c.evidence.Any() != (c.evidence != nil && c.evidence.Found != nil) {

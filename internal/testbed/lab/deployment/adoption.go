@@ -22,7 +22,7 @@ func (l *Lab) openDirectPath() {
 		table inet nat { chain out { type nat hook postrouting priority 100; oifname wan0 masquerade; }; }'`)
 }
 
-var adoptCommand = regexp.MustCompile(`warn +bypass .*\n.*: (sudo sheaf set --site plant \S+)\n`)
+var adoptCommand = regexp.MustCompile(`warn +bypass .*\n +fix: run "(sudo sheaf set --site plant \S+)"`)
 
 // adopt lets a device connect as it did before sheaf. Both doctors must warn of it, until the command
 // that the hub's doctor prints has been run.

@@ -14,6 +14,6 @@ func (d *doctor) checkMosquitto(ctx context.Context) {
 	case err != nil:
 		d.skip(subjectMosquitto, "not all of its files were checked: %v", err)
 	case len(hazards) == 0:
-		d.ok(subjectMosquitto, "/etc/mosquitto has no outdated recipe of sheaf")
+		d.ok(subjectMosquitto, "no known problem was found in /etc/mosquitto")
 	}
 }

@@ -176,6 +176,7 @@ func TestSubnetsCanShareARange(t *testing.T) {
 		h := newTestHost(t)
 		h.sheaf("init --broker", 0)
 		h.sheaf(subnets+"--map 10.128.0.0/24", 2, "too small")
+		h.sheaf(subnets+"--uses 200 --map 10.128.0.0/16", 2, "a /16 of its own", "divides a shared --map equally")
 		h.sheaf(subnets+"--map 10.128.0.0/32", 2, "--map")
 		h.sheaf(subnets+flags, 0)
 		h.sheaf("invite --list --json", 0, want)
