@@ -3,12 +3,14 @@ package main
 import (
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"unicode/utf8"
 
 	"golang.org/x/sys/unix"
 
+	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
 	"sheaf/tunnel"
@@ -62,5 +64,38 @@ func TestTablesFitTheTerminal(t *testing.T) {
 			}
 		}
 		clitest.WantWords(t, sheaf(t, nil, args...).Stdout, strings.Repeat("pumping-station-", 3)+"0")
+	}
+}
+
+func TestSentencesFitTheTerminal(t *testing.T) {
+	const width = 40
+	p, peers := emptyHub(t)
+	clitest.Must(t, os.Mkdir(peers, 0o700))
+	started(t, p.Broker)
+	copied := regexp.MustCompile(`"(sudo )?sheaf [^"]*"|(?m:^ *)(sudo )?sheaf .* -c .*|\S{40,}`)
+	for _, command := range []string{"set --local window=7ms", "peer list --bill", "status --verbose"} {
+		args := append(strings.Fields(command), "-c", p.Broker)
+		piped := sheaf(t, nil, args...).Stdout
+		out := atTerminal(t, width, args...)
+		for _, part := range copied.FindAllString(piped, -1) {
+			if !strings.Contains(out, strings.TrimRight(part, ".:")) {
+				t.Errorf("%s breaks %s:\n%s", command, part, out)
+			}
+		}
+		for line := range strings.SplitSeq(out, "\n") {
+			canBreak := len(strings.Fields(copied.ReplaceAllString(line, "word"))) > 1
+			if utf8.RuneCountInString(line) > width && canBreak {
+				t.Errorf("%s exceeds %d columns: %s", command, width, line)
+			}
+		}
+	}
+}
+
+func TestNoSubcommandIsBroken(t *testing.T) {
+	for _, cmd := range newRoot().Commands() {
+		line := "sheaf " + cmd.Name() + " -c FILE"
+		if got := display.FitProse("try it with: "+line, 1); !strings.Contains(got, line) {
+			t.Errorf("package display does not know %q", line)
+		}
 	}
 }

@@ -64,8 +64,14 @@ func Execute(root *cobra.Command, args []string, stdin io.Reader, stdout, stderr
 		return int(code)
 	}
 	message := Shell(cmd).Text(advice.Of(explainArgs(err, args)))
-	PrintError(stderr, errors.New(message))
+	PrintError(cmd.ErrOrStderr(), errors.New(message))
 	return ExitUnusable
+}
+
+// WrapProse is the [cobra.Command.PreRun] of a command whose sentences, including its error, fit the terminal.
+func WrapProse(cmd *cobra.Command, _ []string) {
+	cmd.SetOut(display.Wrapped(cmd.OutOrStdout()))
+	cmd.SetErr(display.Wrapped(cmd.ErrOrStderr()))
 }
 
 // explainArgs names a misleading character in the command line. Commands that are copied from a

@@ -9,9 +9,14 @@ import (
 )
 
 func (d *doctor) printf(format string, args ...any) {
-	if _, err := fmt.Fprintf(d.out, format, args...); err != nil && d.err == nil {
+	if _, err := fmt.Fprintf(display.Unwrapped(d.out), format, args...); err != nil && d.err == nil {
 		d.err = err
 	}
+}
+
+// printLabelled prints a text after a label. On a terminal, the text stays in its column.
+func (d *doctor) printLabelled(label, text string) {
+	d.printf("%s\n", display.Hang(label, text, display.Width(d.out)))
 }
 
 // maxSimilar limits how many findings of one kind are printed.
@@ -83,7 +88,7 @@ const fixColumn = 26
 
 // printFinding prints a finding, with its fix on the next line.
 func (d *doctor) printFinding(severity string, about subject, text advice.Text, fix remedy) {
-	d.printf("%-4s  %-13s  %s\n", severity, about.label, d.render(text))
+	d.printLabelled(fmt.Sprintf("%-4s  %-13s  ", severity, about.label), d.render(text))
 	if !fix.IsEmpty() {
 		d.printFix(fixColumn, fix)
 	}

@@ -1,7 +1,9 @@
 package doctor
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 
 	"sheaf/internal/base/advice"
 	"sheaf/tools/sheaf/internal/base/display"
@@ -46,9 +48,9 @@ func (d *doctor) asRoot(commands ...string) string { return d.host.setup().RootL
 
 // printFix prints a fix with its text at a column. Nothing may follow a command on its line, so that it can be pasted.
 func (d *doctor) printFix(column int, fix remedy) {
-	d.printf("%*s%s\n", column, "fix: ", d.render(fix.Text))
+	d.printLabelled(fmt.Sprintf("%*s", column, "fix: "), d.render(fix.Text))
 	if fix.next.Line != "" {
-		d.printf("%*sthen run here: %s\n", column, "", display.OneLine(d.shell.Line(fix.next)))
+		d.printLabelled(strings.Repeat(" ", column), "then run here: "+display.OneLine(d.shell.Line(fix.next)))
 	}
 }
 

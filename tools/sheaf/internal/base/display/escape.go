@@ -48,14 +48,35 @@ const layout = "\n\t"
 // including its log, passes through one, so no text from a user or a peer can control the terminal.
 //
 // A Writer keeps no state. A character that is split between two writes appears as escaped bytes.
-type Writer struct{ raw io.Writer }
+type Writer struct {
+	raw io.Writer
+	// wraps is set by [Wrapped].
+	wraps bool
+}
 
 // NewWriter returns a Writer that writes to w.
-func NewWriter(w io.Writer) Writer { return Writer{w} }
+func NewWriter(w io.Writer) Writer { return Writer{raw: w} }
+
+// Wrapped returns a Writer that also fits sentences to the terminal, as [Hang] does. It leaves indented lines as they
+// are, because they hold commands, configuration or tables. It holds nothing back, so a question appears at once, and
+// each line must come in one write.
+func Wrapped(w io.Writer) Writer { return Writer{raw: Raw(w), wraps: true} }
+
+// Unwrapped undoes [Wrapped], for a log, for JSON, and for text that has been laid out.
+func Unwrapped(w io.Writer) io.Writer {
+	if escaping, ok := w.(Writer); ok {
+		return NewWriter(escaping.raw)
+	}
+	return w
+}
 
 // Write escapes p and writes it with a single call to the underlying writer.
 func (w Writer) Write(p []byte) (int, error) {
-	if _, err := io.WriteString(w.raw, escape(string(p), layout)); err != nil {
+	text := escape(string(p), layout)
+	if w.wraps {
+		text = fitUnindented(text, Width(w.raw))
+	}
+	if _, err := io.WriteString(w.raw, text); err != nil {
 		return 0, err
 	}
 	return len(p), nil

@@ -18,7 +18,7 @@ func NewBuffer(width int) *Buffer { return &Buffer{width: width} }
 
 // Width returns the number of columns that w can show. It returns 0 for a pipe, a file, and a terminal of unknown size.
 func Width(w io.Writer) int {
-	switch w := w.(type) {
+	switch w := Raw(w).(type) {
 	case *Buffer:
 		return w.width
 	case *Screen:

@@ -41,7 +41,8 @@ a running gateway, that is its only finding, and a failure.`,
 		Example: `  sudo sheaf doctor
   sudo sheaf doctor 10.2.0.10:1883
   sheaf doctor -c userspace-clients.toml`,
-		Args: cobra.MaximumNArgs(1),
+		Args:   cobra.MaximumNArgs(1),
+		PreRun: cli.WrapProse,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if len(args) > 0 {
 				if o.Server, err = doctor.ParseServer(args[0]); err != nil {

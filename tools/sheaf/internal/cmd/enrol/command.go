@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/hostsetup"
 )
@@ -22,7 +23,13 @@ type Runner func(cmd *cobra.Command, config string) error
 func New(up Runner) []*cobra.Command { return newCommands(hostsetup.Local, up) }
 
 func newCommands(host func() *hostsetup.Host, up Runner) []*cobra.Command {
-	return []*cobra.Command{newInit(host, up), newInvite(host), newJoin(host, up)}
+	runGateway := func(cmd *cobra.Command, config string) error {
+		// Each record of the gateway's log stays on one line.
+		cmd.SetOut(display.Unwrapped(cmd.OutOrStdout()))
+		cmd.SetErr(display.Unwrapped(cmd.ErrOrStderr()))
+		return up(cmd, config)
+	}
+	return []*cobra.Command{newInit(host, runGateway), newInvite(host), newJoin(host, runGateway)}
 }
 
 // A target is the host and the configuration file that a command works on.
@@ -35,6 +42,7 @@ type target struct {
 func (t *target) bind(cmd *cobra.Command, host func() *hostsetup.Host, run func(*cobra.Command, []string) error) {
 	cmd.Flags().SortFlags = false
 	cmd.Flags().StringVarP(&t.config, "config", "c", cli.DefaultConfig(), "configuration `FILE`")
+	cmd.PreRun = cli.WrapProse
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		t.host = host()
 		if t.config, err = filepath.Abs(t.config); err != nil {
