@@ -12,6 +12,7 @@
 # A gateway that is stopped first delivers the messages that it holds, which can take 30 s.
 services:
   # This service has no privileges. Clients connect to its port 1883 instead of the broker.
+  # If the hub offers a subnet instead of a broker, name the server, as in ":1883=10.2.0.10:1883".
   # To reach another server, add --forward :PORT=ADDR:PORT to the command, once for each server.
   # These flags apply only to the first start. To change the ports later, edit sheaf.toml in the
   # volume.

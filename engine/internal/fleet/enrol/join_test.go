@@ -321,6 +321,16 @@ func TestServerOfAForward(t *testing.T) {
 	}
 }
 
+// A port alone would mean loopback, which a container's published port does not reach.
+func TestAdviceForAForwardKeepsItsAddress(t *testing.T) {
+	for _, from := range []string{":1883", "0.0.0.0:8883", "127.0.0.1:1884", "[::]:4222"} {
+		_, err := new(Grant).serverOf(config.Forward{From: "tcp:" + from})
+		if want := "as in " + from + "=ADDR:PORT,"; err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
 func TestDryRunFetchesTheGrantAndWritesNothing(t *testing.T) {
 	h := newTLSHub(t)
 	o := h.listen(h.server.Handle)
