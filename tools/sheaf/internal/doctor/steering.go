@@ -23,7 +23,7 @@ func (d *doctor) checkSteering(ctx context.Context) {
 	}
 	rules := d.host.firewall().Read(ctx)
 	if err := rules.Unread(firewall.Forward); err != nil && d.cfg.TUN != nil {
-		d.caution(subjectAdoption, plain("run doctor as root, and install the firewall's program if it is missing"),
+		d.caution(subjectAdoption, d.unreadFix(rules, firewall.Forward),
 			"the firewall may block the devices, and cannot be read: %v", err)
 	}
 	for i := range d.running.Steering {
