@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"path/filepath"
 	"strings"
 
@@ -52,7 +53,7 @@ func (c *command) explainFiles(server string, readErr error) error {
 		return err
 	}
 	if len(e.files) == 0 {
-		return readErr
+		return explainOwner(readErr, os.Geteuid(), c.shell.Sudo)
 	}
 	words := append(c.safeArguments(), "--certificate", broker.certificate.path, "--key", broker.key.path)
 	if ca.isComplete() {
