@@ -213,6 +213,7 @@ func TestOneVersion(t *testing.T) {
 	for path, before := range map[string]string{
 		"openwrt/sheaf/Makefile": "PKG_VERSION:=", "Containerfile": "sheaf:", "compose.yaml": "image: sheaf:", "../docs/install.md": "sheaf_",
 		"kubernetes/clients.yaml": "image: sheaf:", "kubernetes/broker.yaml": "image: sheaf:", "kubernetes/hubs.yaml": "image: sheaf:",
+		"compose-hub.yaml": "image: sheaf:",
 	} {
 		contains(t, read(t, path), before+version.Number)
 	}

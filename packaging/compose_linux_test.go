@@ -9,7 +9,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// A service holds what is needed to run a service of compose.yaml without Docker.
+// A service holds what is needed to run a service of a Compose file without Docker.
 type service struct {
 	User                             string
 	Command, Devices, Volumes, Tmpfs []string
@@ -19,7 +19,10 @@ type service struct {
 
 // readService returns a service as Compose would with a token in its environment.
 func readService(t *testing.T, name, token string) service {
-	text := strings.ReplaceAll(read(t, "compose.yaml"), "${SHEAF_TOKEN:-}", token)
+	return parseService(t, strings.ReplaceAll(read(t, "compose.yaml"), "${SHEAF_TOKEN:-}", token), name)
+}
+
+func parseService(t *testing.T, text, name string) service {
 	var file struct{ Services map[string]service }
 	if err := yaml.Unmarshal([]byte(text), &file); err != nil {
 		t.Fatal(err)
@@ -39,8 +42,9 @@ func (n *node) newContainer(s service, volume string) container {
 	t, root := n.t, n.buildah("mount", n.buildah("from", "--pull-never", "sheaf"))
 	_, mount, _ := strings.Cut(s.Volumes[0], ":")
 	mount = strings.TrimSuffix(mount, ":nocopy")
-	for _, path := range s.Tmpfs {
-		run(t, "sh", "-ec", `rm -r "$0"; mkdir "$0"`, root+path)
+	for _, tmpfs := range s.Tmpfs {
+		path, owner, _ := strings.Cut(tmpfs, ":uid=")
+		run(t, "sh", "-ec", `rm -r "$0"; install -d -m 755 -o "$1" "$0"`, root+path, cmp.Or(owner, "0"))
 	}
 	run(t, "sh", "-ec", `[ ! -e "$0" ] || { rm -r "$1"; mv "$0" "$1"; }`, volume, root+mount)
 	for _, path := range s.Devices {

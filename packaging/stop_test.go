@@ -30,6 +30,7 @@ func TestSupervisorsWaitForTheDrain(t *testing.T) {
 		{"openwrt/sheaf/files/sheaf.init", `(?:term_timeout|"\$waited" -le) `, 2},
 		{"venus/initscript", `\$waited -lt `, 1},
 		{"compose.yaml", `stop_grace_period: `, 2},
+		{"compose-hub.yaml", `stop_grace_period: `, 1},
 		{"kubernetes/broker.yaml", `terminationGracePeriodSeconds: `, 1},
 		{"kubernetes/clients.yaml", `terminationGracePeriodSeconds: `, 1},
 		{"kubernetes/hubs.yaml", `terminationGracePeriodSeconds: `, 1},
