@@ -227,7 +227,7 @@ func TestManyTopics(t *testing.T) {
 	var sum aggregate.EventStats
 	got := hub.publishes()
 	for _, e := range got {
-		addStats(&sum, &e)
+		AddStats(&sum, &e)
 	}
 	if frames := float64(maxTopics + 1 + rounds); len(got) != maxTopics+1 || got["late"].Messages < rounds*9/10 || sum.Messages != maxTopics+1+2*rounds || math.Abs(sum.LinkPackets-frames) > 1 {
 		t.Errorf("%d rows, %+v in all, and the late topic has %+v", len(got), sum, got["late"])
