@@ -19,8 +19,10 @@ type attemptMeter struct {
 	brokerDistance distance
 	// traffic counts the bytes that may belong to a working application, by their distance.
 	traffic [remote + 1]uint64
+	// hasBrokerTraffic marks the distances at which a broker has more than attempts.
+	hasBrokerTraffic [remote + 1]bool
 
-	hasBrokerTraffic, hasConnection bool
+	hasConnection bool
 }
 
 // add takes a packet whose hosts are at the distance d.
@@ -43,20 +45,25 @@ func (m *attemptMeter) add(p packet, isBroker bool, d distance) {
 		m.toOthers += uint64(p.size)
 	default:
 		m.traffic[d] += uint64(p.size)
-		m.hasBrokerTraffic = m.hasBrokerTraffic || isBroker
+		m.hasBrokerTraffic[d] = m.hasBrokerTraffic[d] || isBroker
 		m.hasConnection = m.hasConnection || p.server.proto == ip.TCP
 	}
 }
 
-// isUnanswered reports whether no broker has answered, and the attempts outweigh the other traffic.
+// isUnanswered reports whether no broker as far away as the attempts has answered, and the attempts outweigh the other traffic.
 func (m *attemptMeter) isUnanswered() bool {
 	var traffic uint64
 	for _, bytes := range m.traffic[m.brokerDistance:] { // Nearer traffic would be local if the broker answered.
 		traffic += bytes
 	}
 	switch {
-	case m.hasBrokerTraffic:
+	case slices.Contains(m.hasBrokerTraffic[m.brokerDistance:], true):
 		return false
+	case slices.Contains(m.hasBrokerTraffic[:], true): // The forecast is for a nearer broker, which does answer.
+		for _, bytes := range m.traffic[:m.brokerDistance] {
+			traffic += bytes
+		}
+		return m.toBrokers > traffic
 	case m.hasConnection: // That connection may have a broker that was not recognised.
 		return m.toBrokers > traffic
 	}

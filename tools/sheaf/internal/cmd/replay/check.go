@@ -44,8 +44,8 @@ func newCheck(res result, o *options) *check {
 		c.Passed, remark = checkBudget(res, o)
 		remarks = append(remarks, remark)
 	}
-	if res.unanswered != nil {
-		remarks = append(remarks, unansweredCause)
+	if res.partial != nil {
+		remarks = append(remarks, res.NoVerdict)
 	}
 	if res.Skipped > 0 {
 		remarks = append(remarks, "skipped: "+display.Reasons(res.SkipReasons))
@@ -60,15 +60,28 @@ func newCheck(res result, o *options) *check {
 
 // checkBudget compares the month with sheaf with the budget, which applies to each site.
 func checkBudget(res result, o *options) (passed bool, remark string) {
-	fleet := res.unanswered
-	if res.Verdict != nil {
+	var fleet *forecast.Fleet
+	var truncated uint64
+	switch {
+	case res.Verdict != nil:
 		fleet = res.Verdict.Fleet
-	}
-	if fleet == nil {
+	case res.partial != nil:
+		fleet = res.partial.fleet
+		truncated = res.partial.truncated
+	default:
 		return false, "the budget could not be checked: " + res.NoVerdict
 	}
+
 	budget := uint64(o.gateway.Tariff().Budget)
 	worst := fleet.Sites[0]
+	if truncated > 0 { // Those packets may all belong to one site, and may not compress.
+		if extra, ok := res.Monthly(float64(truncated)); !ok || worst.With+extra > budget {
+			return false, "the budget could not be checked"
+		}
+		return true, fmt.Sprintf("a month is within the budget of %s, even with the truncated packets at their full size",
+			display.Size(float64(budget)))
+	}
+
 	over := slices.DeleteFunc(slices.Clone(fleet.Sites), func(s forecast.Site) bool { return s.With <= budget })
 	month := "a month"
 	relation := "within"

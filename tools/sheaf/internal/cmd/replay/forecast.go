@@ -29,9 +29,8 @@ type result struct {
 	Check *check `json:"check,omitempty"`
 	// undecided replaces the verdict in the text if replay cannot tell what sheaf would save.
 	undecided *openQuestion
-	// unanswered is nil unless the clients only tried to connect. It then has the month of those attempts, which is no
-	// Verdict, but is still compared with a budget.
-	unanswered *forecast.Fleet
+	// partial replaces the Verdict if a capture lacks much of the usual traffic.
+	partial *partialMonth
 	// doubts has the cause and the remedy for each ambiguity of the input. Any of them rules out a Verdict.
 	doubts []string
 	// isLogInDoubt is set if a doubt is about the records themselves, and not only about their times.
@@ -46,7 +45,7 @@ type result struct {
 func (r result) hasVerdict() bool { return r.Verdict != nil && r.undecided == nil }
 
 // isTypical reports whether the bytes of the Report may be scaled to a month.
-func (r result) isTypical() bool { return len(r.doubts) == 0 && !r.lacksPings && r.unanswered == nil }
+func (r result) isTypical() bool { return len(r.doubts) == 0 && !r.lacksPings && r.partial == nil }
 
 // A forecaster is a *forecast.Log or a *forecast.Capture.
 type forecaster interface {
@@ -208,14 +207,11 @@ func (r *runner) conclude(res result, month forecaster, bar *progress) (result, 
 	fleet, err := month.Finish(length)
 	capture, isCapture := month.(*forecast.Capture)
 	if err == nil && isCapture {
-		res.doubts = coverageDoubts(capture.Coverage())
+		res.partial = partialMonthOf(capture, fleet)
 	}
 	switch {
-	case len(res.doubts) > 0:
-		res.NoVerdict = res.doubts[0]
-	case err == nil && isCapture && capture.IsUnanswered():
-		res.unanswered = fleet
-		res.NoVerdict = unansweredCause + "; capture both directions while the clients can reach their broker"
+	case res.partial != nil:
+		res.NoVerdict = res.partial.cause + "; " + res.partial.remedy
 	case err == nil:
 		res.Verdict = newVerdict(fleet, res, &r.forecast, r.opts.gateway.Tariff())
 		if isCapture {

@@ -84,7 +84,8 @@ func TestTruncatedPacketsOnTheLinkCostTheVerdict(t *testing.T) {
 			}
 			wantExitCode(t, c.capture, "--check", cli.ExitOK)
 			if c.doubt != "" {
-				wantExitCode(t, c.capture, "--check --budget 100GB", cli.ExitFailing)
+				wantExitCode(t, c.capture, "--check --budget 100GB", cli.ExitOK)
+				wantExitCode(t, c.capture, "--check --budget 60MB", cli.ExitFailing) // The truncated packets exceed it.
 			}
 		})
 	}
@@ -108,15 +109,17 @@ func TestUnansweredAttemptsGetNoVerdict(t *testing.T) {
 		packets    [][]byte
 		hasVerdict bool
 	}{
-		"silence":              {[][]byte{syn}, false},
-		"another port":         {[][]byte{otherSYN}, false},
-		"a closed port":        {[][]byte{syn, reset}, false},
-		"beside DNS":           {[][]byte{syn, asUDP(sentTo("192.0.2.9:53", 90))}, false},
-		"beside local traffic": {[][]byte{syn, sentTo("10.1.0.9:502", 500)}, false},
-		"an answer":            {[][]byte{syn, syn, syn, answer}, true},
-		"an idle site":         {[][]byte{syn, syn, sentTo("192.0.2.3:1883", 40)}, true},
-		"idle on another port": {[][]byte{otherSYN, otherSYN, sentTo("192.0.2.3:1999", 40)}, true},
-		"a site with UDP":      {[][]byte{syn, asUDP(sentTo("192.0.2.9:4840", 90))}, true},
+		"silence":               {[][]byte{syn}, false},
+		"another port":          {[][]byte{otherSYN}, false},
+		"a closed port":         {[][]byte{syn, reset}, false},
+		"beside DNS":            {[][]byte{syn, asUDP(sentTo("192.0.2.9:53", 90))}, false},
+		"beside local traffic":  {[][]byte{syn, sentTo("10.1.0.9:502", 500)}, false},
+		"beside a local broker": {[][]byte{syn, syn, sentTo(deskBroker, 79)}, false},
+		"a broker on a desk":    {[][]byte{syn, syn, sentTo(deskBroker, 80)}, true},
+		"an answer":             {[][]byte{syn, syn, syn, answer}, true},
+		"an idle site":          {[][]byte{syn, syn, sentTo("192.0.2.3:1883", 40)}, true},
+		"idle on another port":  {[][]byte{otherSYN, otherSYN, sentTo("192.0.2.3:1999", 40)}, true},
+		"a site with UDP":       {[][]byte{syn, asUDP(sentTo("192.0.2.9:4840", 90))}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			capture := snapped(1500, c.packets...)
