@@ -49,21 +49,21 @@ var namedPages = map[string][]string{
 	"reference/monitoring.md":    nil,
 	"reference/recordings.md":    nil,
 	"reference/routing.md":       {"DDS and ROS 2", "Userspace mode"},
-	"reference/tuning.md":        {"CPU", "Memory"},
+	"reference/tuning.md":        {"CPU", "Memory", "Rate limits"},
 }
 
 // TestDocsNamedByReleases checks that the reader of an earlier release's message finds the subject that it names,
 // on that page or through its row in "Pages that have moved". TestEveryPageIsInstalled checks that the packages
 // have these pages too.
 func TestDocsNamedByReleases(t *testing.T) {
-	_, moved, _ := strings.Cut(read(t, "docs", "upgrading.md"), "\n## Pages that have moved\n")
+	_, moved, _ := strings.Cut(read(t, "docs", "reference", "upgrade-steps.md"), "\n## Pages that have moved\n")
 	for name, sections := range namedPages {
 		text := movedRow(moved, name)
 		if page, err := os.ReadFile(filepath.Join("docs", name)); err == nil {
 			text = string(page)
 		}
 		if text == "" {
-			t.Errorf("docs/upgrading.md does not say where the subject of %s is", name)
+			t.Errorf("docs/reference/upgrade-steps.md does not say where the subject of %s is", name)
 		}
 		for _, section := range sections {
 			if !strings.Contains(strings.ToLower(text), strings.ToLower(section)) {
