@@ -1,6 +1,7 @@
 package display
 
 import (
+	"io"
 	"strings"
 
 	"sheaf/internal/base/lazyregexp"
@@ -11,22 +12,25 @@ const (
 	subcommands = `bridge|bugreport|completion|demo|doctor|down|drain|help|identity|init|inspect|invite|join|keygen|` +
 		`man|peer|ping|port|reload|replay|rotate|route|set|status|up|version`
 	programs = `sudo|apk|apt-get|chgrp|chmod|chown|cp|docker|echo|ethtool|firewall-cmd|ip|ip6?tables[\w-]*|` +
-		`journalctl|logread|mkdir|modprobe|mosquitto_\w+|mv|nft|openssl|opkg|printf|rm|sed|setcap|ss|ssh|sysctl|` +
-		`systemctl|timedatectl|uci|ufw|/etc/init\.d/\S+`
+		`journalctl|logread|mkdir|modprobe|mosquitto_\w+|mv|nft|openssl|opkg|printf|rm|sed|setcap|setfacl|ss|ssh|` +
+		`sysctl|systemctl|timedatectl|uci|ufw|/etc/init\.d/\S+`
 	commandStart = `(?:sheaf (?:` + subcommands + `)\b|(?:` + programs + `) )`
 )
 
 // These patterns match the parts of a sentence that have spaces, but must stay on one line.
 const (
 	quotedCommand = `"` + commandStart + `(?:'[^']*'|[^"])*"|'` + commandStart + `[^']*'|` + "`[^`]*`"
-	setting       = `\w = (?:\[(?:"[^"]*"|[^]])*\]|\{[^}]*\}|"(?:\\.|[^"\\])*"|'[^']*'|[^ ])`
+	// quotedOption matches flags, or a line of mosquitto's configuration.
+	quotedOption = `"(?:--\w|[a-z]+_)[^"]*"`
+	setting      = `\w = (?:\[(?:"[^"]*"|[^]…])*\]|\{[^}]*\}|"(?:\\.|[^"\\])*"|'[^']*'|[^ ])`
 )
 
 var (
 	// finalCommand matches a command that ends its line. One group has the command with the spaces before it.
-	finalCommand = lazyregexp.New(`(^ *` + commandStart + `.*)|:( +` + commandStart + `.*)|\brun(?: t?here)?:( .*)`)
+	finalCommand = lazyregexp.New(
+		`(^ *` + commandStart + `.*)|:( +` + commandStart + `.*)|\b(?:run(?: t?here)?|restart mosquitto):( .*)`)
 	// wholeWord matches a word of a sentence with the spaces before it, and with those that end a question.
-	wholeWord = lazyregexp.New(` *(?:` + quotedCommand + `|` + setting + `|[^ ])+(?: +$)?`)
+	wholeWord = lazyregexp.New(` *(?:` + quotedCommand + `|` + quotedOption + `|` + setting + `|[^ ])+(?: +$)?`)
 	// proseLabel matches what precedes the column in which the text of an indented line continues.
 	proseLabel = lazyregexp.New(`^ +(?:(?:warning|fix|hint): |\S.{0,20}?  +)`)
 )
@@ -34,6 +38,15 @@ var (
 // Hang returns a label and a line of text, which continues in its column if it exceeds a positive width. Unlike [Wrap],
 // it never breaks a command or a setting, so the user copies the same line from a terminal as from a pipe.
 func Hang(label, text string, width int) string { return hang(label, text, columns(label), width) }
+
+// LineBreak returns what joins two halves of a sentence. That is a space on a terminal, where the sentence is wrapped
+// later, and otherwise a new line with the given indentation.
+func LineBreak(w io.Writer, indent string) string {
+	if Width(w) > 0 {
+		return " "
+	}
+	return "\n" + indent
+}
 
 // FitProse is like [Hang] for each line of a text. An indented line without a label continues further to the right.
 func FitProse(text string, width int) string {

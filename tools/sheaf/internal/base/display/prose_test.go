@@ -42,15 +42,18 @@ func TestWhatIsCopiedStaysWhole(t *testing.T) {
 		"sheaf set budget=50MB -c '/a  b/sheaf.toml'",
 		`nft insert rule inet fw c oifname '"eth0"' accept && sysctl -w a=1`,
 		"/etc/init.d/sheaf enable",
+		"setfacl -m u:qemu:x /a /b",
 	} {
 		for _, format := range []string{"%s", "    %s", "do it with: %s", `see ("%s") there`, "use `%s` there"} {
 			wantWhole(format, command)
 			wantWhole(format, "sudo "+command)
 		}
 	}
+	wantWhole("add this, and restart mosquitto: %s", `topic FILTER out 1 "" sheaf/copy/`)
 	wantWhole("then run: %s", "unknown --program a b")
 	for _, part := range []string{
 		"sheaf1_" + strings.Repeat("a-", 50), `carrier = ["quic", "tls"]`, `price = "4 EUR/GB"`, "adopt = false",
+		`"allow_anonymous false"`, `"--device /dev/net/tun --cap-add NET_ADMIN"`,
 	} {
 		wantWhole("write %s, and try again", part)
 	}
@@ -65,5 +68,13 @@ func TestWrappedWriter(t *testing.T) {
 	fmt.Fprint(w, "Start the \x1b gateway? [Y/n] ")
 	if want := hosts + "a record of the gateway's log\nStart the \\x1b\ngateway? [Y/n] "; out.String() != want {
 		t.Errorf("got %q, want %q", out, want)
+	}
+}
+
+func TestLineBreakIsLeftToATerminal(t *testing.T) {
+	for width, want := range map[int]string{0: "\n  ", 80: " "} {
+		if got := LineBreak(Wrapped(NewBuffer(width)), "  "); got != want {
+			t.Errorf("%d columns: got %q, want %q", width, got, want)
+		}
 	}
 }

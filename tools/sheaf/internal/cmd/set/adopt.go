@@ -166,8 +166,9 @@ func (c *command) writeAdoption(earlier []string) {
 	givesBack := slices.ContainsFunc(earlier, func(server string) bool { return !slices.Contains(now, server) })
 	if adopts {
 		fmt.Fprintln(c.out,
-			"Connections to an adopted server are reset once, and then use the tunnel. If that does not work,")
-		fmt.Fprintln(c.out, "they connect directly as before, without the tunnel's encryption, whatever fallback says.")
+			"Connections to an adopted server are reset once, and then use the tunnel. If that does not work,"+
+				display.LineBreak(c.out, "")+
+				"they connect directly as before, without the tunnel's encryption, whatever fallback says.")
 	}
 	if givesBack {
 		fmt.Fprintln(c.out, "Connections to a server that is given back are reset once, and then connect directly.")
