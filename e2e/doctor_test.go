@@ -125,7 +125,7 @@ var wrongSetUps = []struct {
 		clone.ReplaceInConfig("gw1.sock", "clone.sock")
 		clone.Start()
 		diagnose(c.b, "FAIL peer gw1 has a cloned key: the gateways at 192.0.2.1:.* and 192.0.2.77:", "leave the original .* on the copy only")
-		diagnose(c.a, "FAIL peer gw2", "using this gateway's key")
+		diagnose(clone, "FAIL peer gw2", "using this gateway's key")
 		if n := strings.Count(c.b.Log.String(), `msg="cloned key`); n != 1 {
 			c.T.Errorf("the log tells of it %d times", n)
 		}
