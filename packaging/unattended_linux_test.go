@@ -115,7 +115,10 @@ func restoreFromTimer(t *testing.T, hub, site machine) {
 	hub.run(t, `systemctl disable --now sheaf-backup.timer; dpkg --purge sheaf; rm -r /etc/sheaf; dpkg -i /sheaf.deb
 		tar -C / -xzf /sheaf-hub.tar.gz; systemctl enable --now sheaf`)
 	site.await(t, reachesHub)
-	hub.run(t, recipe(t, "docs/operations.md", "add-wants"))
+
+	command := recipe(t, "docs/operations.md", "add-wants")
+	contains(t, hub.run(t, "sheaf doctor || true"), "can leave unencrypted between boot", command)
+	contains(t, hub.run(t, command+"sheaf doctor || true"), "is set to install the unreachable routes")
 }
 
 // strandAndRecover makes the site forget the hub's new key after a rotation.
