@@ -2,7 +2,6 @@ package model
 
 import (
 	"bytes"
-	"compress/gzip"
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/hex"
@@ -10,6 +9,8 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+
+	"github.com/klauspost/compress/gzip"
 )
 
 // TestNoise checks that Noise recognises nearly all random input, and almost no compressible input.
@@ -47,7 +48,8 @@ func TestNoise(t *testing.T) {
 	}
 	zipped := func(n int) []byte {
 		var b bytes.Buffer
-		w := gzip.NewWriter(&b)
+		// go.mod pins this encoder. At faster levels, its output is not random: only 45 % of the bits are ones.
+		w, _ := gzip.NewWriterLevel(&b, gzip.BestCompression)
 		w.Write([]byte(hex.EncodeToString(bytesOf(400 + 2*n))))
 		w.Close()
 		return b.Bytes()[200 : 200+n] // Skip the Huffman tables.
