@@ -2,10 +2,12 @@ package doctor
 
 import (
 	"context"
+	"os"
 	"slices"
 	"strings"
 
 	"sheaf/engine/config"
+	"sheaf/internal/base/system"
 	"sheaf/tools/sheaf/internal/hostsetup"
 )
 
@@ -35,7 +37,19 @@ func (d *doctor) checkBoot(ctx context.Context) {
 	case show("ActiveState", unit) == "failed":
 		d.warn(subjectFallback, fixf("make sure that root owns the key and the configuration, then run: %s",
 			d.asRoot("systemctl restart "+unit)), leak, "has failed")
+	case show("ActiveState", unit) != "active" && isOwnedByUser(d.cfg.Key):
+		d.warn(subjectFallback, plain("make root the owner of the key"), leak, "cannot read another user's key")
 	default:
 		d.ok(subjectFallback, "%s is set to install the unreachable routes at boot", unit)
 	}
+}
+
+// isOwnedByUser reports whether a file belongs to another user than root.
+func isOwnedByUser(path string) bool {
+	info, err := os.Stat(path)
+	if err != nil {
+		return false
+	}
+	uid, _, ok := system.Owner(info)
+	return ok && uid != 0
 }

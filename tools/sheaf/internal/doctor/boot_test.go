@@ -1,10 +1,12 @@
 package doctor
 
 import (
+	"os"
 	"strings"
 	"testing"
 
 	"sheaf/engine"
+	"sheaf/tools/sheaf/internal/clitest"
 	"sheaf/tools/sheaf/internal/hostsetup"
 )
 
@@ -44,4 +46,19 @@ func TestBoot(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
+}
+
+func TestBootNeedsAKeyOfRoot(t *testing.T) {
+	const path = "/srv/sheaf.toml"
+	key := clitest.TempFile(t, "key", nil)
+	if os.Geteuid() == 0 {
+		clitest.Must(t, os.Chown(key, clitest.OtherUser, clitest.OtherUser))
+	}
+	h := newFakeHost(t)
+	h.setUnits(t, path, "sheaf-refuse.service")
+
+	var out strings.Builder
+	d := &doctor{host: h.host, out: &out, path: path, cfg: &engine.Config{Key: key, TUN: new(engine.TUN)}}
+	d.checkBoot(t.Context())
+	clitest.WantWords(t, out.String(), "warn", "cannot read another user's key")
 }
