@@ -24,6 +24,8 @@ type receiver struct {
 	thin     bool             // thin is set if the current frame came in a datagram.
 	frame    []byte           // frame is the buffer that Next returns.
 	owed     pendingAck
+	// awakeUntil is when the peer's radio may go to sleep. It serves only the statistics.
+	awakeUntil time.Duration
 }
 
 // A pendingAck describes the received frames that have not been acknowledged yet.
@@ -160,6 +162,7 @@ func (e *End) Rebuilt(now time.Duration, packets bool, acked uint64) (next uint6
 	e.rebuilt++
 	e.early[e.rebuilt%Window] = Datagram{}
 	e.gapSince = now
+	e.awakeUntil = now + minAwake
 	e.acknowledge(acked)
 	return e.rebuilt + 1
 }

@@ -45,6 +45,8 @@ type sent struct {
 	Datagram
 	at   time.Duration // at is when the latest copy was sent.
 	acks uint64        // acks is how many of the peer's frames it acknowledges.
+	// mayWake is set if the latest copy is a request that may have to wake the peer.
+	mayWake bool
 }
 
 func (d Datagram) size() int { return Overhead + len(d.Payload) }
@@ -95,27 +97,12 @@ func (e *End) Send(out *Output, now time.Duration, frame []byte, packets int, re
 		d.Flags |= flagAsks
 	}
 	d.Payload = bytes.Clone(d.Payload)
-	e.flight = append(e.flight, sent{d, now, e.rebuilt})
+	e.flight = append(e.flight, sent{Datagram: d, at: now, acks: e.rebuilt})
 	e.inFlight += d.size()
 	e.stats.Datagrams++
-	e.countCrossings(now, d)
+	e.countCrossings(&e.flight[len(e.flight)-1])
 	out.Datagrams = append(out.Datagrams, d)
 	return asks && packets > 0
-}
-
-// countCrossings counts a datagram that is sent, and the answer that it asks for. Requests in quick succession count
-// as one, because the next answer reveals a lost one, which the peer then repeats before the timeout.
-func (e *End) countCrossings(now time.Duration, d Datagram) {
-	e.stats.Crossings++
-	if d.Flags&flagAsks == 0 {
-		return
-	}
-
-	rtt := e.rtt()
-	if now+2*rtt >= e.timeoutAt {
-		e.stats.Crossings++
-	}
-	e.timeoutAt = now + rtt + d.hold() + grace
 }
 
 // OutageEnded lets datagrams resume. The losses of an outage say nothing about whether

@@ -43,6 +43,8 @@ type Config struct {
 	// Wake, if set, asks the tunnel to probe or dial the peer. It is called for each
 	// packet that arrives while the lane is down.
 	Wake func()
+	// PeerMaySleep, if set, reports whether the peer's radio may sleep. It is called when an epoch begins.
+	PeerMaySleep func() bool
 	// OnFailure is called when the lane's own TCP connection goes silent or is reset. It should call
 	// ReportOtherLane on the peer's other lane. Recheck is called when the peer has done that.
 	OnFailure, Recheck func()

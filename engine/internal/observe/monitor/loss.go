@@ -28,8 +28,7 @@ func (r LossReading) evidence() uint64 { return r.Datagrams + r.Streamed }
 // Loss estimates the recent loss of a link, for reports only. The transport's own average leaves out thin datagrams,
 // so it hardly moves while they carry the traffic. The zero value is ready, and is safe for concurrent use.
 type Loss struct {
-	mu        sync.Mutex
-	connected time.Time
+	mu sync.Mutex
 	// The estimate covers the time from base to latest. steps has the later bases, oldest first. Each has more
 	// evidence than the one before, so minLossEvidence bounds their number.
 	base, latest LossReading
@@ -41,16 +40,11 @@ type datedLoss struct {
 	at time.Duration
 }
 
-// Sample records the totals for the connection that began at the given time. It must be called regularly.
-func (l *Loss) Sample(now time.Duration, connected time.Time, r LossReading) {
+// Sample records the totals, which must never fall. It must be called regularly.
+func (l *Loss) Sample(now time.Duration, r LossReading) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	if !connected.Equal(l.connected) { // The new connection may have another path or transport.
-		l.connected = connected
-		l.base = l.latest
-		l.steps = nil
-	}
 	l.latest = r
 
 	if l.beginsStep(now) {
@@ -76,13 +70,16 @@ func (l *Loss) sufficesFrom(step datedLoss, now time.Duration) bool {
 }
 
 // Ratio returns the loss from 0 to 1. The transport's figure counts for the share of the traffic that it has carried.
+// That figure also fills the evidence up to minLossEvidence, so that one early loss does not dominate.
 func (l *Loss) Ratio(ofTransport float64) float64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.latest.Datagrams == l.base.Datagrams {
+	datagrams := l.latest.Datagrams - l.base.Datagrams
+	if datagrams == 0 {
 		return ofTransport
 	}
 
-	lost := float64(l.latest.Lost-l.base.Lost) + ofTransport*float64(l.latest.Streamed-l.base.Streamed)
-	return min(lost/float64(l.latest.evidence()-l.base.evidence()), 1)
+	evidence := max(l.latest.evidence()-l.base.evidence(), minLossEvidence)
+	lost := float64(l.latest.Lost-l.base.Lost) + ofTransport*float64(evidence-datagrams)
+	return min(lost/float64(evidence), 1)
 }

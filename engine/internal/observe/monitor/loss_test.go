@@ -10,7 +10,6 @@ import (
 type lossyLink struct {
 	Loss
 	now   time.Duration
-	since time.Time
 	total LossReading
 }
 
@@ -20,7 +19,7 @@ func (l *lossyLink) run(minutes int, each LossReading) {
 		l.total.Datagrams += each.Datagrams
 		l.total.Lost += each.Lost
 		l.total.Streamed += each.Streamed
-		l.Sample(l.now, l.since, l.total)
+		l.Sample(l.now, l.total)
 	}
 }
 
@@ -42,10 +41,8 @@ func TestLossFollowsTheLink(t *testing.T) {
 	l.shows(t, "five minutes later", 0)
 	l.run(5, LossReading{Datagrams: 10, Streamed: 100})
 	l.shows(t, "with most frames on the stream", 0.1)
-
-	l.since = time.Unix(1, 0)
-	l.run(1, LossReading{Streamed: 1})
-	l.shows(t, "on a new connection without datagrams", 0.11)
+	l.run(5, LossReading{Streamed: 10})
+	l.shows(t, "after five minutes without datagrams", 0.11)
 }
 
 func TestLossOfAQuietSite(t *testing.T) {
@@ -57,4 +54,22 @@ func TestLossOfAQuietSite(t *testing.T) {
 	l.shows(t, "past the bound", 0)
 	l.run(1000, LossReading{})
 	l.shows(t, "in silence", 0)
+}
+
+func TestLossOutlastsASilence(t *testing.T) {
+	var l lossyLink
+	l.run(2, LossReading{Datagrams: 48, Lost: 5})
+	l.run(1, LossReading{})
+	l.run(1, LossReading{Datagrams: 4, Lost: 2})
+	l.shows(t, "after the silence", 0.12)
+}
+
+func TestLossNeedsEvidence(t *testing.T) {
+	var l lossyLink
+	l.run(1, LossReading{Datagrams: 2, Lost: 1})
+	l.shows(t, "after the first request", (1+0.11*(minLossEvidence-2))/minLossEvidence)
+	l.run(1, LossReading{Datagrams: minLossEvidence - 2})
+	l.shows(t, "at the bound", 1.0/minLossEvidence)
+	l.run(1, LossReading{Datagrams: 1})
+	l.shows(t, "past the bound", 1.0/(minLossEvidence+1))
 }
