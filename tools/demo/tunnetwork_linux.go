@@ -63,7 +63,7 @@ func (n *tunNetwork) startBroker() error {
 	if err != nil {
 		return err
 	}
-	machines := &fleet{cfg: Config{Publishers: siteDevices, Interval: time.Second}, dialPublisher: n.dialBesideBroker}
+	machines := &fleet{cfg: Config{Publishers: siteDevices, Interval: time.Second, Timeout: timeout}, dialPublisher: n.dialBesideBroker}
 	if err := machines.connect(context.Background()); err != nil {
 		return err
 	}
