@@ -11,9 +11,13 @@ import (
 // supportPorts has the ports of DNS, DHCP, NTP and mDNS, which a device also uses while its broker is unreachable.
 var supportPorts = []uint16{53, 67, 68, 123, 546, 547, 5353}
 
+// minSYNs is how many SYNs show that a server does not answer. Fewer may be strays, or have come as the capture ended.
+const minSYNs = 3
+
 // An attemptMeter finds out whether a capture shows failed attempts to connect in place of a site's usual traffic.
 type attemptMeter struct {
-	// toBrokers and toOthers count the bytes of the SYNs.
+	// syns counts the SYNs, and toBrokers and toOthers count their bytes.
+	syns                uint64
 	toBrokers, toOthers uint64
 	// brokerDistance is the distance of the farthest broker that was sent a SYN.
 	brokerDistance distance
@@ -39,9 +43,11 @@ func (m *attemptMeter) add(p packet, isBroker bool, d distance) {
 	switch {
 	case flags.Contains(header.TCPFlagRst), isICMP, isSupport:
 	case isAttempt && isBroker:
+		m.syns++
 		m.toBrokers += uint64(p.size)
 		m.brokerDistance = max(m.brokerDistance, d)
 	case isAttempt:
+		m.syns++
 		m.toOthers += uint64(p.size)
 	default:
 		m.traffic[d] += uint64(p.size)
@@ -57,7 +63,7 @@ func (m *attemptMeter) isUnanswered() bool {
 		traffic += bytes
 	}
 	switch {
-	case slices.Contains(m.hasBrokerTraffic[m.brokerDistance:], true):
+	case m.syns < minSYNs, slices.Contains(m.hasBrokerTraffic[m.brokerDistance:], true):
 		return false
 	case slices.Contains(m.hasBrokerTraffic[:], true): // The forecast is for a nearer broker, which does answer.
 		for _, bytes := range m.traffic[:m.brokerDistance] {

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"time"
 
+	"sheaf/internal/base/linksize"
 	"sheaf/tools/replay"
 )
 
@@ -66,7 +67,14 @@ func (w *waitingPacket) parse() packet {
 
 // Coverage divides the bytes that would cross the link by how their packets were captured. The forecast has only the
 // whole packets.
-type Coverage struct{ Whole, Truncated uint64 }
+type Coverage struct {
+	Whole, Truncated uint64
+	// TruncatedCost is what the truncated packets cost in the tunnel if they neither compress nor share a frame.
+	TruncatedCost uint64
+}
+
+// maxLinkOverhead is what a packet of the tunnel and its acknowledgement add to a frame, with TLS over IPv6.
+const maxLinkOverhead = 170
 
 // NewCapture returns a Capture without packets. The caller must close it.
 func NewCapture(cfg Config) (*Capture, error) {
@@ -162,7 +170,9 @@ func (c *Capture) count(p packet) {
 		return
 	}
 	if p.isTruncated {
+		linkPackets := uint64(1 + p.size/linksize.FullBatch)
 		c.coverage.Truncated += uint64(p.size)
+		c.coverage.TruncatedCost += uint64(p.size) + linkPackets*uint64(max(maxLinkOverhead, c.cfg.Replay.Overhead))
 	} else {
 		c.coverage.Whole += uint64(p.size)
 	}
@@ -282,6 +292,9 @@ func (c *Capture) Coverage() Coverage { return c.coverage }
 
 // IsUnanswered reports whether the clients only tried to connect. It must be called after Finish.
 func (c *Capture) IsUnanswered() bool { return c.attempts.isUnanswered() }
+
+// HasConnection reports whether any TCP connection was answered. It must be called after Finish.
+func (c *Capture) HasConnection() bool { return c.attempts.hasConnection }
 
 // Close removes the temporary file, if there is one.
 func (c *Capture) Close() { c.spool.close() }

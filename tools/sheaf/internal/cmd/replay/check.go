@@ -65,6 +65,8 @@ func checkBudget(res result, o *options) (passed bool, remark string) {
 	switch {
 	case res.Verdict != nil:
 		fleet = res.Verdict.Fleet
+	case res.partial != nil && res.partial.fleet == nil:
+		return false, "the budget could not be checked"
 	case res.partial != nil:
 		fleet = res.partial.fleet
 		truncated = res.partial.truncated
@@ -78,7 +80,7 @@ func checkBudget(res result, o *options) (passed bool, remark string) {
 		if extra, ok := res.Monthly(float64(truncated)); !ok || worst.With+extra > budget {
 			return false, "the budget could not be checked"
 		}
-		return true, fmt.Sprintf("a month is within the budget of %s, even with the truncated packets at their full size",
+		return true, fmt.Sprintf("a month is within the budget of %s, even if the truncated packets do not compress",
 			display.Size(float64(budget)))
 	}
 

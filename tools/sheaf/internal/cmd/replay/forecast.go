@@ -206,7 +206,7 @@ func (r *runner) conclude(res result, month forecaster, bar *progress) (result, 
 	length := time.Duration(p.Seconds * float64(time.Second))
 	fleet, err := month.Finish(length)
 	capture, isCapture := month.(*forecast.Capture)
-	if err == nil && isCapture {
+	if isCapture && (err == nil || capture.Coverage().Whole == 0) { // Without whole packets, no site can be found.
 		res.partial = partialMonthOf(capture, fleet)
 	}
 	switch {

@@ -213,7 +213,7 @@ func (d *document) endTable() { d.add("</table></div>\n") }
 // modes appends the section that compares packet mode with split mode.
 func (d *document) modes(res result, o *options) {
 	rows := modeRowsOf(res, o)
-	note := modesNote(res.Report, o)
+	note := modesNote(res, o)
 	if len(rows) == 0 && note == "" {
 		return
 	}

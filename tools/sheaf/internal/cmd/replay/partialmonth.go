@@ -10,8 +10,9 @@ import (
 // A partialMonth is the forecast from a capture that lacks much of a site's usual traffic. It supports no verdict,
 // but can still be compared with a budget.
 type partialMonth struct {
+	// fleet is nil if no site has a whole packet.
 	fleet *forecast.Fleet
-	// truncated is the original size of the packets that were cut short. The fleet leaves them out.
+	// truncated is the most that the packets that were cut short would cost. The fleet leaves them out.
 	truncated     uint64
 	cause, remedy string
 }
@@ -24,15 +25,19 @@ func partialMonthOf(capture *forecast.Capture, fleet *forecast.Fleet) *partialMo
 	case coverage.Truncated > total/10:
 		return &partialMonth{
 			fleet:     fleet,
-			truncated: coverage.Truncated,
+			truncated: coverage.TruncatedCost,
 			cause: fmt.Sprintf("the packets that were cut short hold %s of the %s that would cross the link",
 				display.Size(float64(coverage.Truncated)), display.Size(float64(total))),
 			remedy: "capture again with tcpdump -s 0",
 		}
 	case capture.IsUnanswered():
+		cause := "no connection was answered"
+		if capture.HasConnection() {
+			cause = "the link would mainly carry attempts to connect that were not answered"
+		}
 		return &partialMonth{
 			fleet:  fleet,
-			cause:  "no connection was answered by a broker",
+			cause:  cause,
 			remedy: "capture both directions while the clients can reach their broker",
 		}
 	}

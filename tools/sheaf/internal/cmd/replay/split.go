@@ -87,13 +87,17 @@ func (v *verdict) mode() mode {
 const minUncovered = 0.1
 
 // modesNote returns the text below the table of modes. It may be empty.
-func modesNote(p *replay.Report, o *options) string {
+func modesNote(res result, o *options) string {
+	if res.partial != nil { // The report shows no modes.
+		return ""
+	}
+
 	var longest time.Duration
-	for _, s := range p.Split {
+	for _, s := range res.Split {
 		longest = max(longest, s.ConfirmWindow)
 	}
 	lines := display.ConfirmWindowCaution(longest)
-	if note := splitNote(p, o); note != "" {
+	if note := splitNote(res.Report, o); note != "" {
 		lines = append(lines, note)
 	}
 	return strings.Join(lines, "\n  ")
@@ -181,7 +185,7 @@ func writeModes(w io.Writer, res result, o *options) {
 	if len(t.Rows) > 0 {
 		writeHeaded(w, heading, t.Write)
 	}
-	if note := modesNote(p, o); note != "" {
+	if note := modesNote(res, o); note != "" {
 		fmt.Fprintf(w, "\n  %s\n", note)
 	}
 }
