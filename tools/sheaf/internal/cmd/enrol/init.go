@@ -151,7 +151,7 @@ func (c *initCommand) createAndRun(cmd *cobra.Command, args []string) error {
 			return err
 		}
 	}
-	fmt.Fprintf(cmd.OutOrStdout(), "%s exists, so the flags for a new hub are ignored.\n", c.config)
+	cli.Announce(cmd.OutOrStdout(), c.config+" exists, so the flags for a new hub are ignored.")
 	return c.runGateway(cmd, c.config)
 }
 

@@ -1,6 +1,8 @@
 package enrol
 
 import (
+	"bufio"
+	"io"
 	"strings"
 	"sync"
 	"testing"
@@ -9,6 +11,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/clitest"
 	"sheaf/tools/sheaf/internal/hostsetup"
 )
 
@@ -19,6 +22,22 @@ func TestInitUpCreatesTheHubOnlyOnce(t *testing.T) {
 	h.sheaf("init --up --broker 4222", cli.ExitOK, "are ignored", "the gateway runs")
 	if !h.isMetered() {
 		t.Error("the second start has replaced the configuration")
+	}
+}
+
+func TestInitUpRestartsWithAFullPipe(t *testing.T) {
+	h := newTestHost(t)
+	h.sheaf("init --up --broker", cli.ExitOK, "Wrote")
+
+	output, stdout := io.Pipe()
+	defer output.Close()
+	cmd := newInit(func() *hostsetup.Host { return h.Host }, func(*cobra.Command, string) error { return nil })
+	cmd.SetOut(stdout)
+	clitest.Must(t, cmd.ParseFlags([]string{"--up", "--broker", "-c", h.DefaultConfig()}))
+	clitest.Must(t, cmd.RunE(cmd, nil))
+
+	if line, err := bufio.NewReader(output).ReadString('\n'); !strings.Contains(line, "are ignored") {
+		t.Errorf("a late reader gets %q and %v", line, err)
 	}
 }
 
