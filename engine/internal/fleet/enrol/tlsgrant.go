@@ -206,7 +206,8 @@ func (g *Grant) checkTLS() error {
 	switch {
 	case g.NamedBroker == nil:
 		return errors.New(
-			"--tls needs a TLS broker with a host name, and the hub offers none to this site (see sheaf init --broker mqtts://NAME)")
+			"--tls needs a TLS broker with a host name, and the hub offers none to this site " +
+				"(see 'sheaf init --broker mqtts://NAME')")
 	case !g.Split:
 		return advice.Errorf("--tls needs split mode; run on the hub: %s",
 			advice.On("the hub", "sudo sheaf set split.enabled=true"))

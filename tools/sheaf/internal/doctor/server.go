@@ -104,7 +104,7 @@ func (d *doctor) reportTrial(to netip.AddrPort, t *engine.Trial) {
 		next = advice.Textf("; to see the other end, run on %s: %s", t.Peer, atPeer)
 	}
 	listen := fixf("make the server listen on %v with its usual access rules, not only on loopback (mosquitto: "+
-		"listener %d %[1]v, beside the listeners that it has)",
+		`"listener %d %[1]v", beside the listeners that it has)`,
 		t.Server.Addr(), t.Server.Port())
 	switch t.Outcome {
 	case engine.OutcomeConnected:

@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/rivo/uniseg"
+
+	"sheaf/internal/base/lazyregexp"
 )
 
 const (
@@ -157,12 +159,18 @@ func (p part) shrink(width int, least func(column) int) {
 	}
 }
 
-// wrapCell breaks a cell into lines at spaces, and within the words that are wider than a line.
+// leadingFingerprint matches the first word of a text, if that word has a key's fingerprint.
+var leadingFingerprint = lazyregexp.New(`^[^ ]*[0-9A-Z]{7}(?:-[0-9A-Z]{7}){7}[^ ]*`)
+
+// wrapCell breaks a cell into lines at spaces, and within the words that are wider than a line. A fingerprint exceeds
+// the width instead, because users copy it.
 func wrapCell(cell string, width int) (lines []string) {
 	for columns(cell) > width {
 		line := prefix(cell, width)
 		if at := strings.LastIndexByte(prefix(cell, width+1), ' '); at > 0 {
 			line = cell[:at]
+		} else if word := leadingFingerprint().FindString(cell); word != "" {
+			line = word
 		}
 		if line == "" { // One character is wider than the column.
 			line, _, _, _ = uniseg.FirstGraphemeClusterInString(cell, -1)

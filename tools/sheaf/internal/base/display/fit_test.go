@@ -73,3 +73,17 @@ func TestFittedTableLosesNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestTableKeepsAFingerprintWhole(t *testing.T) {
+	const fingerprint = "8JAJD2R-NM787NC-0C5Y3K3-GHCNMTE-1Q15EE4-VAQ1K3W-GXJZY07-TDH31KQ"
+	for _, value := range []string{fingerprint, fingerprint + ", " + fingerprint, `["` + fingerprint + `"]`} {
+		table := NewTable("key", "value", "source")
+		table.Add("hub.hub.fingerprint", value, "set for all sites")
+		for width := 1; width <= 180; width++ {
+			got := strings.Join(table.Lines(width), "\n")
+			if strings.Count(got, fingerprint) != strings.Count(value, fingerprint) {
+				t.Fatalf("%d columns break a fingerprint:\n%s", width, got)
+			}
+		}
+	}
+}

@@ -43,6 +43,7 @@ func TestWhatIsCopiedStaysWhole(t *testing.T) {
 		`nft insert rule inet fw c oifname '"eth0"' accept && sysctl -w a=1`,
 		"/etc/init.d/sheaf enable",
 		"setfacl -m u:qemu:x /a /b",
+		"ping -M do -s 1400 PEER_ADDRESS",
 	} {
 		for _, format := range []string{"%s", "    %s", "do it with: %s", `see ("%s") there`, "use `%s` there"} {
 			wantWhole(format, command)
@@ -53,7 +54,8 @@ func TestWhatIsCopiedStaysWhole(t *testing.T) {
 	wantWhole("then run: %s", "unknown --program a b")
 	for _, part := range []string{
 		"sheaf1_" + strings.Repeat("a-", 50), `carrier = ["quic", "tls"]`, `price = "4 EUR/GB"`, "adopt = false",
-		`"allow_anonymous false"`, `"--device /dev/net/tun --cap-add NET_ADMIN"`,
+		`"allow_anonymous false"`, `"--device /dev/net/tun --cap-add NET_ADMIN"`, `"-extfile san.cnf"`,
+		`"persistence true"`, `"connection sheaf"`, `"listener 1883 10.2.0.10"`,
 	} {
 		wantWhole("write %s, and try again", part)
 	}
