@@ -32,8 +32,16 @@ func explainOwner(readErr error, user int, sudo advice.Sudo) error {
 	}
 	// This error hides its cause, so that sudo is not advised. In a container's volume, root would write a copy that
 	// the gateway cannot read.
-	return fmt.Errorf("%v; %s belongs to user %d, so run the gateway or its container as that user "+
-		"(docs/install.md), or let user %d read it", readErr, path, owner, user)
+	return fmt.Errorf("%v; %s belongs to user %d, so %s", readErr, path, owner, accessAdvice(owner, user))
+}
+
+// accessAdvice says how a gateway that runs as user can get at a file of another owner.
+func accessAdvice(owner, user int) string {
+	grant := fmt.Sprintf("let user %d read it", user)
+	if owner == 0 { // A gateway that needs no privileges should not get them for one file.
+		return grant
+	}
+	return "run the gateway or its container as that user (docs/install.md), or " + grant
 }
 
 // closedPart returns the directory on the way to a file that this user cannot enter, or else the file's path.

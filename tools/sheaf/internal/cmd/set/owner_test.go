@@ -12,6 +12,7 @@ import (
 
 	"sheaf/internal/base/advice"
 	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/clitest"
 )
 
 func TestUnreadableKeyNamesItsOwner(t *testing.T) {
@@ -20,6 +21,10 @@ func TestUnreadableKeyNamesItsOwner(t *testing.T) {
 		t.Fatal(err)
 	}
 	owner := os.Geteuid()
+	if owner == 0 {
+		owner = clitest.OtherUser
+		clitest.Must(t, os.Chown(key, owner, owner))
+	}
 	belongs := fmt.Sprintf("%s belongs to user %d", key, owner)
 	for _, c := range []struct {
 		cause          error
@@ -37,5 +42,11 @@ func TestUnreadableKeyNamesItsOwner(t *testing.T) {
 		if !strings.Contains(got, c.want) || strings.Contains(got, c.unwanted) {
 			t.Errorf("got %q, want %q without %q", got, c.want, c.unwanted)
 		}
+	}
+}
+
+func TestKeyOfRootDoesNotAdviseRunningAsRoot(t *testing.T) {
+	if got, want := accessAdvice(0, 1883), "let user 1883 read it"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
