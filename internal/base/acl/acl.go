@@ -81,22 +81,44 @@ type Obstacles struct {
 
 // FindObstacles examines the way to a socket, whose path must be absolute.
 func FindObstacles(socket string, u User) (o Obstacles, err error) {
-	dirs, err := directoriesAbove(socket)
+	o.Directories, err = closedDirectories(socket, u)
 	if err != nil {
 		return o, err
-	}
-	for _, dir := range dirs {
-		ok, err := permits(dir, u, system.Search)
-		if err != nil {
-			return o, err
-		}
-		if !ok {
-			o.Directories = append(o.Directories, dir)
-		}
 	}
 	ok, err := permits(socket, u, system.Write)
 	o.Socket = !ok && err == nil
 	return o, err
+}
+
+// MayRead reports whether a user can reach and read a file. Root is a user like any other.
+func MayRead(path string, u User) (bool, error) {
+	path, err := filepath.Abs(path)
+	if err != nil {
+		return false, err
+	}
+	closed, err := closedDirectories(path, u)
+	if err != nil || len(closed) > 0 {
+		return false, err
+	}
+	return permits(path, u, system.Read)
+}
+
+// closedDirectories returns the directories above a file that a user may not enter, from the top down.
+func closedDirectories(path string, u User) (closed []string, err error) {
+	dirs, err := directoriesAbove(path)
+	if err != nil {
+		return nil, err
+	}
+	for _, dir := range dirs {
+		ok, err := permits(dir, u, system.Search)
+		if err != nil {
+			return closed, err
+		}
+		if !ok {
+			closed = append(closed, dir)
+		}
+	}
+	return closed, nil
 }
 
 // directoriesAbove returns the directories that the kernel enters on the way to a file, including those behind

@@ -2,13 +2,18 @@ package doctor
 
 import (
 	"context"
-	"os"
 	"slices"
 	"strings"
 
 	"sheaf/engine/config"
-	"sheaf/internal/base/system"
+	"sheaf/internal/base/acl"
 	"sheaf/tools/sheaf/internal/hostsetup"
+)
+
+const (
+	bootUnit = "sheaf-refuse.service"
+	bootLeak = "packets to the peers' subnets can leave unencrypted between boot and the gateway's start, " +
+		"because " + bootUnit + " %s"
 )
 
 // checkBoot warns if systemd starts the gateway at boot, but does not install its unreachable routes before that.
@@ -19,37 +24,38 @@ func (d *doctor) checkBoot(ctx context.Context) {
 		return
 	}
 
-	const unit = "sheaf-refuse.service"
-	const leak = "packets to the peers' subnets can leave unencrypted between boot and the gateway's start, " +
-		"because " + unit + " %s"
-	isWanted := slices.Contains(strings.Fields(show("Wants", "sheaf")), unit) ||
-		show("UnitFileState", unit) == "enabled"
-	switch state := show("LoadState", unit); {
+	isWanted := slices.Contains(strings.Fields(show("Wants", "sheaf")), bootUnit) ||
+		show("UnitFileState", bootUnit) == "enabled"
+	switch state := show("LoadState", bootUnit); {
 	case state == "masked":
-		d.warn(subjectFallback, fixf("run: %s", d.asRoot("systemctl unmask "+unit)), leak, "is masked")
+		d.warn(subjectFallback, fixf("run: %s", d.asRoot("systemctl unmask "+bootUnit)), bootLeak, "is masked")
 	case state != "loaded":
-		d.warn(subjectFallback, plain("install that unit from sheaf's package"), leak, "cannot be loaded")
-	case !d.host.Starts(show("ExecStart", unit), d.path):
-		d.warn(subjectFallback, fixf("name this file in its ExecStart with: %s", d.asRoot("systemctl edit "+unit)),
-			leak, "reads another configuration")
+		d.warn(subjectFallback, plain("install that unit from sheaf's package"), bootLeak, "cannot be loaded")
+	case !d.host.Starts(show("ExecStart", bootUnit), d.path):
+		d.warn(subjectFallback, fixf("name this file in its ExecStart with: %s", d.asRoot("systemctl edit "+bootUnit)),
+			bootLeak, "reads another configuration")
 	case !isWanted:
-		d.warn(subjectFallback, fixf("run: %s", d.asRoot(hostsetup.RefuseAtBoot)), leak, "is not started")
-	case show("ActiveState", unit) == "failed":
+		d.warn(subjectFallback, fixf("run: %s", d.asRoot(hostsetup.RefuseAtBoot)), bootLeak, "is not started")
+	case show("ActiveState", bootUnit) == "failed":
 		d.warn(subjectFallback, fixf("make sure that root owns the key and the configuration, then run: %s",
-			d.asRoot("systemctl restart "+unit)), leak, "has failed")
-	case show("ActiveState", unit) != "active" && isOwnedByUser(d.cfg.Key):
-		d.warn(subjectFallback, plain("make root the owner of the key"), leak, "cannot read another user's key")
+			d.asRoot("systemctl restart "+bootUnit)), bootLeak, "has failed")
 	default:
-		d.ok(subjectFallback, "%s is set to install the unreachable routes at boot", unit)
+		d.checkBootFiles()
 	}
 }
 
-// isOwnedByUser reports whether a file belongs to another user than root.
-func isOwnedByUser(path string) bool {
-	info, err := os.Stat(path)
-	if err != nil {
-		return false
+// checkBootFiles ends checkBoot. The unit runs as root, but without the capability to read other users' files.
+func (d *doctor) checkBootFiles() {
+	for _, path := range []string{d.path, d.cfg.Key} {
+		switch isReadable, err := d.host.mayRead(path, acl.User{UID: 0, Groups: []int{0}}); {
+		case err != nil:
+			d.skip(subjectFallback, "whether %s can read its files was not checked: %v", bootUnit, err)
+			return
+		case !isReadable:
+			d.warn(subjectFallback, plain("make root the owner of that file and of the directories above it"),
+				bootLeak, "cannot read "+path)
+			return
+		}
 	}
-	uid, _, ok := system.Owner(info)
-	return ok && uid != 0
+	d.ok(subjectFallback, "%s is set to install the unreachable routes at boot", bootUnit)
 }

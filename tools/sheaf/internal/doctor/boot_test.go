@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"sheaf/engine"
-	"sheaf/tools/sheaf/internal/clitest"
+	"sheaf/internal/base/acl"
 	"sheaf/tools/sheaf/internal/hostsetup"
 )
 
@@ -48,17 +48,24 @@ func TestBoot(t *testing.T) {
 	}
 }
 
-func TestBootNeedsAKeyOfRoot(t *testing.T) {
-	const path = "/srv/sheaf.toml"
-	key := clitest.TempFile(t, "key", nil)
-	if os.Geteuid() == 0 {
-		clitest.Must(t, os.Chown(key, clitest.OtherUser, clitest.OtherUser))
-	}
-	h := newFakeHost(t)
-	h.setUnits(t, path, "sheaf-refuse.service")
+// A unit that has run may still fail at the next boot.
+func TestBootNeedsFilesThatRootCanRead(t *testing.T) {
+	const path, key = "/srv/sheaf.toml", "/srv/key"
+	for _, c := range []struct {
+		closed string
+		err    error
+		want   string
+	}{{key, nil, "cannot read " + key}, {path, nil, "cannot read " + path}, {key, os.ErrPermission, "not checked"}} {
+		h := newFakeHost(t)
+		h.setUnits(t, path, bootUnit)
+		h.outputs["systemctl show -P ActiveState "+bootUnit] = "active"
+		h.host.mayRead = func(file string, _ acl.User) (bool, error) { return file != c.closed, c.err }
 
-	var out strings.Builder
-	d := &doctor{host: h.host, out: &out, path: path, cfg: &engine.Config{Key: key, TUN: new(engine.TUN)}}
-	d.checkBoot(t.Context())
-	clitest.WantWords(t, out.String(), "warn", "cannot read another user's key")
+		var out strings.Builder
+		d := &doctor{host: h.host, out: &out, path: path, cfg: &engine.Config{Key: key, TUN: new(engine.TUN)}}
+		d.checkBoot(t.Context())
+		if got := out.String(); !strings.Contains(got, c.want) || strings.HasPrefix(got, "ok") {
+			t.Errorf("got %q, want %q", got, c.want)
+		}
+	}
 }
