@@ -11,10 +11,13 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
+	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	mqtt "github.com/eclipse/paho.mqtt.golang"
+	"github.com/vishvananda/netlink"
 
 	"sheaf/internal/testbed/lab"
 	"sheaf/internal/testbed/mqttclient"
@@ -156,7 +159,24 @@ func (d *device) startMosquittoPub() {
 	lab.Launch(l.T, d.id, cmd)
 	repeat(l.T, readingInterval, func(i int) {
 		readings.sent.add(i)
-		fmt.Fprintln(lines, reading(i)) // If the program has exited, the readings count as lost.
+		// During the TCP handshake, libmosquitto would queue the PUBLISH before its CONNECT, and the broker would hang
+		// up. Two such attempts in a row look like a device that needs a costlier way. The reading is lost either way.
+		if !d.isDialing() {
+			fmt.Fprintln(lines, reading(i)) // If the program has exited, the readings count as lost.
+		}
+	})
+}
+
+// isDialing reports whether the device waits for the answer to a SYN.
+func (d *device) isDialing() bool {
+	var sockets []*netlink.Socket
+	// The namespace is gone once the test has ended, and then has no sockets.
+	_ = d.node.Inside(func() (err error) {
+		sockets, err = netlink.SocketDiagTCP(syscall.AF_INET)
+		return err
+	})
+	return slices.ContainsFunc(sockets, func(s *netlink.Socket) bool {
+		return s.State == netlink.TCP_SYN_SENT && s.ID.Source.Equal(d.address.AsSlice())
 	})
 }
 
