@@ -22,11 +22,13 @@ VERSION=$("$tools/sheaf" version | tr -d , | cut -d ' ' -f 2)
 # These packages do little or no work for each packet. Without inlining in them, the slim program is smaller.
 small=()
 for pattern in sheaf/tools/... sheaf/internal/store/... sheaf/pcap sheaf/engine/{config,credentials,keylog,status} \
-	sheaf/engine/internal/{admin,billing,billing/monthfile,bridge,health/...} sheaf/engine/internal/routing/{hubs,legs,roster,routes,trial} \
-	sheaf/engine/internal/adoption/{greeting,hostnames,keyless,pathrace,tlsterm,ways} sheaf/engine/internal/datapath/{userspace,vm} \
+	sheaf/engine/internal/{admin,billing,billing/monthfile,bridge,health/...} sheaf/engine/internal/routing/{hostscan,hubs,legs,roster,routes,trial} \
+	sheaf/engine/internal/adoption/{greeting,hostnames,keyless,pathrace,proofs,steer,tlsterm,ways} sheaf/engine/internal/datapath/{userspace,vm} \
 	sheaf/engine/internal/fleet/... sheaf/engine/internal/observe/{advice,monitor,probe} \
-	sheaf/engine/internal/host/{hostconns,tabledir,underlay} sheaf/netstack/internal/tun \
-	sheaf/tunnel/internal/identity net net/{http/...,textproto,url} crypto/{tls,x509/...,ecdh,ecdsa,elliptic,rsa,hpke} \
+	sheaf/engine/internal/host/... sheaf/netstack/internal/tun \
+	sheaf/internal/base/{acl,advice,brokeraddr,brokercert,certfile,cidr,clientcert,containernet,controlpath} \
+	sheaf/internal/base/{durable,iprule,quantity,rpfilter,secretfile,statedir,usertext} \
+	sheaf/tunnel/internal/{admission,identity} net net/{http/...,textproto,url} crypto/{tls,x509/...,ecdh,ecdsa,elliptic,rsa,hpke} \
 	crypto/internal/fips140/{ecdh,ecdsa,rsa} compress/... encoding/{json,asn1,csv,pem} fmt log/slog math/big mime/... \
 	os os/exec reflect regexp/... text/... golang.org/x/text/... vendor/golang.org/x/{text/...,net/...,crypto/cryptobyte} \
 	github.com/{spf13,pelletier,rivo,vishvananda,schollz}/...; do

@@ -20,7 +20,7 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// What a router has room for, in bytes. Resident memory includes the program's file of 24 MB, as far as
+// What a router has room for, in bytes. Resident memory includes the program's file of 25 MB, as far as
 // the host's kernel maps it.
 const (
 	maxSlimPackage = 7_000_000
