@@ -21,17 +21,19 @@ VERSION=$("$tools/sheaf" version | tr -d , | cut -d ' ' -f 2)
 
 # These packages do little or no work for each packet. Without inlining in them, the slim program is smaller.
 small=()
-for pattern in sheaf/tools/... sheaf/internal/store/... sheaf/pcap sheaf/engine/{config,credentials,keylog,status} \
+for pattern in sheaf/tools/... sheaf/internal/store/... sheaf/pcap sheaf/engine/{bill,config,control,credentials,keylog,page,status} \
 	sheaf/engine/internal/{admin,billing,billing/monthfile,bridge,health/...} sheaf/engine/internal/routing/{hostscan,hubs,legs,roster,routes,trial} \
-	sheaf/engine/internal/adoption/{greeting,hostnames,keyless,pathrace,proofs,steer,tlsterm,ways} sheaf/engine/internal/datapath/{userspace,vm} \
+	sheaf/engine/internal/adoption/{greeting,hostnames,keyless,pathrace,proofs,tlsterm,ways} sheaf/engine/internal/datapath/{userspace,vm} \
 	sheaf/engine/internal/fleet/... sheaf/engine/internal/observe/{advice,monitor,probe} \
 	sheaf/engine/internal/host/... sheaf/netstack/internal/tun \
-	sheaf/internal/base/{acl,advice,brokeraddr,brokercert,certfile,cidr,clientcert,containernet,controlpath} \
-	sheaf/internal/base/{durable,iprule,quantity,rpfilter,secretfile,statedir,usertext} \
-	sheaf/tunnel/internal/{admission,identity} net net/{http/...,textproto,url} crypto/{tls,x509/...,ecdh,ecdsa,elliptic,rsa,hpke} \
-	crypto/internal/fips140/{ecdh,ecdsa,rsa} compress/... encoding/{json,asn1,csv,pem} fmt log/slog math/big mime/... \
-	os os/exec reflect regexp/... text/... golang.org/x/text/... vendor/golang.org/x/{text/...,net/...,crypto/cryptobyte} \
-	github.com/{spf13,pelletier,rivo,vishvananda,schollz}/...; do
+	sheaf/internal/base/{acl,advice,boundedfile,brokeraddr,brokercert,certfile,cidr,clientcert,containernet,controlpath,dial} \
+	sheaf/internal/base/{durable,hostpoll,iprule,lifecycle,natsinfo,quantity,rpfilter,secretfile,statedir,tlshello,usertext} \
+	sheaf/internal/core/{hubname,permit} sheaf/tunnel/internal/{addrbook,admission,identity} \
+	net net/{http/...,textproto,url} crypto/{tls,x509/...,ecdh,ecdsa,elliptic,rsa,hpke} crypto/internal/fips140/{ecdh,ecdsa,rsa} \
+	compress/... encoding/{json,asn1,base32,base64,csv,hex,pem} flag fmt html io/fs log/... math/big mime/... \
+	os os/{exec,signal,user} path/... reflect regexp/... text/... vendor/golang.org/x/{text/...,net/...,crypto/cryptobyte} \
+	golang.org/x/{crypto/cryptobyte,term,text/...} gvisor.dev/gvisor/pkg/state/... \
+	github.com/{spf13,pelletier,pires,rivo,vishvananda,schollz,mitchellh}/...; do
 	small+=("-gcflags=$pattern=-l")
 done
 
