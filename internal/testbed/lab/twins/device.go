@@ -149,7 +149,7 @@ func (d *device) mosquitto(program string, args ...string) *exec.Cmd {
 	}, args...)...)
 }
 
-// startMosquittoPub publishes at QoS 0, whether or not the program is connected.
+// startMosquittoPub publishes at QoS 0, also while the program is disconnected, but not during its TCP handshake.
 func (d *device) startMosquittoPub() {
 	l := d.node.Lab
 	readings := d.addReadings(0)
