@@ -6,7 +6,6 @@
 # it could check nothing prints "NAME: NOT RUN, ...", and is listed as not run.
 set -u
 logs=${LOGS:-bin/check}
-unset LOGS # RabbitMQ would take this variable for the name of its log file.
 mkdir -p "$logs" && summary=$(mktemp) || exit
 trap 'rm -f "$summary"' EXIT
 

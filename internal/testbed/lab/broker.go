@@ -85,18 +85,20 @@ func (s *Site) StartRabbitMQ(lines ...string) *Process {
 			l.T.Fatal(err)
 		}
 	}
-	env := append(os.Environ(), "HOME="+dir, "ERL_EPMD_ADDRESS=127.0.0.1",
+	// RabbitMQ also obeys variables without its prefix, such as LOGS, so it inherits only the PATH.
+	env := []string{
+		"PATH=" + os.Getenv("PATH"), "HOME=" + dir, "ERL_EPMD_ADDRESS=127.0.0.1",
 		"RABBITMQ_NODENAME=sheaf@localhost",
-		"RABBITMQ_CONF_ENV_FILE="+dir+"/env.conf",
-		"RABBITMQ_CONFIG_FILE="+dir+"/rabbitmq.conf",
-		"RABBITMQ_ADVANCED_CONFIG_FILE="+dir+"/advanced.config",
-		"RABBITMQ_ENABLED_PLUGINS_FILE="+dir+"/plugins",
-		"RABBITMQ_MNESIA_BASE="+dir+"/mnesia",
-		"RABBITMQ_LOG_BASE="+dir,
-		"RABBITMQ_PID_FILE="+dir+"/pid",
+		"RABBITMQ_CONF_ENV_FILE=" + dir + "/env.conf",
+		"RABBITMQ_CONFIG_FILE=" + dir + "/rabbitmq.conf",
+		"RABBITMQ_ADVANCED_CONFIG_FILE=" + dir + "/advanced.config",
+		"RABBITMQ_ENABLED_PLUGINS_FILE=" + dir + "/plugins",
+		"RABBITMQ_MNESIA_BASE=" + dir + "/mnesia",
+		"RABBITMQ_LOG_BASE=" + dir,
+		"RABBITMQ_PID_FILE=" + dir + "/pid",
 		// This makes the script exec the server.
 		"RABBITMQ_ALLOW_INPUT=1", "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-noinput",
-	)
+	}
 	start := func(program string, ports ...int) *Process {
 		cmd := s.LAN.Command(program)
 		cmd.Env = env
