@@ -187,7 +187,8 @@ reach = ["gateway", "local"]
 `, h.path("sock"), h.address, h.address6, peer.fingerprint, peer.address, peer.subnets, endpoint))
 	var log bytes.Buffer
 	cmd := exec.Command("ip", slices.Concat([]string{"netns", "exec", h.ns}, h.emulator, []string{h.binary, "up", "-c", h.path("sheaf.toml")})...)
-	cmd.Env = append(os.Environ(), fmt.Sprintf("QEMU_GUEST_BASE=%#x", guestBase))
+	// An inherited GOGC or GOMEMLIMIT would replace the gateway's own settings, and change the memory that is measured.
+	cmd.Env = append(os.Environ(), "GOGC=", "GOMEMLIMIT=", fmt.Sprintf("QEMU_GUEST_BASE=%#x", guestBase))
 	cmd.Stderr = &log
 	out, err := cmd.StdoutPipe()
 	if err == nil {
