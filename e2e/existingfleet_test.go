@@ -79,7 +79,7 @@ func TestExistingFleetGuide(t *testing.T) {
 		wantAt(other, otherAt)
 	}
 
-	const pilotsDevice, othersDevice = "10.128.0.10", "10.128.1.10"
+	const pilotsDevice, othersDevice = "10.77.0.10", "10.77.1.10"
 	const leftOut = "--subnet 10.2.0.0/24"
 	if !strings.Contains(page, "leave out `"+leftOut+"`") {
 		t.Fatalf("the page no longer leaves %s out of the quick start", leftOut)

@@ -88,7 +88,7 @@ func testUpgradeAndRollBack(t *testing.T, lastRelease, lastVersion string) {
 		{"sheaf set protocols=mqtt@11883", "the hub"},
 		{"sheaf set http=on", "the hub"},
 		{"sheaf set reach+=10.3.0.0/24", "the hub"},
-		{"sheaf peer add-subnet plant-7 192.168.1.0/24 --map 10.128.0.0/16", "the hub"},
+		{"sheaf peer add-subnet plant-7 192.168.1.0/24 --map 10.77.0.0/16", "the hub"},
 		{"sheaf join --refresh --yes", "the site"},
 	})
 	wantSplitMessage(fromNewLAN)

@@ -2,7 +2,7 @@
 # service "hub" and its volume into that project's file.
 #
 #   docker compose up -d
-#   docker compose exec hub sheaf invite plant-7 --subnet 192.168.1.0/24 --map 10.128.0.0/16
+#   docker compose exec hub sheaf invite plant-7 --subnet 192.168.1.0/24 --map 10.77.0.0/16
 #
 # The sites reach the broker at 10.99.0.1:1883, for which the broker needs no published port.
 services:

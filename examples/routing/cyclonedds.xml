@@ -4,7 +4,7 @@
 
   A device in a mapped subnet names the address that the hub sees. The other side lists that address too.
 
-    <ExternalNetworkAddress>10.128.7.10</ExternalNetworkAddress>
+    <ExternalNetworkAddress>10.77.7.10</ExternalNetworkAddress>
 
   A program on a gateway's own host names the TUN interface. The other side lists the gateway's tunnel
   address, and the gateway's reach must name that address or "gateway".

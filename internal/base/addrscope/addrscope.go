@@ -15,10 +15,11 @@ func IsPublic(a netip.Addr) bool {
 const MapCaution = "DDS and OPC UA need a setting under a map, as docs/reference/routing.md explains"
 
 // MapRange returns a private range in which a hub can give a site's subnet another prefix. It serves as an example in
-// advice, and holds 256 IPv4 subnets of the usual size.
+// advice, and holds 256 IPv4 subnets of the usual size. A hub blocks the unused part of such a range, so the example
+// avoids the defaults of clouds and clusters, such as 10.128.0.0/9 of Google Cloud.
 func MapRange(subnet netip.Prefix) netip.Prefix {
 	if subnet.Addr().Is4() {
-		return netip.MustParsePrefix("10.128.0.0/16")
+		return netip.MustParsePrefix("10.77.0.0/16")
 	}
 	return netip.MustParsePrefix("fd73:6865::/32")
 }

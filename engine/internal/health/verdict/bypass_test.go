@@ -36,7 +36,7 @@ func TestBypassVerdicts(t *testing.T) {
 		"on its direct path": {&Bypass{Found: found(Bypassing{Cause: DirectPath, Why: "an outage"})}, []string{"unknown " + seen + ".*: an outage"}},
 		"an unknown LAN":     {&Bypass{Found: found(Bypassing{Cause: UnknownLAN, LAN: "10.1.0.0/24"})}, []string{"no .* does not know that LAN .*DDS and OPC UA.* add-subnet NAME 10.1.0.0/24"}},
 		"an IPv6 LAN":        {&Bypass{Found: found(Bypassing{Cause: UnknownLAN, LAN: "2001:db8:1::/64"})}, []string{"no .* add-subnet NAME 2001:db8:1::/64 --map fd73:6865::/32"}},
-		"a public LAN":       {&Bypass{Found: found(Bypassing{LAN: "203.0.113.0/28"})}, []string{"no .* add-subnet NAME 203.0.113.0/28 --map 10.128.0.0/16.*DDS and OPC UA"}},
+		"a public LAN":       {&Bypass{Found: found(Bypassing{LAN: "203.0.113.0/28"})}, []string{"no .* add-subnet NAME 203.0.113.0/28 --map 10.77.0.0/16.*DDS and OPC UA"}},
 		"not steered":        {&Bypass{Site: "pump", Found: found(Bypassing{Cause: NotSteered})}, []string{"no .* is adopted .* add-subnet pump"}},
 		"further servers":    {&Bypass{Found: one, More: true}, []string{"no " + seen, "no connections to further servers"}},
 

@@ -36,7 +36,7 @@ they need a setting under a map: see docs/reference/routing.md.
 
 Afterwards, "sheaf join --refresh" on the site sets up its forwarding and firewall.`,
 		Example: `  sudo sheaf peer add-subnet plant-7 10.1.0.0/16
-  sudo sheaf peer add-subnet plant-7 192.168.1.0/24 --map 10.128.0.0/16`,
+  sudo sheaf peer add-subnet plant-7 192.168.1.0/24 --map 10.77.0.0/16`,
 		ValidArgsFunction: gateway.CompletePeers,
 		RunE: runSubnetEdit(gateway, func(e *subnetEdit) error {
 			switch len(mapRange) {
