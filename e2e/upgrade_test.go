@@ -43,7 +43,7 @@ func TestUpgradeAndRollBack(t *testing.T) {
 	lab.ParallelUnlimited(t)
 	for number, commit := range map[string]string{
 		"0.3.0": "03b5272", "0.4.0": "b2455ea", "0.5.0": commit050, "0.6.0": commit060, "0.7.0": commit070, "0.8.0": commit080,
-		"0.9.0": "3fa27bd4", "0.10.0": "440e4b96", "0.11.0": "ca211012", "0.12.0": "d03f318e",
+		"0.9.0": "3fa27bd4", "0.10.0": "440e4b96", "0.11.0": "ca211012", "0.12.0": "d03f318e", "0.13.0": "47684ea9",
 	} {
 		t.Run(number, func(t *testing.T) { testUpgradeAndRollBack(t, commit, number) })
 	}

@@ -55,9 +55,9 @@ func (p bridgePair) bridge(t *testing.T, b *build, flags ...string) (string, err
 // From format 2, old must also take over the file of next.
 func checkBridge(t *testing.T, old, next *build) []string {
 	switch {
-	case old.wire11:
+	case old.isAtLeast("0.6.0"):
 		return slices.Concat(takeOverBridge(t, "upgrade", old, next, 2), takeOverBridge(t, "rollback", next, old, 2))
-	case old.wire10:
+	case old.isAtLeast("0.5.0"):
 		return takeOverBridge(t, "upgrade", old, next, 1)
 	}
 	return nil
@@ -107,7 +107,7 @@ func (p bridgePair) installBridge(t *testing.T, b *build) string {
 
 // checkBridgeRelay requires each build's site to relay the bridge that the other build has installed, to that build's hub.
 func checkBridgeRelay(t *testing.T, old, next *build) []string {
-	if !old.wire11 {
+	if !old.isAtLeast("0.6.0") {
 		return nil
 	}
 	var breaks report
@@ -138,7 +138,7 @@ const (
 // checkRetained requires each build's relay to know which retained messages the site has published through the other
 // build. When the central broker repeats one on a later connection, the relay clears its retain flag.
 func checkRetained(t *testing.T, old, next *build) []string {
-	if !old.wire12 {
+	if !old.isAtLeast("0.7.0") {
 		return nil
 	}
 	var breaks report

@@ -24,54 +24,76 @@ type release struct {
 	basic bool
 	// coreOnly marks a commit that has a supported wire version, but not all those features.
 	coreOnly bool
-	// enrols marks a release with enrolment, peer files and a state file.
-	enrols bool
-	// wire7 marks a release with split mode, transfers and site settings. It also stores bills,
-	// budgets, replacement invitations, the record of addresses and the refused subnets.
-	wire7 bool
-	// wire8 marks a release with the command "set", whose hub uses split mode when a site asks for it.
-	wire8 bool
-	// wire9 marks a release with site identities, TLS that a site terminates, and the record that join writes for doctor.
-	wire9 bool
-	// wire10 marks a release with strict identities and the command "bridge".
-	wire10 bool
-	// wire11 marks a release that stores the facts of a join in a file, and whose gateway relays the bridge.
-	wire11 bool
-	// wire12 marks a release that stores the proofs of client certificates, and the origins of the bridge's retained messages.
-	wire12 bool
-	// wire13 marks a release from 0.9.0 on.
-	wire13 bool
-	// replicates marks a release with replicas, stored leases of guests, and a control socket that needs no root.
-	replicates bool
 }
 
+// releases lists the published commits, oldest first. The package comment says which checks apply to each.
 var releases = []release{
 	{commit: "5566e05", basic: true},
 	{commit: "c6558af", version: "0.1.0"},
-	{commit: "789a015", version: "0.1.0", enrols: true},
-	{commit: "7a216be", version: "0.2.0", enrols: true, wire7: true},
-	{commit: "03b5272", version: "0.3.0", enrols: true, wire7: true, wire8: true},
-	{commit: "b2455ea", version: "0.4.0", enrols: true, wire7: true, wire8: true, wire9: true},
-	{commit: "0b31ef2", version: "0.5.0", enrols: true, wire7: true, wire8: true, wire9: true, wire10: true},
-	{commit: "da02fac1", version: "0.6.0", enrols: true, wire7: true, wire8: true, wire9: true, wire10: true, wire11: true},
-	{commit: "ed8dd47a", version: "0.7.0", enrols: true, wire7: true, wire8: true, wire9: true, wire10: true, wire11: true, wire12: true},
-	{commit: "947bef49", version: "0.8.0", enrols: true, wire7: true, wire8: true, wire9: true, wire10: true, wire11: true, wire12: true},
-	{commit: "3fa27bd4", version: "0.9.0", enrols: true, wire7: true, wire8: true, wire9: true, wire10: true, wire11: true, wire12: true, wire13: true},
-	{commit: "440e4b96", version: "0.10.0", enrols: true, wire7: true, wire8: true, wire9: true, wire10: true, wire11: true, wire12: true, wire13: true, replicates: true},
-	{commit: "ca211012", version: "0.11.0", enrols: true, wire7: true, wire8: true, wire9: true, wire10: true, wire11: true, wire12: true, wire13: true, replicates: true},
-	{commit: "d03f318e", version: "0.12.0", enrols: true, wire7: true, wire8: true, wire9: true, wire10: true, wire11: true, wire12: true, wire13: true, replicates: true},
+	{commit: firstWithEnrolment, version: "0.1.0"},
+	{commit: "7a216be", version: "0.2.0"},
+	{commit: "03b5272", version: "0.3.0"},
+	{commit: "b2455ea", version: "0.4.0"},
+	{commit: "0b31ef2", version: "0.5.0"},
+	{commit: "da02fac1", version: "0.6.0"},
+	{commit: "ed8dd47a", version: "0.7.0"},
+	{commit: "947bef49", version: "0.8.0"},
+	{commit: "3fa27bd4", version: "0.9.0"},
+	{commit: "440e4b96", version: "0.10.0"},
+	{commit: "ca211012", version: "0.11.0"},
+	{commit: "d03f318e", version: "0.12.0"},
+	{commit: "47684ea9", version: "0.13.0"},
+}
+
+// firstWithEnrolment is the first release with enrolment, peer files and a state file. It shares its version with the one before.
+const firstWithEnrolment = "789a015"
+
+// isAtLeast reports whether r is the release with the given version or commit, or follows that release in the list.
+// A commit that is not listed precedes all releases.
+func (r release) isAtLeast(name string) bool {
+	first := slices.IndexFunc(releases, func(listed release) bool { return listed.version == name || listed.commit == name })
+	if first < 0 {
+		panic("no release has the version or commit " + name)
+	}
+	return slices.ContainsFunc(releases[first:], func(listed release) bool { return listed.commit == r.commit })
+}
+
+// A mistake in the order would silently leave out checks.
+func TestReleasesAreInOrder(t *testing.T) {
+	for _, tt := range []struct {
+		commit, name string
+		want         bool
+	}{
+		{"c6558af", firstWithEnrolment, false},
+		{"789a015", firstWithEnrolment, true},
+		{"3fa27bd4", "0.10.0", false},
+		{"440e4b96", "0.10.0", true},
+		{"47684ea9", "0.2.0", true},
+		{"ed3066b", "0.1.0", false},
+	} {
+		if got := (release{commit: tt.commit}).isAtLeast(tt.name); got != tt.want {
+			t.Errorf("release %s is at least %s: got %v, want %v", tt.commit, tt.name, got, tt.want)
+		}
+	}
+
+	byVersion := func(a, b release) int { return slices.Compare(parseVersion(t, a.version), parseVersion(t, b.version)) }
+	if !slices.IsSortedFunc(releases[1:], byVersion) {
+		t.Errorf("the releases are %v, want them in the order of their versions", releases)
+	}
+}
+
+// parseVersion returns the three numbers of a version.
+func parseVersion(t *testing.T, text string) []int {
+	n := make([]int, 3)
+	_, err := fmt.Sscanf(text+"\n", "%d.%d.%d\n", &n[0], &n[1], &n[2])
+	must(t, err)
+	return n
 }
 
 // A package manager upgrades only to a higher version.
 func TestVersionIsNew(t *testing.T) {
-	parse := func(text string) []int {
-		n := make([]int, 3)
-		_, err := fmt.Sscanf(text+"\n", "%d.%d.%d\n", &n[0], &n[1], &n[2])
-		must(t, err)
-		return n
-	}
 	for _, r := range releases {
-		if r.version != "" && slices.Compare(parse(version.Number), parse(r.version)) <= 0 {
+		if r.version != "" && slices.Compare(parseVersion(t, version.Number), parseVersion(t, r.version)) <= 0 {
 			t.Errorf("release %s has version %s: raise version.Number, which is %s", r.commit, r.version, version.Number)
 		}
 	}
@@ -176,7 +198,7 @@ const detail = " -- "
 // upgradeGuide returns the text of the pages that the users of a release read before they upgrade.
 func upgradeGuide(t *testing.T, r release) string {
 	guide := readFile(t, "../../docs/reference/upgrade-steps.md")
-	if r.wire11 { // That is 0.6.0 or later.
+	if r.isAtLeast("0.6.0") {
 		return guide
 	}
 	return guide + readFile(t, "../../docs/reference/upgrading-before-0.6.md") + readFile(t, "../../docs/development/old-releases.md")

@@ -36,7 +36,7 @@ type fleet struct {
 // checkFleet upgrades a hub and requires it to use everything that the old release has stored.
 // Each build also joins the other's hub, with a token from the old release.
 func checkFleet(t *testing.T, old, next *build) []string {
-	if !old.enrols {
+	if !old.isAtLeast(firstWithEnrolment) {
 		return nil
 	}
 	var breaks report
@@ -78,7 +78,7 @@ func checkFleet(t *testing.T, old, next *build) []string {
 		_, err := next.sheaf(append(add, flags...)...)
 		must(t, err)
 		out, _ := run(t.Context(), "", "sh", "-c", `"$0" up --check -c "$1" 2>&1 | grep -F "$2"`, old.program, f.path("hub.toml"), name+".toml")
-		if known := flags == nil || old.wire7; known && out != "" || !known && !strings.Contains(out, "upgrade sheaf") {
+		if known := flags == nil || old.isAtLeast("0.2.0"); known && out != "" || !known && !strings.Contains(out, "upgrade sheaf") {
 			breaks.add("a new peer file at an old hub", fmt.Errorf("with %q: %q", flags, out))
 		}
 	}
@@ -89,7 +89,7 @@ func checkFleet(t *testing.T, old, next *build) []string {
 // site. New hardware with that release can use the token.
 func TestReplacementWithAnEarlierRelease(t *testing.T) {
 	requireAllReleases(t)
-	r := release{commit: "789a015", enrols: true}
+	r := release{commit: firstWithEnrolment}
 	old, next := compile(t, r, released.Checkout(t, r.commit)), compile(t, release{}, "../..")
 	f := newFleet(t, old, next)
 	join, file := f.joiner(t, old), f.path("peers/pump-1.toml")

@@ -88,7 +88,7 @@ func (f *identityFleet) nameAtBroker(own ...tls.Certificate) (string, error) {
 // checkIdentities requires each build's hub to present the identities that the other build has stored, to the
 // devices behind the other build's site.
 func checkIdentities(t *testing.T, old, next *build) []string {
-	if !old.wire9 {
+	if !old.isAtLeast("0.4.0") {
 		return nil
 	}
 	f := newIdentityFleet(t, old)
@@ -125,7 +125,7 @@ func checkIdentities(t *testing.T, old, next *build) []string {
 // checkStrictIdentities requires each build's hub to honour the peer file in which the other build has reserved a
 // site's only identity for its device.
 func checkStrictIdentities(t *testing.T, old, next *build) []string {
-	if !old.wire10 {
+	if !old.isAtLeast("0.5.0") {
 		return nil
 	}
 	var breaks report
@@ -148,7 +148,7 @@ func checkStrictIdentities(t *testing.T, old, next *build) []string {
 
 // checkTLSSite requires next to use the peer file that old has written for a site that joined with --tls.
 func checkTLSSite(t *testing.T, old, next *build) []string {
-	if !old.wire10 {
+	if !old.isAtLeast("0.5.0") {
 		return nil
 	}
 	f := newIdentityFleet(t, old)

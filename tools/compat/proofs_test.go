@@ -10,7 +10,7 @@ import (
 // checkProofs requires each build to find the proof of a client certificate that the other build has stored, after its
 // hub has run. A hub deletes the files that it cannot assign to a site.
 func checkProofs(t *testing.T, old, next *build) []string {
-	if !old.wire12 {
+	if !old.isAtLeast("0.7.0") {
 		return nil
 	}
 	var breaks report

@@ -8,7 +8,7 @@ import (
 
 // checkLogs requires next to judge a broker's export as old does. Every sixth record is a login instead of a message.
 func checkLogs(t *testing.T, old, next *build) []string {
-	if !old.wire13 {
+	if !old.isAtLeast("0.9.0") {
 		return nil
 	}
 	var records strings.Builder
@@ -37,7 +37,7 @@ func checkLogs(t *testing.T, old, next *build) []string {
 
 // checkInit requires next to create the files that old creates for a host's only gateway, whose file is not the service's.
 func checkInit(t *testing.T, old, next *build) []string {
-	if !old.wire13 {
+	if !old.isAtLeast("0.9.0") {
 		return nil
 	}
 	onFreshHost := func(script string, args ...string) (string, error) {
@@ -62,7 +62,7 @@ func checkInit(t *testing.T, old, next *build) []string {
 // checkRootless requires an ordinary user's gateway to start without the key control, and to carry traffic.
 // The other build's commands must find that gateway.
 func checkRootless(t *testing.T, old, next *build) []string {
-	if !old.replicates {
+	if !old.isAtLeast("0.10.0") {
 		return nil
 	}
 	var breaks report

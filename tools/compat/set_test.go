@@ -37,7 +37,7 @@ func (p *pair) exchangeSplit(t *testing.T, site *gateway) error {
 // checkSet runs each build's hub with a file that the other build has edited. The hub has no [split]
 // table, so its site must ask it for split mode.
 func checkSet(t *testing.T, old, next *build) []string {
-	if !old.wire8 {
+	if !old.isAtLeast("0.3.0") {
 		return nil
 	}
 	var breaks report
@@ -53,7 +53,7 @@ func checkSet(t *testing.T, old, next *build) []string {
 
 // checkRefusal requires a client's connection in split mode to end if its server refuses it.
 func checkRefusal(t *testing.T, old, next *build) []string {
-	if !old.wire7 {
+	if !old.isAtLeast("0.2.0") {
 		return nil
 	}
 	var breaks report

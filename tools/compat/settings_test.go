@@ -26,7 +26,7 @@ split = { window = "20ms", confirm_window = "10ms", urgent = ["alarm/#"], heartb
 // checkSettings sends settings from each build's hub to the other's site. It then changes the site's
 // build while the hub is down, so that the site has only the file that the first build has stored.
 func checkSettings(t *testing.T, old, next *build) []string {
-	if !old.wire7 {
+	if !old.isAtLeast("0.2.0") {
 		return nil
 	}
 	var breaks report

@@ -17,7 +17,7 @@ import (
 
 // checkSplit connects the two builds in split mode, in both roles and over both encrypted transports.
 func checkSplit(t *testing.T, old, next *build) []string {
-	if !old.wire7 {
+	if !old.isAtLeast("0.2.0") {
 		return nil
 	}
 	var breaks report

@@ -13,7 +13,7 @@ import (
 // checkStop stops each gateway of a mixed pair under a split connection that starts like TLS. Both hosts must get a
 // reset, except that nothing can help the host beside an old gateway that stops.
 func checkStop(t *testing.T, old, next *build) []string {
-	if !old.wire7 {
+	if !old.isAtLeast("0.2.0") {
 		return nil
 	}
 	var breaks report

@@ -65,7 +65,7 @@ type billList struct {
 
 // checkBills requires next to show the same bills as old does after a restart.
 func checkBills(t *testing.T, old, next *build) []string {
-	if !old.wire7 {
+	if !old.isAtLeast("0.2.0") {
 		return nil
 	}
 	f := newFleet(t, old, next)
@@ -114,7 +114,7 @@ func billDifference(before, after billList) error {
 // checkAddresses requires next to honour old's invitation for new hardware, and not to assign an
 // address that only old's record knows of.
 func checkAddresses(t *testing.T, old, next *build) []string {
-	if !old.wire7 {
+	if !old.isAtLeast("0.2.0") {
 		return nil
 	}
 	const used = "10.98.0.2"
@@ -150,7 +150,7 @@ func checkAddresses(t *testing.T, old, next *build) []string {
 // checkSubnets requires next to refuse the subnets that old has refused. Each gateway runs in a new
 // network namespace, so it finds no routes, as after a reboot.
 func checkSubnets(t *testing.T, old, next *build) []string {
-	if !old.wire7 {
+	if !old.isAtLeast("0.2.0") {
 		return nil
 	}
 	f := newFleet(t, old, next)
@@ -195,7 +195,7 @@ enrol = { directory = "invitations", endpoint = "192.0.2.1:4747", pool = "10.98.
 // checkJoinNote requires the record that old's join has written for doctor to keep its meaning, and a repeated join
 // to leave it as it is.
 func checkJoinNote(t *testing.T, old, next *build) []string {
-	if !old.wire9 {
+	if !old.isAtLeast("0.4.0") {
 		return nil
 	}
 	f := newFleet(t, old, next)
@@ -219,7 +219,7 @@ var commentLine = regexp.MustCompile(`(?m)^#.*\n`)
 // checkJoinFacts requires each build to recognise a site that the other build has joined, by its stored facts alone.
 // The configuration loses its comments, which repeat those facts.
 func checkJoinFacts(t *testing.T, old, next *build) []string {
-	if !old.wire11 {
+	if !old.isAtLeast("0.6.0") {
 		return nil
 	}
 	var breaks report
