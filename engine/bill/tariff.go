@@ -1,7 +1,7 @@
 // Package bill calculates the cost of a metered link. A [Tariff] converts bytes to money, and a
 // [Book] stores the month's byte count across restarts.
 //
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+// This package is part of the sheaf program. Package sheaf lists the packages that are meant for other programs.
 //
 // All counts are IP bytes in both directions, and a month begins on a [Day] in UTC. The package does
 // not model an operator's rounding, included volume or fees. It never limits traffic.

@@ -3,7 +3,7 @@
 // cause. A [Writer] prevents a stalled reader or disk from delaying packets.
 // Both report how many lines they dropped.
 //
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+// This package is part of the sheaf program. Package sheaf lists the packages that are meant for other programs.
 package logs
 
 import (

@@ -1,6 +1,6 @@
 // Package page serves a gateway's status to a browser.
 //
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+// This package is part of the sheaf program. Package sheaf lists the packages that are meant for other programs.
 //
 // The page is one document with its script and style, which holds nothing of the gateway. It asks
 // for /status every two seconds, and that is what is guarded: by a bearer token (RFC 6750) or,

@@ -12,8 +12,11 @@ import (
 	"testing"
 )
 
-// compatibilityNote marks the documentation of each public package that doc.go does not list.
-const compatibilityNote = "This package is kept public for compatibility."
+// The documentation of each public package that doc.go does not list has one of these notes.
+const (
+	programNote       = "This package is part of the sheaf program."
+	compatibilityNote = "This package is kept public for compatibility."
+)
 
 // userPackages returns the directories of the packages that doc.go lists.
 func userPackages(t *testing.T) (dirs []string) {
@@ -45,7 +48,10 @@ func parsePackage(t *testing.T, dir string) (files []*ast.File) {
 
 func TestPublicPackagesSayWhomTheyAreFor(t *testing.T) {
 	users := userPackages(t)
-	for dir := range importGraph(t) {
+	graph := importGraph(t)
+	t.Setenv("GOOS", "linux") // The program links fewer packages on other systems.
+	linked := goList(t, "-deps", "./tools/sheaf")
+	for dir := range graph {
 		if dir == "sheaf" || strings.Contains("/"+dir, "/internal/") || strings.HasPrefix(dir, "examples/") {
 			continue
 		}
@@ -55,8 +61,15 @@ func TestPublicPackagesSayWhomTheyAreFor(t *testing.T) {
 			doc += f.Doc.Text()
 			importable = importable || f.Name.Name != "main" && ast.FileExports(f)
 		}
-		if importable && slices.Contains(users, dir) == strings.Contains(doc, compatibilityNote) {
-			t.Errorf("%s must be internal, or be listed in doc.go, or else say: %s", dir, compatibilityNote)
+		note, other := compatibilityNote, programNote
+		if slices.Contains(linked, "sheaf/"+dir) {
+			note, other = other, note
+		}
+		if importable && slices.Contains(users, dir) == strings.Contains(doc, note) {
+			t.Errorf("%s must be internal, or be listed in doc.go, or else say: %s", dir, note)
+		}
+		if strings.Contains(doc, other) {
+			t.Errorf("%s must not say: %s", dir, other)
 		}
 	}
 }

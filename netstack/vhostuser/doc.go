@@ -25,5 +25,5 @@
 // feature, through which crosvm reads them. QEMU does not use that feature for NICs and warns about it at each
 // start, but works normally.
 //
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+// This package is part of the sheaf program. Package sheaf lists the packages that are meant for other programs.
 package vhostuser

@@ -18,5 +18,5 @@
 // lie within one memory region, while buffers and indirect tables may span adjacent regions. The host must be
 // little-endian, like the rings.
 //
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+// This package is part of the sheaf program. Package sheaf lists the packages that are meant for other programs.
 package virtio

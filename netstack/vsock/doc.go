@@ -26,5 +26,5 @@
 // Limits: datagrams and SOCK_SEQPACKET are not supported, and guests cannot reach each other. The device's event
 // queue is left to the front end, as QEMU expects.
 //
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+// This package is part of the sheaf program. Package sheaf lists the packages that are meant for other programs.
 package vsock

@@ -1,6 +1,6 @@
 // Package registry indexes a gateway's peers by name, by key and by IP address.
 //
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+// This package is part of the sheaf program. Package sheaf lists the packages that are meant for other programs.
 //
 // A gateway has one Registry. The tunnel uses it to authenticate connections, and the data path
 // uses it to route packets and to check their source addresses. Peers and routes are added and

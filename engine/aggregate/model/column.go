@@ -29,6 +29,8 @@ func (m *Column) Code(c *Coder, res []int64) {
 	if len(res) == 0 {
 		return
 	}
+
+	// Only the writer knows the answers. A reading Coder ignores the values that it is given.
 	zero := true
 	same := true
 	if !c.reading {
@@ -37,6 +39,8 @@ func (m *Column) Code(c *Coder, res []int64) {
 			same = same && r == res[0]
 		}
 	}
+
+	// Usually every prediction was correct, and one decision codes the whole group.
 	if c.Bool(&m.zero[m.last], zero) {
 		m.last = 0
 		if c.reading {
@@ -45,6 +49,8 @@ func (m *Column) Code(c *Coder, res []int64) {
 		return
 	}
 	m.last = 1
+
+	// Copies of a message are often all off by the same amount. A single difference needs no decision for that.
 	if len(res) == 1 || c.Bool(&m.same[b2i(len(res) > 2)], same) {
 		v := m.value.nonzero(c, res[0])
 		if c.reading {
@@ -54,6 +60,9 @@ func (m *Column) Code(c *Coder, res []int64) {
 		}
 		return
 	}
+
+	// The low three bits of history say which of the previous differences were zero, with the newest in bit 0. Errors
+	// tend to come in runs and to repeat, so miss keeps the last one.
 	history := 0
 	miss := int64(0)
 	for i := range res {

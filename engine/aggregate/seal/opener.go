@@ -254,12 +254,14 @@ func (o *Opener) protected(kind byte) bool {
 
 // begin processes as much of a new record as p holds, and returns the number of bytes consumed.
 func (o *Opener) begin(w *writer, seq seqnum.Value, p []byte) int {
+	// The header may have begun in earlier segments, and may end in a later one.
 	had := o.have
 	if took := copy(o.head[had:], p); had+took < HeadLen {
 		return o.cut(w, p)
 	}
 	kind, size, ok := parseHead(o.head[:])
 	if !ok {
+		// The caller passes the same bytes to resync, which searches for a record boundary.
 		o.lose()
 		return 0
 	}
@@ -267,6 +269,9 @@ func (o *Opener) begin(w *writer, seq seqnum.Value, p []byte) int {
 	o.have = 0
 	o.rest = HeadLen + size - had
 	o.gather = false
+
+	// An unencrypted record needs no keys. The hellos identify the connection's secrets and its cipher suite, and a
+	// ServerHello can be shortened by a reference to the ClientHello.
 	if !o.protected(kind) {
 		if had == 0 && kind == handshake {
 			o.conn.hello(p, o.conn.fromClient)
@@ -276,18 +281,25 @@ func (o *Opener) begin(w *writer, seq seqnum.Value, p []byte) int {
 		}
 		return o.plain(w, p, true)
 	}
+
+	// The secrets may have arrived since the last record. A Finished that the peer has predicted needs none.
 	o.conn.lookUp()
 	if had == 0 && o.rest <= len(p) && !w.passThrough && o.writePredicted(w, p[:o.rest]) {
 		return HeadLen + size
 	}
+	// A short record at the end of a flight saves less than its secret costs, as minFlight explains.
 	o.worthDecrypting = o.messages.hash != nil || len(p) >= minFlight || o.rest < len(p) || !wholeRecords(p, o.rest)
 	switch {
 	case w.passThrough:
+		// The segment travels unchanged, so only the position in the stream is tracked.
 	case o.rest <= len(p):
 		return o.record(w, seq, p, had)
 	case o.keys.certain(o) && o.canSendKeys() && o.keys.current.fits(o.head, had, p) && o.conn.roomForPart():
+		// The record's tag is in a later segment, so nothing here could reveal wrong keys.
 		return o.beginPart(w, p, had)
 	}
+
+	// The record stays encrypted. Its ciphertext is collected, so that its tag can prove the keys for later records.
 	o.gather = !w.passThrough && o.keys.any()
 	o.part.inner = append(o.part.inner[:0], o.head[:had]...)
 	return o.plain(w, p, true)

@@ -69,10 +69,13 @@ func (s *Sealer) Seal(dst, opened []byte) ([]byte, error) {
 	marked := false
 	changes := 0
 	var before position
+
+	// Each item begins with a marker, which has its kind and its flags.
 	for len(r.b) > 0 {
 		m := r.byte()
 		switch kind := m & itemKind; {
 		case kind == itemNumber:
+			// A retransmission visits earlier records. The Sealer returns to its position after this payload.
 			if m&flagOnce != 0 && !s.once {
 				before = s.position
 				s.once = true
@@ -84,6 +87,7 @@ func (s *Sealer) Seal(dst, opened []byte) ([]byte, error) {
 		case kind == itemPlain:
 			dst = append(dst, r.rest(m)...)
 		case kind == itemHead && m == itemHead:
+			// The segment ends inside a record header. The next record must leave out the bytes that pass here.
 			s.head = len(r.b)
 			r.bad = s.head >= HeadLen || s.inside
 			dst = append(dst, r.b...)
@@ -101,20 +105,25 @@ func (s *Sealer) Seal(dst, opened []byte) ([]byte, error) {
 		case m == itemNamed, m == itemFinished:
 			dst = s.text(dst, &r)
 		case m == itemClient:
+			// The ClientHello can be stored only when the whole payload has been rebuilt.
 			marked = true
 		case m == itemServer:
 			dst = s.answer(dst, &r)
 		default:
 			r.bad = true
 		}
+		// The limits are checked after every item, because a few bytes can ask for much output or for new keys.
 		if r.bad || len(dst)-from > maxPayload || changes > maxChanges {
 			return nil, ErrOpened
 		}
 	}
+
+	// The next payload continues where the stream was before the retransmission.
 	if s.once {
 		s.position = before
 		s.once = false
 	}
+	// The peer must not mark anything but a ClientHello, or fill the payload with items that produce nothing.
 	if (marked && !s.mark(dst[from:])) || len(opened) > 2*(len(dst)-from)+maxIdleItems {
 		return nil, ErrOpened
 	}

@@ -1,7 +1,7 @@
 // Package msglog reads logs of pub-sub messages and synthesises the packets that would have
 // carried them, so that traffic can be replayed without a capture.
 //
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+// This package is part of the sheaf program. Package sheaf lists the packages that are meant for other programs.
 //
 //	text -> Reader -> Message -> Synthesiser -> pcap.Packet
 //

@@ -108,6 +108,7 @@ func (m *Model) Code(c *model.Coder, buf []byte, msg *Message) ([]byte, error) {
 		m.topics++
 		base.id = hash(m.topics, 0)
 	}
+	// The caller's base is authoritative. If its length differs, it is not the message that the topic remembers.
 	if n := uint32(len(msg.Base)); n != base.length {
 		base.length = n
 		base.header = min(base.header, n)
@@ -117,6 +118,9 @@ func (m *Model) Code(c *model.Coder, buf []byte, msg *Message) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	// Predictions are read from the window. The base is appended to it if it bypassed the model, if its raw payload was
+	// left out and is now needed, or if it is so old that this message could overwrite it.
 	if !base.inWindow || (base.format == Raw && next.format != Raw) ||
 		m.window.end-base.start > uint32(len(m.window.bytes)/2) {
 		base.start = m.window.end
@@ -129,6 +133,7 @@ func (m *Model) Code(c *model.Coder, buf []byte, msg *Message) ([]byte, error) {
 		b = slices.Grow(buf[:0], int(next.length))[:next.length]
 	}
 
+	// A resumed message has no header, and continues with the state in which its previous segment ended.
 	var cur cursor
 	if next.format >= Resume {
 		cur = m.suspended[(m.suspensions-1-uint32(next.format-Resume))%MaxSuspended]
@@ -141,6 +146,8 @@ func (m *Model) Code(c *model.Coder, buf []byte, msg *Message) ([]byte, error) {
 		cur.beginPayload(&m.window, base, &next, &m.last)
 		m.last = next
 	}
+
+	// The cursor chooses between binary and text, because the format Resume does not say which it continues.
 	switch payload := b[next.header:]; {
 	case next.format == Raw:
 		err = codeRaw(c, payload)
@@ -152,6 +159,8 @@ func (m *Model) Code(c *model.Coder, buf []byte, msg *Message) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	// The suspended states form a ring, in which the newest replaces the oldest.
 	if msg.Suspend {
 		m.suspended[m.suspensions%MaxSuspended] = cur
 		m.suspensions++

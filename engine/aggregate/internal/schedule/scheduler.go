@@ -138,31 +138,44 @@ func (g *Group) isHalf() bool     { return g.known() && 2*g.members >= g.expecte
 // Add records a packet of flow f that has joined group g. The Scheduler may refer to f later.
 func (s *Scheduler) Add(now time.Duration, p *Packet, f *Flow, g *Group) {
 	s.blocks.tick(now)
+
+	// A flush does not visit the flows, so each flow's first packet in a frame resets its counts.
 	if f.frame != s.frames {
 		f.frame = s.frames
 		f.acks = 0
 		f.frameAck = f.lastAck
 	}
+	// Only a long window can block a sender, so no other flow pays for a sender's state.
 	if s.batch.enabled() && p.Len > 0 && f.sender == nil {
 		f.sender = new(sender)
 	}
+
+	// An old packet is a retransmission or a keepalive probe, and says nothing new about its sender.
 	inExchange := p.Interactive && f.sender != nil && f.sender.inExchange(now, p)
 	old := p.TCP && f.advance(p)
 	r := s.classify(now, p, f, old)
+
+	// A long window must not hold a packet that a host waits for. That is true of every packet in an exchange of
+	// requests and replies. For other new packets, unblock looks for signs of a blocked sender.
 	switch batches := s.batch.enabled() && (r.class == parsers.ClassData || r.class == parsers.ClassAck); {
 	case batches && inExchange:
 		s.frame.blocked.by(now + max(r.limit, burstWindow))
 	case batches && !old:
 		s.unblock(now, p, f)
 	}
+
+	// The first member says how many copies the group can expect.
 	if g.members == 0 {
 		g.payload = p.Len > 0
 		g.expected = p.Expected
 	}
 	s.add(now, r, g)
+
+	// Only a message predicts whether another will follow.
 	switch {
 	case r.class != parsers.ClassData || p.Len == 0:
 	case p.continued():
+		// The rest of the write is about to arrive, so the packet is not alone.
 		s.frame.alone = deadline{}
 	default:
 		s.predict(&f.gaps, p.Topic)

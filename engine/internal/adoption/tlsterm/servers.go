@@ -55,6 +55,7 @@ func Open(cfg *config.Config, g Gateway) (Servers, error) {
 	for i := range cfg.TLS {
 		t := &cfg.TLS[i]
 		if t.Certificate == "" {
+			// The gateway cannot terminate TLS for this table.
 			continue
 		}
 		s, err := openServer(t, cfg.SiteTLSBackend(t), g)
@@ -62,10 +63,14 @@ func Open(cfg *config.Config, g Gateway) (Servers, error) {
 			return Servers{}, fmt.Errorf("[[tls]] %d: %w", i+1, err)
 		}
 		all.servers = append(all.servers, s)
+		// The table's own backend is an unencrypted upstream. A server at a site reaches its backend through the tunnel
+		// instead.
 		if t.To != "" && !s.atSite() {
 			all.upstreams = append(all.upstreams, newUpstream(s.addrs, t.To, nil, g.Log))
 		}
 	}
+
+	// An upstream with TLS needs credentials, and the origin of each connection to choose its client certificate.
 	for i, u := range cfg.Upstreams {
 		if u.Plaintext {
 			all.upstreams = append(all.upstreams, newUpstream(u.Addresses(), u.To, nil, g.Log))
@@ -85,6 +90,8 @@ func Open(cfg *config.Config, g Gateway) (Servers, error) {
 		}
 		all.upstreams = append(all.upstreams, opened)
 	}
+
+	// Both kinds of table have added upstreams, and all of them must use the gateway's network.
 	if g.Network != nil {
 		for _, u := range all.upstreams {
 			u.relay.Dial = func(ctx context.Context, address string) (net.Conn, error) {
@@ -92,6 +99,8 @@ func Open(cfg *config.Config, g Gateway) (Servers, error) {
 			}
 		}
 	}
+
+	// A server's backend may come from either kind of table, so it can be looked up only now.
 	relays := all.TerminateConfig().Upstreams
 	for _, s := range all.servers {
 		if s.atSite() {

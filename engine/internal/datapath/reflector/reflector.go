@@ -195,12 +195,18 @@ func (r *Reflector) turnOutward(
 	defer r.mu.Unlock()
 	f := r.byAlias[alias]
 	flags := layer4.TCPFlags(h)
+
+	// The kernel chooses the port of a socket that dials, so the flow learns it from the socket's SYN.
 	if f != nil && f.state == flowDialling && !f.socket.IsValid() && isSYN(flags) && socket.Addr() == f.family.Own {
 		f.socket = socket
 	}
+	// Aliases are reused, so the packet may also come from the socket of an earlier flow.
 	if f == nil || f.socket != socket {
 		return nil, true
 	}
+
+	// Until the listener has answered a client, only its SYN-ACK may pass. An ICMP error is about the alias, which the
+	// other host does not know, so it never passes.
 	if (f.state <= flowAccepting && !r.followAnswer(f, flags)) || segment == nil {
 		return nil, false
 	}
@@ -209,6 +215,9 @@ func (r *Reflector) turnOutward(
 	}
 	f.lastSeen = time.Now()
 	follow(segment, &f.outward, &f.inward)
+
+	// The kernel's reset is a flow's last packet. A socket that dials, however, also resets a wrong answer to its SYN
+	// and then goes on dialling (RFC 9293 section 3.10.7.3).
 	if f.hasEnded() || (flags.Contains(header.TCPFlagRst) && f.state != flowDialling) {
 		r.remove(f)
 	}
