@@ -68,11 +68,17 @@ func roomCheck(t *testing.T, program string) (script string, needed int) {
 	t.Helper()
 	control, _ := unpackIPK(t, newStandIn(t, program).pack(t, "1.2.3", "amd64", "")+"x86_64.ipk")
 	script = control + "/preinst"
+	return script, neededRoom(t, script)
+}
+
+// neededRoom returns the kilobytes of JFFS2 that a package's preinst script asks for.
+func neededRoom(t *testing.T, script string) int {
+	t.Helper()
 	needed, err := strconv.Atoi(run(t, "sed", "-n", "s/^needed=//p", script))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return script, needed
+	return needed
 }
 
 // JFFS2 compresses each page on its own, so a page that repeats the one before it saves nothing.

@@ -20,20 +20,20 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// What a router has room for, in bytes. Resident memory includes the program's file of 25 MB, as far as
-// the host's kernel maps it.
+// These bounds are in bytes, and lie 10 % above the highest figures of release 0.13.0. Resident memory includes the
+// program's file of 25 MB, as far as the host's kernel maps it.
 const (
-	maxSlimPackage = 7_000_000
-	maxSlimIdle    = 27_000_000
-	maxSlimBusy    = 34_000_000
-	maxSlimFull    = 38_000_000
+	maxSlimFlash = 10_630_000
+	maxSlimIdle  = 29_300_000
+	maxSlimBusy  = 35_200_000
+	maxSlimFull  = 40_500_000
 )
 
+// A router must have room for the installed files. The size of a package would mostly measure its compressor.
 func TestSlimSize(t *testing.T) {
-	a := built(t, "mipsle-slim")
-	for _, path := range []string{a.tarball, a.deb, a.rpm} {
-		wantAtMost(t, filepath.Base(path), len(read(t, path)), maxSlimPackage)
-	}
+	built(t, "mipsle-slim")
+	control, _ := unpackIPK(t, ipkPath(cpus["mipsle"].ipk))
+	wantAtMost(t, "the estimate for JFFS2", 1024*neededRoom(t, control+"/preinst"), maxSlimFlash)
 }
 
 // What the slim build lacks it names.
