@@ -71,7 +71,7 @@ func (q *fifo) Take(_ time.Duration, budget int, sparseOnly bool) []Packet {
 
 func (q *fifo) Recycle() { q.taken = q.taken[:0] }
 
-// fakeStreams has segments that are due at one time.
+// fakeStreams has segments that are due at one time. The small ones count as sparse.
 type fakeStreams struct {
 	segments [][]byte
 	due      time.Duration
@@ -85,8 +85,8 @@ func (s *fakeStreams) Deadline() time.Duration {
 	return s.due
 }
 
-func (s *fakeStreams) Next(dst []byte, _ time.Duration, _ uint64, _ bool) []byte {
-	if len(s.segments) > 0 {
+func (s *fakeStreams) Next(dst []byte, _ time.Duration, _ uint64, sparseOnly bool) []byte {
+	if len(s.segments) > 0 && (!sparseOnly || len(s.segments[0]) <= 576) {
 		dst, s.segments = append(dst, s.segments[0]...), s.segments[1:]
 	}
 	return dst
@@ -310,6 +310,10 @@ func TestScripts(t *testing.T) {
 		run:    func(s *script) { s.cut[a] = true; s.send(a, 10) },
 		want:   []string{"10ms a: 1 by stream", "1.01s a: report by stream", "1.51s a: report by stream", "2.01s a: for 2s"},
 	}, {
+		name: "a lane with datagrams also prompts on the stream, where the transport notices a failure",
+		run:  func(s *script) { s.cut[a] = true; s.send(a, 1400, 1400) },
+		want: []string{"10ms a: 2 by stream", "1.01s a: report by stream", "1.51s a: report by stream", "2.01s a: for 2s"},
+	}, {
 		name:   "an outage is no stall, and packets wait for its end",
 		change: withoutDatagrams,
 		run: func(s *script) {
@@ -422,6 +426,19 @@ func TestScripts(t *testing.T) {
 			s.send(a, 10)
 		},
 		want: []string{"10ms a: 2 by stream", "1.02s a: 1 by stream"},
+	}, {
+		name:   "the same delays are applied once, because that resets the codec's batching",
+		change: func(c *Config) { c.Stall, c.Datagrams = 0, false },
+		run: func(s *script) {
+			timing := &aggregate.Config{Window: 20 * ms, Quiet: 20 * ms, Metered: true}
+			s.ends[a].Retime(timing)
+			s.send(a, 10)
+			s.wait(time.Second)
+			timing.Window, timing.Quiet = 5*ms, 5*ms // This change shows if the codec gets the delays again.
+			s.ends[a].Retime(timing)
+			s.send(a, 10)
+		},
+		want: []string{"20ms a: 1 by stream", "1.02s a: 1 by stream"},
 	}} {
 		t.Run(test.name, func(t *testing.T) {
 			s := newScript(t, test.change)
@@ -444,7 +461,7 @@ func TestRecordsPrecedeFrames(t *testing.T) {
 	frames, ok := strings.CutPrefix(string(out.Stream), "records")
 	packets, _, err := s.ends[b].cfg.Codec.Expander.Expand([]byte(frames))
 	if !ok || err != nil || len(packets) != 1 {
-		t.Errorf("the stream %q has %d packets: %v", out.Stream, len(packets), err)
+		t.Errorf("the stream %q has %d packets and the error %v, want the records and then one packet", out.Stream, len(packets), err)
 	}
 }
 

@@ -51,3 +51,30 @@ func TestSparsePacketPrecedesATransfersFrame(t *testing.T) {
 		t.Errorf("the frames are %q, want %q", s.log, want)
 	}
 }
+
+// After a turn, large messages are taken from the queue one by one. That must not leave sparse packets behind.
+func TestAllSparsePacketsPrecedeATransfersFrameAfterATurn(t *testing.T) {
+	s := newScript(t, func(c *Config) { c.Datagrams, c.Path, c.Stall = false, slowPath, 0 })
+	s.ends[a].turns.expectedUntil = turnMemory
+	s.send(a, 1400, 1400)
+	s.send(a, 1400, 1400, 1400)
+	for range 3 {
+		s.queues[a].packets = append(s.queues[a].packets, Packet{s.now, s.packet(a, 10)})
+	}
+	s.setPath(a, slowPath, true)
+	if want := []string{"0s a: 2 by stream", "0s a: 3 by stream", "0s a: 2 by stream"}; !slices.Equal(s.log, want) {
+		t.Errorf("the frames are %q, want %q", s.log, want)
+	}
+}
+
+func TestSparseSegmentsHaveTheirOwnFrameBehindAPolicer(t *testing.T) {
+	for isPoliced, want := range map[bool][]string{false: {"0s a: 2 by stream"}, true: {"0s a: 1 by stream", "0s a: 1 by stream"}} {
+		s := newScript(t, func(c *Config) { c.Datagrams, c.Path.Policed, c.Stall = false, isPoliced, 0 })
+		s.ends[a].BeginSplit(&s.streams[a], false)
+		s.streams[a].segments = [][]byte{s.packet(a, 10), s.packet(a, 1000)}
+		s.poll(a)
+		if !slices.Equal(s.log, want) {
+			t.Errorf("with Policed = %v, the frames are %q, want %q", isPoliced, s.log, want)
+		}
+	}
+}

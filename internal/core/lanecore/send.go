@@ -152,8 +152,8 @@ func (e *End) sendSparseSegments(now time.Duration, g grant) {
 	}
 
 	g.sparseOnly = true
-	hasBacklog := e.takeSegments(now, g)
-	if hasBacklog && e.framer.segments > 0 {
+	e.takeSegments(now, g)
+	if e.framer.segments > 0 {
 		e.flush(now, aggregate.FlushFull)
 	}
 }

@@ -111,3 +111,36 @@ func TestSlowStartEndsForGoodAtCongestion(t *testing.T) {
 		}
 	}
 }
+
+// The window reacts to a loss only at the end of its round, and must not grow until then.
+func TestSlowStartPausesAtALoss(t *testing.T) {
+	const rtt = 50 * time.Millisecond
+	for lost, want := range map[int]int{0: initialWindow + fullPacket, fullPacket: initialWindow} {
+		w := window{size: initialWindow, base: rtt, round: round{samples: 1, least: rtt, sum: rtt, peak: initialWindow}}
+		w.lose(lost, rtt)
+		w.slowStart(fullPacket, 0)
+		if w.size != want {
+			t.Errorf("after the loss of %d bytes and a receipt, the window is %d, want %d", lost, w.size, want)
+		}
+	}
+}
+
+// TCP keeps two packets in a bottleneck's queue, and would starve a smaller window. A policer has no queue.
+func TestLossLeavesTwoPacketsInAQueue(t *testing.T) {
+	const shortest = 50 * time.Millisecond
+	for _, c := range []struct {
+		name       string
+		rtt        time.Duration
+		size, want int
+	}{
+		{"with a queue", 2 * shortest, 3 * fullPacket, queuedWindow},
+		{"with a queue and a window that is already smaller", 2 * shortest, fullPacket, fullPacket},
+		{"without a queue", shortest, 3 * fullPacket, 3 * fullPacket / 2},
+	} {
+		w := window{size: c.size, base: shortest, shortest: shortest}
+		w.shrink(time.Unix(1, 0), round{least: c.rtt, bytes: fullPacket, lost: 2 * fullPacket}, float64(c.size))
+		if w.size != c.want {
+			t.Errorf("%s, loss shrinks the window from %d to %d, want %d", c.name, c.size, w.size, c.want)
+		}
+	}
+}
