@@ -35,7 +35,7 @@ func TestWaitEndsWhenNoWriteIsExpected(t *testing.T) {
 				if p.site.Deadline() <= p.now {
 					t.Errorf("%s: the frame is due before write %d", tt.name, i)
 				}
-				s.Write(p.now, []byte("reading"), Delivery{tt.wait, Request})
+				s.Write(p.now, []byte("reading"), Delivery{Wait: tt.wait, Kind: Request})
 			}
 			got = append(got, p.site.Deadline()-start)
 		}
@@ -44,7 +44,7 @@ func TestWaitEndsWhenNoWriteIsExpected(t *testing.T) {
 		}
 
 		p.run(2 * second)
-		streams[0].Write(p.now, []byte("reading"), Delivery{second, OneWay})
+		streams[0].Write(p.now, []byte("reading"), Delivery{Wait: second, Kind: OneWay})
 		if p.site.Deadline() != p.now+second {
 			t.Errorf("%s: an earlier burst ends a window", tt.name)
 		}
@@ -62,11 +62,11 @@ func TestWaitEndsWithTheLastReply(t *testing.T) {
 	exchange := func(requests, writes int) (waits []time.Duration) {
 		p.run(time.Second)
 		for _, s := range clients[:requests] {
-			s.Write(p.now, []byte("PUBLISH"), Delivery{maxBrief, Request})
+			s.Write(p.now, []byte("PUBLISH"), Delivery{Wait: maxBrief, Kind: Request})
 		}
 		p.pass(p.site)
 		for _, s := range servers[:writes] {
-			s.Write(p.now, []byte("PUBACK"), Delivery{maxBrief, Reply})
+			s.Write(p.now, []byte("PUBACK"), Delivery{Wait: maxBrief, Kind: Reply})
 			waits = append(waits, p.hub.Deadline()-p.now)
 		}
 		return waits

@@ -70,7 +70,7 @@ func TestAskingAndAcceptingWaitOnlyBriefly(t *testing.T) {
 				t.Fatal(err)
 			}
 		})
-		wantOneFrame(p.hub, func(client uint16) { p.hub.accepted[client].Connect(p.now, Delivery{burst, Reply}) })
+		wantOneFrame(p.hub, func(client uint16) { p.hub.accepted[client].Connect(p.now, Delivery{Wait: burst, Kind: Reply}) })
 	}
 }
 

@@ -36,7 +36,7 @@ func TestDataPrecedesAReset(t *testing.T) {
 	for _, halfClosed := range []bool{false, true} {
 		p := newPair(t)
 		client, server := p.connect(1)
-		client.Write(p.now, []byte("last words"), Delivery{time.Minute, OneWay})
+		client.Write(p.now, []byte("last words"), Delivery{Wait: time.Minute, Kind: OneWay})
 		if halfClosed {
 			client.CloseWrite(p.now, prompt)
 		}
@@ -185,7 +185,7 @@ func TestFullSendBufferAsksForAnAcknowledgement(t *testing.T) {
 	p := newPair(t)
 	p.site.budget.SetLimit(Cost)
 	client, _ := p.connect(1)
-	if n := client.Write(p.now, make([]byte, InitialWindow), Delivery{time.Minute, OneWay}); n != minSendBuffer || p.site.Deadline() != p.now {
+	if n := client.Write(p.now, make([]byte, InitialWindow), Delivery{Wait: time.Minute, Kind: OneWay}); n != minSendBuffer || p.site.Deadline() != p.now {
 		t.Fatalf("wrote %d bytes, due at %v", n, p.site.Deadline())
 	}
 	if !p.pass(p.site).asks || p.hub.Deadline() != p.now {
@@ -280,7 +280,7 @@ func TestBrokenRulesResetOnlyTheirStream(t *testing.T) {
 func TestSamePortsAgain(t *testing.T) {
 	p := newPair(t)
 	first, firstServer := p.connect(1)
-	first.Close(p.now, Delivery{time.Minute, OneWay})
+	first.Close(p.now, Delivery{Wait: time.Minute, Kind: OneWay})
 	if err := p.site.CanOpen(p.now, keyOf(1)); err != ErrInUse || p.site.Deadline() != p.now {
 		t.Fatalf("%v, due at %v", err, p.site.Deadline())
 	}
@@ -421,7 +421,7 @@ func TestEveryByteArrivesOnce(t *testing.T) {
 					break
 				}
 				s := h.stream
-				h.unsent = h.unsent[s.Write(p.now, h.unsent[:min(len(h.unsent), 1+random.IntN(9000))], Delivery{20 * ms, Request}):]
+				h.unsent = h.unsent[s.Write(p.now, h.unsent[:min(len(h.unsent), 1+random.IntN(9000))], Delivery{Wait: 20 * ms, Kind: Request}):]
 				if len(h.unsent) == 0 {
 					s.CloseWrite(p.now, Delivery{Kind: Request})
 				}

@@ -34,8 +34,8 @@ func TestFrameIsDueAtTheEarliestWait(t *testing.T) {
 	slow, slowServer := p.connect(1)
 	urgent, _ := p.connect(2)
 	start := p.now
-	slow.Write(start, []byte("one"), Delivery{10 * time.Second, OneWay})
-	slow.Write(start+time.Second, []byte("two"), Delivery{10 * time.Second, OneWay})
+	slow.Write(start, []byte("one"), Delivery{Wait: 10 * time.Second, Kind: OneWay})
+	slow.Write(start+time.Second, []byte("two"), Delivery{Wait: 10 * time.Second, Kind: OneWay})
 	if at := p.site.Deadline(); at != start+10*time.Second {
 		t.Errorf("due after %v", at-start)
 	}
@@ -54,7 +54,7 @@ func TestFrameIsDueAtTheEarliestWait(t *testing.T) {
 func TestFullDatagramEndsTheWait(t *testing.T) {
 	p := newPair(t)
 	client, server := p.connect(1)
-	long := Delivery{time.Minute, OneWay}
+	long := Delivery{Wait: time.Minute, Kind: OneWay}
 	client.Write(p.now, make([]byte, 5000), long) // The session learns that frames are a tenth of their content.
 	p.settle()
 	p.read(server)
@@ -77,11 +77,11 @@ func TestDatagramsPerMessage(t *testing.T) {
 		heartbeat time.Duration
 		want      int // want is the number of datagrams for 120 messages.
 	}{
-		"the next message reveals a loss":  {time.Second, Delivery{0, OneWay}, false, 0, 120 + 2},
-		"the heartbeat rides on messages":  {time.Second, Delivery{0, OneWay}, false, time.Minute, 120 + 3},
-		"a lone message asks":              {30 * time.Second, Delivery{0, OneWay}, false, 0, 240},
-		"batches reveal each other":        {time.Second, Delivery{9500 * ms, OneWay}, false, 0, 12 + 2},
-		"the reply is the acknowledgement": {time.Second, Delivery{0, Request}, true, time.Minute, 240},
+		"the next message reveals a loss":  {time.Second, Delivery{Kind: OneWay}, false, 0, 120 + 2},
+		"the heartbeat rides on messages":  {time.Second, Delivery{Kind: OneWay}, false, time.Minute, 120 + 3},
+		"a lone message asks":              {30 * time.Second, Delivery{Kind: OneWay}, false, 0, 240},
+		"batches reveal each other":        {time.Second, Delivery{Wait: 9500 * ms, Kind: OneWay}, false, 0, 12 + 2},
+		"the reply is the acknowledgement": {time.Second, Delivery{Kind: Request}, true, time.Minute, 240},
 	} {
 		p := newPair(t)
 		client, server := p.connect(1)
@@ -113,7 +113,7 @@ func TestFrequentMessagesAskOnceAMinute(t *testing.T) {
 	var gap time.Duration
 	for range 300 {
 		p.now += time.Second
-		client.Write(p.now, []byte("m"), Delivery{0, OneWay})
+		client.Write(p.now, []byte("m"), Delivery{Kind: OneWay})
 		heardAt := p.site.LastHeard()
 		p.run(0)
 		gap = max(gap, p.now-heardAt)
@@ -127,7 +127,7 @@ func TestLastOneWayMessageIsConfirmed(t *testing.T) {
 	p := newPair(t)
 	client, _ := p.connect(1)
 	for range 20 {
-		client.Write(p.now, []byte("m"), Delivery{0, OneWay})
+		client.Write(p.now, []byte("m"), Delivery{Kind: OneWay})
 		p.run(time.Second)
 	}
 	if n := p.run(minReveal - time.Second - 1); n != 0 || p.site.Settled() {
@@ -144,7 +144,7 @@ func TestReliableTransportNeedsNoConfirmation(t *testing.T) {
 	p.site.SetReliable(true)
 	for _, gap := range []time.Duration{time.Second, time.Minute} {
 		for range 20 {
-			client.Write(p.now, []byte("m"), Delivery{0, OneWay})
+			client.Write(p.now, []byte("m"), Delivery{Kind: OneWay})
 			if n := p.run(gap); n != 1 {
 				t.Fatalf("%d frames for a message every %v", n, gap)
 			}
@@ -210,7 +210,7 @@ func TestReliableTransportAsksForTheFirstBytesAndTheClose(t *testing.T) {
 func TestLateReplyAsks(t *testing.T) {
 	p := newPair(t)
 	client, server := p.connect(1)
-	client.Write(p.now, []byte("m"), Delivery{0, Request})
+	client.Write(p.now, []byte("m"), Delivery{Kind: Request})
 	p.run(time.Second)
 	server.Write(p.now, []byte("a"), prompt)
 	if !p.pass(p.hub).asks {
@@ -230,7 +230,7 @@ func TestOneHeartbeatServesBothEnds(t *testing.T) {
 func TestFlushFetchesThePeersBatch(t *testing.T) {
 	p := newPair(t)
 	client, server := p.connect(1)
-	client.Write(p.now, []byte("held"), Delivery{time.Minute, OneWay})
+	client.Write(p.now, []byte("held"), Delivery{Wait: time.Minute, Kind: OneWay})
 	p.hub.Flush(p.now)
 	p.send(p.hub, 9, false)
 	p.newEpoch() // The request survives its loss.
