@@ -8,6 +8,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"sheaf/parsers"
+	"sheaf/parsers/nats"
 )
 
 const (
@@ -27,7 +28,15 @@ type natsRequests struct {
 	inboxes    []inbox // inboxes is ordered by last use.
 	doubtUntil time.Duration
 	pulls      bool // pulls is set once a JetStream consumer has asked the host for messages.
+
+	// hasUnreadable is set once the host has been given bytes that the client protocol does not have, and
+	// hasSubscription once it has been given a client's SUB.
+	hasUnreadable, hasSubscription bool
 }
+
+// isLeaf reports whether the connection is that of a leaf node. A server sends messages only to a subscriber, and
+// a leaf subscribes with LS+, which the scanner cannot read.
+func (r *natsRequests) isLeaf() bool { return r.hasUnreadable && !r.hasSubscription }
 
 // An inbox is a reply subject without its last token, which usually numbers the requests.
 type inbox struct {
@@ -48,12 +57,15 @@ func (r *natsRequests) scan(now time.Duration, p *Policy, b []byte) {
 		switch {
 		case span.Protocol != p.nats: // It may be the leaf node protocol, or compressed.
 			r.doubtUntil = now + doubtTime
+			r.hasUnreadable = true
+		case nats.Name(span.Name) == nats.SUB:
+			r.hasSubscription = true
 		case span.Class != parsers.ClassData || len(span.Event) == 0:
 		case span.Front == parsers.FrontResumed: // The start of the control line is gone.
 			r.doubtUntil = now + doubtTime
 			r.pulls = r.pulls || isPull(span.Event)
 		case span.At == 0:
-			r.remember(now, replySubject(b[:span.Len]))
+			r.remember(now, replySubject(b[:span.Len], r.isLeaf()))
 			r.pulls = r.pulls || isPull(span.Event)
 		}
 		b = b[span.Len:]
@@ -100,7 +112,7 @@ func (r *natsRequests) isReply(now time.Duration, span *parsers.Span, b []byte) 
 		return false
 	}
 	// JetStream delivers a pulled message under its original subject, with a subject for the acknowledgement.
-	isPulled := r.pulls && (span.At > 0 || bytes.HasPrefix(replySubject(b), []byte("$JS.")))
+	isPulled := r.pulls && (span.At > 0 || bytes.HasPrefix(replySubject(b, r.isLeaf()), []byte("$JS.")))
 	return now < r.doubtUntil || isPulled || r.find(span.Event) >= 0
 }
 
@@ -115,7 +127,8 @@ func isSystemSubject(subject []byte) bool {
 
 // replySubject returns the reply subject of the message at the start of b, or nil. It is the optional
 // word in "PUB subject [reply] size". MSG has a subscription before it, and the H forms have two sizes.
-func replySubject(b []byte) []byte {
+// A leaf node writes "HMSG subject reply sizes". Its other forms are unreadable, or count as requests anyway.
+func replySubject(b []byte, isLeaf bool) []byte {
 	const maxWords = 6
 	line, _, _ := bytes.Cut(b, []byte("\n"))
 	var words [maxWords][]byte
@@ -133,11 +146,13 @@ func replySubject(b []byte) []byte {
 	verb := words[0]
 	position := 2
 	sizes := 1
-	if last := verb[len(verb)-1]; last == 'G' || last == 'g' {
-		position++
-	}
 	if len(verb) > len("PUB") {
 		sizes++
+	}
+	isDelivery := verb[len(verb)-1] == 'G' || verb[len(verb)-1] == 'g'
+	isLeafForm := isLeaf && sizes == 2 && n == position+1+sizes
+	if isDelivery && !isLeafForm {
+		position++
 	}
 	if n <= position+sizes {
 		return nil

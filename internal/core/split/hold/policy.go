@@ -32,15 +32,16 @@ type Settings struct {
 type role uint8
 
 const (
-	other        role = iota
-	oneWay            // The sender never waits.
-	confirmed         // The sender may wait, and the message does not show whether it does.
-	byQoS             // The first byte of an MQTT PUBLISH shows it.
-	byReplyTo         // A NATS message with a reply subject is a request.
-	bySocketType      // The handshake of a ZeroMQ host shows it.
-	continued         // The message is a part of the one before it.
-	heartbeat         // The message is a keepalive that needs no reply.
-	ping              // The message is a keepalive whose sender times the reply, but never uses it as a flush.
+	other         role = iota
+	oneWay             // The sender never waits.
+	confirmed          // The sender may wait, and the message does not show whether it does.
+	byQoS              // The first byte of an MQTT PUBLISH shows it.
+	byReplyTo          // A NATS message with a reply subject is a request.
+	byLeafReplyTo      // It is the same between NATS servers, whose messages name no subscription.
+	bySocketType       // The handshake of a ZeroMQ host shows it.
+	continued          // The message is a part of the one before it.
+	heartbeat          // The message is a keepalive that needs no reply.
+	ping               // The message is a keepalive whose sender times the reply, but never uses it as a flush.
 )
 
 // roles lists the messages that may wait, by protocol and name. The heartbeats of AMQP 1.0 and STOMP
@@ -126,6 +127,7 @@ func (p *Policy) Kind(span *parsers.Span, b []byte) stream.Kind {
 
 // message returns the delivery of the message that span identifies, which has the role r. Its bytes are b.
 func (p *Policy) message(r role, span *parsers.Span, b []byte, previous stream.Delivery) stream.Delivery {
+	isNATS := r == byReplyTo || r == byLeafReplyTo
 	switch {
 	case r == continued:
 		return previous
@@ -133,9 +135,9 @@ func (p *Policy) message(r role, span *parsers.Span, b []byte, previous stream.D
 		return p.Prompt()
 	case p.mayBeUrgent(span, b):
 		return stream.Delivery{Kind: stream.Request}
-	case r == byReplyTo && isSystemSubject(span.Event):
+	case isNATS && isSystemSubject(span.Event):
 		return p.Prompt()
-	case r == oneWay, span.At == 0 && ((r == byQoS && b[0]&maskQoS == 0) || (r == byReplyTo && replySubject(b) == nil)):
+	case r == oneWay, span.At == 0 && ((r == byQoS && b[0]&maskQoS == 0) || (isNATS && replySubject(b, r == byLeafReplyTo) == nil)):
 		return stream.Delivery{Wait: p.settings.Window, Kind: stream.OneWay}
 	}
 	return stream.Delivery{Wait: p.settings.ConfirmWindow, Kind: stream.Request}
