@@ -78,7 +78,7 @@ func TestCutter(t *testing.T) {
 		for _, end := range ends {
 			spans := newCutter().Scan(nil, flow[at:end])
 			if len(spans) != 1 || spans[0].Len != end-at || spans[0].At != 0 {
-				t.Fatalf("%q: %+v", flow[at:end], spans)
+				t.Fatalf("the spans of %q are %+v, want one that covers the whole message", flow[at:end], spans)
 			}
 			want = append(want, spans[0])
 			at = end
@@ -143,7 +143,7 @@ func TestCutterFaults(t *testing.T) {
 			sum, opaque := 0, 0
 			for _, sp := range c.Scan(nil, []byte(p)) {
 				if sp.Len <= 0 {
-					t.Errorf("%s: %+v", tt.name, sp)
+					t.Errorf("%s: a span is %+v, want a positive length", tt.name, sp)
 				}
 				sum += sp.Len
 				if sp.Protocol == Opaque {
@@ -170,7 +170,7 @@ func FuzzCutter(f *testing.F) {
 			sum := 0
 			for _, sp := range c.Scan(nil, p) {
 				if sp.Len <= 0 || sp.Body > sp.Len {
-					t.Fatalf("%+v", sp)
+					t.Fatalf("a span is %+v, want a positive length that includes its body", sp)
 				}
 				sum += sp.Len
 			}

@@ -14,7 +14,7 @@ import (
 func TestMask(t *testing.T) {
 	got := parsers.Mask([]byte("<"), []byte{0x7f, 0x9f, 0x4d, 0x51, 0x58}, 0x37fa213d, 0)
 	if string(got) != "<Hello" {
-		t.Errorf("%q", got)
+		t.Errorf("Mask = %q, want \"<Hello\"", got)
 	}
 }
 

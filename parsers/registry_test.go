@@ -30,7 +30,7 @@ func TestParseBinding(t *testing.T) {
 	} {
 		got, err := parsers.ParseBinding(tt.in)
 		if diff := cmp.Diff(tt.want, got); diff != "" {
-			t.Errorf("%q: %s", tt.in, diff)
+			t.Errorf("the binding %q (-want +got):\n%s", tt.in, diff)
 		}
 		if tt.err == "" && err != nil || tt.err != "" && (!errors.Is(err, parsers.ErrBinding) || !strings.Contains(err.Error(), tt.err)) {
 			t.Errorf("%q: error %v, want %q", tt.in, err, tt.err)
@@ -69,7 +69,7 @@ func TestRegistryRefuses(t *testing.T) {
 		func() {
 			defer func() {
 				if err, _ := recover().(error); !errors.Is(err, parsers.ErrProtocol) {
-					t.Errorf("%s: %v", name, err)
+					t.Errorf("%s: the panic's error is %v, want ErrProtocol", name, err)
 				}
 			}()
 			parsers.NewRegistry(list...)

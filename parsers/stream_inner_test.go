@@ -111,7 +111,7 @@ func TestStreamInner(t *testing.T) {
 			}
 		}
 		if diff := cmp.Diff(want, got); diff != "" {
-			t.Errorf("%s: %s", tt.name, diff)
+			t.Errorf("%s: the inner messages (-want +got):\n%s", tt.name, diff)
 		}
 	}
 }

@@ -43,7 +43,7 @@ func newFlow(t tb, port uint16, bindings ...string) *flow {
 			err = reg.Bind(b)
 		}
 		if err != nil {
-			t.Fatalf("%v", err)
+			t.Fatalf("setting up the registry: %v", err)
 		}
 	}
 	return &flow{t: t, reg: reg, port: port}
@@ -86,7 +86,7 @@ func (f *flow) packet(b []byte) string {
 	var d parsers.Decoder
 	var seg parsers.Segment
 	if err := d.Decode(b, &seg); err != nil {
-		f.t.Fatalf("%v", err)
+		f.t.Fatalf("decoding the packet: %v", err)
 	}
 	kept := parsers.OpaqueSpan(12345)
 	spans := f.st.Scan(f.reg, &seg, []parsers.Span{kept})
@@ -336,7 +336,7 @@ func TestStreamAnyOrder(t *testing.T) {
 		// Two messages at the start of a segment are always recognised; on an
 		// unknown port the pause between probes can hide them.
 		if got := f.segment(first+0x100000, 16, publishA+publishB); f.port == 1883 && got != "PUBLISH 0+12, PUBLISH 0+12" {
-			t.Fatalf("%s", got)
+			t.Fatalf("a later segment has the spans %s, want two whole PUBLISH messages", got)
 		}
 	})
 }

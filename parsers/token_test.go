@@ -86,7 +86,7 @@ func TestDecimal(t *testing.T) {
 	} {
 		n, ok := Decimal([]byte(s))
 		if ok != (want >= 0) || ok && n != want {
-			t.Errorf("%q: %d, %v", s, n, ok)
+			t.Errorf("Decimal(%q) = %d, %v, want %v, where a negative number means false", s, n, ok, want)
 		}
 	}
 }

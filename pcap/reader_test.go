@@ -52,7 +52,7 @@ func TestReaderGzip(t *testing.T) {
 	} {
 		got, err := readAll(t, in)
 		if err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: reading the capture: %v", name, err)
 		}
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("%s: packets differ (-plain +packed):\n%s", name, diff)
@@ -124,7 +124,7 @@ func TestReaderNotACapture(t *testing.T) {
 			t.Errorf("%s: got %v, want a *FileError with ErrFormat", name, err)
 		}
 		if fe != nil && strings.HasPrefix(name, "xz") != strings.Contains(fe.What, "compressed with xz") {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: the error is %v, want it to name xz exactly if the file is compressed with xz", name, err)
 		}
 	}
 }

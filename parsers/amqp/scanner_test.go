@@ -201,7 +201,7 @@ func TestCopies(t *testing.T) {
 		return string(append(out, b[at:]...))
 	}
 	if a, b := rest(deliver(1, "one", 5, "x", "k", "hello")), rest(deliver(77, "the other", 1<<40, "x", "k", "hello")); a != b {
-		t.Errorf("%q\n%q", a, b)
+		t.Errorf("want two deliveries to be equal outside their holes:\n%q\n%q", a, b)
 	}
 }
 

@@ -187,7 +187,7 @@ func TestHoleKinds(t *testing.T) {
 		}
 		want[2] = tt.want
 		if diff := cmp.Diff(want, sp.Holes); diff != "" || sp.NumHoles != 3 {
-			t.Errorf("%s: %s", tt.name, diff)
+			t.Errorf("%s: want 3 holes (-want +got):\n%s", tt.name, diff)
 		}
 	}
 }

@@ -195,7 +195,7 @@ func (l *lookalike) bytes(t *testing.T) []byte {
 	}
 	b, err := hex.DecodeString(strings.Join(strings.Fields(digits), ""))
 	if err != nil {
-		t.Fatalf("%s: %v", l.name, err)
+		t.Fatalf("%s: decoding the hex digits: %v", l.name, err)
 	}
 	return b
 }

@@ -26,7 +26,7 @@ func protocolOf(t parsertest.TB, port uint16, payloads ...string) string {
 		seq += uint32(len(p))
 		var seg parsers.Segment
 		if err := d.Decode(packet, &seg); err != nil {
-			t.Fatalf("%v", err)
+			t.Fatalf("decoding the packet: %v", err)
 		}
 		st.Scan(reg, &seg, nil)
 	}

@@ -48,11 +48,11 @@ func TestParse(t *testing.T) {
 	for _, tt := range messages {
 		m, err := Parse(tt.bytes)
 		if err != nil {
-			t.Errorf("%s: %v", tt.name, err)
+			t.Errorf("%s: parsing the message: %v", tt.name, err)
 			continue
 		}
 		if diff := cmp.Diff(tt.want, show(m)); diff != "" {
-			t.Errorf("%s: %s", tt.name, diff)
+			t.Errorf("%s: the parsed message (-want +got):\n%s", tt.name, diff)
 		}
 	}
 	m, err := Parse(put(2, "ab", "22.3 C", "storage", "one"))

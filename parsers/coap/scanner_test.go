@@ -37,7 +37,7 @@ func TestScan(t *testing.T) {
 		s := NewScanner(testID)
 		got := strings.TrimSuffix(showSpans(scanAll(t, s, tt.bytes)), "\n")
 		if diff := cmp.Diff(tt.want, got); diff != "" {
-			t.Errorf("%s: %s", tt.name, diff)
+			t.Errorf("%s: the spans (-want +got):\n%s", tt.name, diff)
 		}
 		if rescanned := strings.TrimSuffix(showSpans(s.Rescan(nil, tt.bytes)), "\n"); rescanned != got {
 			t.Errorf("%s: Rescan says %s", tt.name, rescanned)
@@ -113,7 +113,7 @@ func TestAny(t *testing.T) {
 			b := msg(Type(rapid.IntRange(0, 1).Draw(t, "type")), code, rapid.IntRange(0, 65535).Draw(t, "id"), token, rapid.StringN(0, 20, 40).Draw(t, "body"), list...)
 			m, err := Parse(b)
 			if err != nil {
-				t.Fatalf("%x: %v", b, err)
+				t.Fatalf("parsing the valid message %x: %v", b, err)
 			}
 			checkSpans(t, s.Rescan(nil, b), b)
 			spans := scanAll(t, s, b)

@@ -216,7 +216,7 @@ func TestMalformed(t *testing.T) {
 			t.Errorf("%s: error %v, want %v", tt.name, err, tt.want)
 		}
 		if h.Version != tt.version || h.Src().IsValid() != (tt.version != 0) || h.Len != 0 || h.Proto != 0 || h.Fragment != Whole || h.Authenticated {
-			t.Errorf("%s: %+v", tt.name, h)
+			t.Errorf("%s: the header is %+v, want only the version %v, and addresses if that is not 0", tt.name, h, tt.version)
 		}
 		if err := h.ParseShallow(tt.packet); !errors.Is(err, tt.shallow) {
 			t.Errorf("%s, shallow: error %v, want %v", tt.name, err, tt.shallow)

@@ -51,7 +51,7 @@ func TestHoles(t *testing.T) {
 		sp := NewScanner(testID).Scan(nil, tt.bytes)
 		sp[0].At, sp[0].Len = sp[0].Len, sp[0].At
 		if diff := cmp.Diff(tt.want+"\n", showSpans(sp)); diff != "" {
-			t.Errorf("%s: %s", tt.name, diff)
+			t.Errorf("%s: the spans (-want +got):\n%s", tt.name, diff)
 		}
 	}
 }

@@ -82,11 +82,11 @@ func TestParse(t *testing.T) {
 	for _, tt := range messages {
 		m, err := Parse(tt.bytes)
 		if err != nil {
-			t.Errorf("%s: %v", tt.name, err)
+			t.Errorf("%s: parsing the message: %v", tt.name, err)
 			continue
 		}
 		if diff := cmp.Diff(tt.want, show(m)); diff != "" {
-			t.Errorf("%s: %s", tt.name, diff)
+			t.Errorf("%s: the parsed message (-want +got):\n%s", tt.name, diff)
 		}
 		if m, err := Parse(append(tt.bytes[:len(tt.bytes):len(tt.bytes)], 0)); !errors.Is(err, parsers.ErrMalformed) {
 			t.Errorf("%s and a byte: %s, error %v", tt.name, show(m), err)

@@ -35,7 +35,7 @@ func LayerParser[P parsers.DecodingLayer[L], L any](t TB, l P, data string, want
 	var payload gopacket.Payload
 	var decoded []gopacket.LayerType
 	if err := gopacket.NewDecodingLayerParser(want[0], l, &payload).DecodeLayers([]byte(data), &decoded); err != nil {
-		t.Fatalf("%v", err)
+		t.Fatalf("decoding the layers: %v", err)
 	}
 	if !slices.Equal(decoded, want) || l.LayerType() != want[0] {
 		t.Fatalf("decoded %v, the last %v, want %v", decoded, l.LayerType(), want)

@@ -22,7 +22,7 @@ func Parses[M any, B Text](
 		t.Fatalf("n %d, error %v, want %d", n, err, len(message))
 	}
 	if diff := cmp.Diff(want, show(m, b)); diff != "" {
-		t.Fatalf("%s", diff)
+		t.Fatalf("the parsed message (-want +got):\n%s", diff)
 	}
 	return m
 }

@@ -144,7 +144,7 @@ func (u *Suite[B]) Garbage(
 	for name, pieces := range streams {
 		spans := u.ScanAll(t, scanner(), pieces...)
 		if last := spans[len(spans)-1]; string(last.Event) != topic || last.Len != len(message) || last.At != 0 {
-			t.Errorf("%s:\n%s", name, u.Show(spans))
+			t.Errorf("%s: want the last span to be the whole message on %q:\n%s", name, topic, u.Show(spans))
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 func (u *Suite[B]) Shows(t TB, s parsers.Scanner, want string, pieces ...B) {
 	t.Helper()
 	if diff := cmp.Diff(want, u.ShowSpans(u.ScanAll(t, s, pieces...), Cat(pieces...))); diff != "" {
-		t.Fatalf("%s", diff)
+		t.Fatalf("the spans (-want +got):\n%s", diff)
 	}
 }
 
@@ -69,7 +69,7 @@ func (u *Suite[B]) Rescan(t TB, s parsers.Scanner, state func() any, segments []
 	}
 	stream := Cat(whole...)
 	if diff := cmp.Diff(u.ShowSpans(first, stream), u.ShowSpans(again, stream)); diff != "" {
-		t.Fatalf("%s", diff)
+		t.Fatalf("the spans (-first scan +second scan):\n%s", diff)
 	}
 	for _, p := range append(others, cut) {
 		u.rescan(t, s, p)

@@ -54,7 +54,7 @@ func FuzzParse(f *testing.F) {
 			return
 		}
 		if bad != ok || n != r.Length || n > len(b) || len(r.Fragment(b)) != n-headerSize {
-			t.Fatalf("n %d, %+v", n, r)
+			t.Fatalf("parsing takes %d bytes for the record %+v, want no fault, and the record's length within the input", n, r)
 		}
 		s := NewScanner(testID)
 		if spans := s.Scan(nil, b[:n]); len(spans) != 1 || Name(spans[0].Name) != r.Name || s.state != boundary {

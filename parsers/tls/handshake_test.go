@@ -337,7 +337,7 @@ func TestCutHandshakes(t *testing.T) {
 			}
 		}
 		if diff := cmp.Diff(k.want, got); diff != "" {
-			t.Errorf("%s:\n%s", k.name, diff)
+			t.Errorf("%s: the handshake's spans (-want +got):\n%s", k.name, diff)
 		}
 	}
 }

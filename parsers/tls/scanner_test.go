@@ -116,7 +116,7 @@ func TestGarbage(t *testing.T) {
 	} {
 		spans := scanAll(t, NewScanner(testID), pieces...)
 		if last := spans[len(spans)-1]; Name(last.Name) != ApplicationData || last.Len != len(good) && name != "inside a record" {
-			t.Errorf("%s:\n%s", name, showSpans(spans))
+			t.Errorf("%s: want the last span to be the good record of application data:\n%s", name, showSpans(spans))
 		}
 	}
 }

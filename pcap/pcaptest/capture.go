@@ -40,7 +40,7 @@ func LoadFirst(t testing.TB, file string, limit int) (c Capture) {
 		return c
 	}
 	if err != nil {
-		t.Fatalf("%s: %v", file, err)
+		t.Fatalf("reading the capture %s: %v", file, err)
 	}
 	r.KeyLog(func(lines []byte) { c.KeyLog = append(c.KeyLog, lines...) })
 	for len(c.Packets) < limit {
@@ -49,7 +49,7 @@ func LoadFirst(t testing.TB, file string, limit int) (c Capture) {
 			break
 		}
 		if err != nil {
-			t.Fatalf("%s: %v", file, err)
+			t.Fatalf("reading a packet of %s: %v", file, err)
 		}
 		if p.Skip == pcap.SkipNone {
 			p.Data = bytes.Clone(p.Data)

@@ -38,7 +38,7 @@ func Names(t testing.TB, patterns ...string) []string {
 		return len(patterns) > 0 && !slices.ContainsFunc(patterns, func(pattern string) bool {
 			ok, err := path.Match(pattern, name)
 			if err != nil {
-				t.Fatalf("%q: %v", pattern, err)
+				t.Fatalf("matching the pattern %q: %v", pattern, err)
 			}
 			return ok
 		})
