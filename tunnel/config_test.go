@@ -82,17 +82,17 @@ func TestListenTakesBothPorts(t *testing.T) {
 func TestConfigDefaults(t *testing.T) {
 	c, err := Config{Key: newKey(t), KeepAlive: time.Hour + 1}.withDefaults()
 	if err != nil || c.BackoffMin != 250*time.Millisecond || c.BackoffMax != 0 || c.KeepAlive != time.Hour || len(c.Carriers) != 2 {
-		t.Errorf("%+v, %v", c, err)
+		t.Errorf("withDefaults = %+v, %v, want a back-off from 250 ms without a maximum, a keepalive of one hour and 2 transports", c, err)
 	}
 }
 
 func TestCarrierText(t *testing.T) {
 	for _, c := range []Carrier{QUIC, TLS, Plain} {
 		if got, err := ParseCarrier(strings.ToUpper(c.String())); err != nil || got != c {
-			t.Errorf("%v: %v, %v", c, got, err)
+			t.Errorf("parsing %v in capitals gives %v, %v, want the same transport", c, got, err)
 		}
 	}
 	if _, err := ParseCarrier("udp"); !errors.Is(err, ErrConfig) {
-		t.Errorf("%v", err)
+		t.Errorf("parsing the transport udp gives %v, want ErrConfig", err)
 	}
 }

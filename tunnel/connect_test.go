@@ -67,7 +67,7 @@ func TestCrashIsNoticedAtTheNextPacket(t *testing.T) {
 			}
 		}()
 		if r := wantReset(t, a); r.Reason != ReasonRestarted {
-			t.Errorf("%v", r)
+			t.Errorf("the reset is %v, want ReasonRestarted", r)
 		}
 	})
 }
@@ -82,7 +82,7 @@ func TestCrashIsNoticedWithSmallPackets(t *testing.T) {
 		p.b = newTunnel(t, p.cfgB)
 		a.Write([]byte("x"))
 		if r := wantReset(t, a); r.Reason != ReasonRestarted {
-			t.Errorf("%v", r)
+			t.Errorf("the reset is %v, want ReasonRestarted", r)
 		}
 	})
 }
@@ -124,10 +124,10 @@ func TestWrongKeyIsRefused(t *testing.T) {
 					want, words = ErrRefused, p.ka.Fingerprint().String()
 				}
 				if err := wantFailure(t, toB, want); !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), words) {
-					t.Errorf("%v", err)
+					t.Errorf("the failure is %v, want a deadline with %q", err, words)
 				}
 				if s := toB.Status(); s.Connected || s.Attempts == 0 || !errors.Is(s.LastError, want) {
-					t.Errorf("%+v", s)
+					t.Errorf("the status is %+v, want no connection, some attempts and the error %v", s, want)
 				}
 				if end == "dialing" && p.b.Refused() == 0 {
 					t.Error("the listener did not count the unauthenticated client")
@@ -383,7 +383,7 @@ func TestCrashAfterKeyReload(t *testing.T) {
 		newTunnel(t, p.cfgB)
 		a.Write(make([]byte, 100))
 		if r := wantReset(t, a); r.Reason != ReasonRestarted {
-			t.Errorf("%v", r)
+			t.Errorf("the reset is %v, want ReasonRestarted", r)
 		}
 	})
 }

@@ -59,7 +59,7 @@ func TestChosenConnectionSurvives(t *testing.T) {
 			})
 			say(t, b, a, "still")
 			if got := p.toA.Status(); got.Carrier != c.info().carrier {
-				t.Errorf("%+v", got)
+				t.Errorf("the status is %+v, want the chosen connection's transport %v", got, c.info().carrier)
 			}
 			if p.b.Refused() != 0 {
 				t.Error("an abandoned dial counts as an unauthenticated client's")

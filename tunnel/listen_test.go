@@ -69,7 +69,7 @@ func TestHandshakeWithTokenIsNotEvicted(t *testing.T) {
 			close(goOn)
 			eventually(t, "the end of all", func() bool { return table.Stats().HalfOpen == 0 })
 			if s := table.Stats(); s.Accepted != 1 || s.Evicted < 10 || s.Evicted+s.Refused+s.Unfinished != 20 {
-				t.Errorf("%v: %+v", c, s)
+				t.Errorf("%v: the table has %+v, want one handshake accepted, and 20 evicted, refused or unfinished, of which at least 10 evicted", c, s)
 			}
 		}
 	})
@@ -100,11 +100,11 @@ func TestListenerDoesNotIdentifyItself(t *testing.T) {
 				closed, overQUIC := errors.AsType[*quic.TransportError](err)
 				alert, overTCP := errors.AsType[*net.OpError](err)
 				if bare := overQUIC && closed.Remote && closed.ErrorMessage == "" || overTCP && alert.Op == "remote error"; !bare {
-					t.Errorf("%v, %q: %v", c, offered, err)
+					t.Errorf("%v, offering %q: the handshake ends with %v, want a bare refusal by the listener", c, offered, err)
 				}
 			}
 			if s := p.b.Calls()[c.String()]; s.Refused != 3 {
-				t.Errorf("%v: %+v", c, s)
+				t.Errorf("%v: the listener's counters are %+v, want 3 refused", c, s)
 			}
 		}
 		for _, p := range []*pair{p, newPair(t, n, []Carrier{Plain}, nil)} {

@@ -62,7 +62,7 @@ func TestKeyRotation(t *testing.T) {
 		wantEnded(t, b, ReasonKey)
 		a, b = talk(t, p.toB, p.toA, ClassMessages)
 		if p.toA.Status().Fingerprint != ka.Fingerprint() || p.toB.Status().Fingerprint != kb.Fingerprint() {
-			t.Errorf("%+v; %+v", p.toA.Status(), p.toB.Status())
+			t.Errorf("the peers are %+v and %+v, want both with their new keys", p.toA.Status(), p.toB.Status())
 		}
 
 		reload(t, p.a, ka, "b", at, kb)
@@ -123,7 +123,7 @@ func TestWithdrawnKeyEndsAtOnce(t *testing.T) {
 		wantReset(t, a)
 		wantFailure(t, p.toB, ErrRefused)
 		if s := p.toA.Status(); s.Connected {
-			t.Errorf("%+v", s)
+			t.Errorf("the status is %+v, want no connection", s)
 		}
 
 		p = newPair(t, n, c, nil)
@@ -204,7 +204,7 @@ func TestReloadIsAllOrNothing(t *testing.T) {
 		for _, bad := range [][]Fingerprint{nil, {g, {}}, {g, f}, {g, key.Fingerprint()}, {g, h, p.ka.Fingerprint()}} {
 			err := p.b.Reload(key, []PeerConfig{{Name: "a", Fingerprints: []Fingerprint{f}}, {Name: "c", Fingerprints: bad}})
 			if !errors.Is(err, ErrConfig) || p.b.Peer("c") != nil || p.b.Fingerprint() != p.kb.Fingerprint() {
-				t.Errorf("%v: %v", bad, err)
+				t.Errorf("reloading with the fingerprints %v gives %v, want ErrConfig and nothing changed", bad, err)
 			}
 		}
 		say(t, a, b, "as before")

@@ -41,7 +41,7 @@ func TestTransfers(t *testing.T) {
 		}
 		for range cap(results) {
 			if err := <-results; err != nil {
-				t.Errorf("%v: %v", carrier, err)
+				t.Errorf("a transfer over %v has failed: %v", carrier, err)
 			}
 		}
 	}

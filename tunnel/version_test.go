@@ -262,13 +262,13 @@ func TestDecline(t *testing.T) {
 			}
 			var got [9]byte
 			if _, err := io.ReadFull(b, got[:]); err != nil || string(got[:]) != "I speak 1" {
-				t.Fatalf("%q, %v", got, err)
+				t.Fatalf("the stream delivers %q, %v, want \"I speak 1\"", got, err)
 			}
 			b.Decline(why)
 			a.SetReadDeadline(time.Now().Add(testTimeout))
 			rest, err := io.ReadAll(a)
 			if told := why != nil && c[0] == QUIC; string(rest) != "I speak 2" || told != errors.Is(err, ReasonVersion) || !told && err != nil {
-				t.Fatalf("%q, %v", rest, err)
+				t.Fatalf("the stream ends with %q, %v, want \"I speak 2\", and ReasonVersion only if QUIC carries a reason", rest, err)
 			}
 			a.Decline(why)
 		}

@@ -135,7 +135,7 @@ func TestAddressesCountAfterRetry(t *testing.T) {
 		}
 	}
 	if !h.Retry() || h.Timeout(networks.Classify(from, true)) != HandshakeTimeout {
-		t.Errorf("%+v", h.Stats())
+		t.Errorf("the table has %+v, want it to demand a retry, and to give a validated address the whole HandshakeTimeout", h.Stats())
 	}
 }
 

@@ -143,7 +143,7 @@ func TestDatagramVectors(t *testing.T) {
 		c.Seal(Datagram{Number: 1}) // This caches a key that the next datagram must replace.
 		got, err := c.Seal(Datagram{0x20102, 1, []byte{0x11, 0x22, 0x33, 0x44, 0xaa}})
 		if err != nil || hex.EncodeToString(got) != want {
-			t.Errorf("%s: %x, %v", tls.CipherSuiteName(suite), got, err)
+			t.Errorf("%s: Seal = %x, %v, want %s", tls.CipherSuiteName(suite), got, err, want)
 		}
 	}
 	got, err := channel("", 4, true).Seal(Datagram{0x20102, 1 | flagRepeat, []byte{0x11, 0x22, 0x33, 0x44, 0xaa}})

@@ -20,12 +20,12 @@ func TestFingerprintRoundTrip(t *testing.T) {
 		f := drawFingerprint(t)
 		s := f.String()
 		if len(s) != 63 || strings.Count(s, "-") != 7 {
-			t.Fatalf("%q", s)
+			t.Fatalf("the fingerprint is %q, want 63 characters with 7 hyphens", s)
 		}
 		for _, form := range []string{s, strings.ToLower(s), strings.ReplaceAll(s, "-", ""), " " + strings.ReplaceAll(s, "-", " \t") + "\n",
 			strings.NewReplacer("0", "o", "1", "l").Replace(s)} {
 			if got, err := ParseFingerprint(form); err != nil || got != f {
-				t.Fatalf("%q: %v, %v", form, got, err)
+				t.Fatalf("ParseFingerprint(%q) = %v, %v, want %v", form, got, err, f)
 			}
 		}
 	})
@@ -62,7 +62,7 @@ func TestFingerprintFindsTypos(t *testing.T) {
 func TestFingerprintGarbage(t *testing.T) {
 	for _, s := range []string{"", "-", "sha256:00", strings.Repeat("0", 56), strings.Repeat("A", 57), strings.Repeat("Z", 1<<16), "\xff\xfe", "ſ"} {
 		if f, err := ParseFingerprint(s); !errors.Is(err, ErrFingerprint) {
-			t.Errorf("%.20q: %v, %v", s, f, err)
+			t.Errorf("ParseFingerprint(%.20q) = %v, %v, want ErrFingerprint", s, f, err)
 		}
 	}
 }
@@ -70,6 +70,6 @@ func TestFingerprintGarbage(t *testing.T) {
 func TestCRC24(t *testing.T) {
 	// The check value of CRC-24/OPENPGP.
 	if got := crc24([]byte("123456789")); got != 0x21cf02 {
-		t.Errorf("%06x", got)
+		t.Errorf("crc24 = %06x, want 21cf02", got)
 	}
 }

@@ -27,7 +27,7 @@ func TestKeyFile(t *testing.T) {
 	}
 	got, err := LoadKey(path)
 	if err != nil || got.Fingerprint() != k.Fingerprint() {
-		t.Errorf("%v, %v", got, err)
+		t.Errorf("LoadKey = %v, %v, want the key %v", got, err, k.Fingerprint())
 	}
 	if err := newKey(t).Save(path); !errors.Is(err, fs.ErrExist) || !strings.Contains(err.Error(), path) {
 		t.Errorf("overwrite: %v", err)
@@ -71,7 +71,7 @@ func TestKeyGarbage(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := LoadKey(path); !errors.Is(err, ErrKey) || !strings.Contains(err.Error(), path) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: LoadKey gives %v, want ErrKey with the file's path", name, err)
 		}
 	}
 	if _, err := LoadKey(filepath.Join(dir, "none")); !errors.Is(err, fs.ErrNotExist) {
@@ -90,7 +90,7 @@ func TestKeyIsNotPrinted(t *testing.T) {
 	for _, verb := range []string{"%v", "%+v", "%#v", "%s"} {
 		s := fmt.Sprintf(verb, k)
 		if !strings.Contains(s, k.Fingerprint().String()) || len(s) > 100 {
-			t.Errorf("%s: %s", verb, s)
+			t.Errorf("the verb %s prints the key as %s, want only its fingerprint", verb, s)
 		}
 	}
 	if s := fmt.Sprintf("%+v", struct{ K Key }{k}); len(s) > 100 {
@@ -108,6 +108,6 @@ func TestKeyWithByteOrderMark(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := LoadKey(path); err != nil || got.Fingerprint() != k.Fingerprint() {
-		t.Errorf("%v, %v", got, err)
+		t.Errorf("LoadKey = %v, %v, want the key %v", got, err, k.Fingerprint())
 	}
 }

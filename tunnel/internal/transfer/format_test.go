@@ -32,7 +32,7 @@ func TestRecordHeaders(t *testing.T) {
 	for _, text := range []string{"ff00", "000001", "ffffffffffffffffffff01", "00ffffffffffffffff7f02"} {
 		b, _ := hex.DecodeString(text)
 		if _, _, err := parseRecord(b, cursor); err != ErrProtocol {
-			t.Errorf("%s: %v", text, err)
+			t.Errorf("parsing the record %s gives %v, want ErrProtocol", text, err)
 		}
 	}
 }
