@@ -81,7 +81,7 @@ func bulk(t *testing.T, offload bool, mss int) {
 		t.Errorf("%d bytes of %d came back, %v", len(back), len(data), err)
 	}
 	if stats := d.Stats(); stats.Unsplit != 0 || stats.Refused != 0 {
-		t.Errorf("%+v", stats)
+		t.Errorf("the interface's counters are %+v, want no packet unsplit or refused", stats)
 	}
 	if most := seen.most.Load(); offload && most < 2 {
 		t.Errorf("%d packets in a read at most", most)

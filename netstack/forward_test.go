@@ -42,7 +42,7 @@ func TestForwardUnix(t *testing.T) {
 	c.Write([]byte("hello"))
 	c.(*net.UnixConn).CloseWrite()
 	if b, err := io.ReadAll(c); string(b) != "hello" || err != nil {
-		t.Errorf("%q, %v", b, err)
+		t.Errorf("the connection delivers %q, %v, want hello", b, err)
 	}
 	f.Close()
 	if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
@@ -66,7 +66,7 @@ func TestForwardConfig(t *testing.T) {
 		"no path":            {From: "unix:", To: to},
 	} {
 		if _, err := s.Forward(t.Context(), cfg); !errors.Is(err, ErrAddress) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Forward gives %v, want ErrAddress", name, err)
 		}
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")

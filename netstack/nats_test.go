@@ -83,7 +83,7 @@ func TestNATSClientsConnect(t *testing.T) {
 			defer c.Close()
 			c.Subscribe("echo", func(m *nats.Msg) { m.Respond(m.Data) })
 			if reply, err := c.Request("echo", []byte("hello"), time.Minute); err != nil || string(reply.Data) != "hello" {
-				t.Errorf("%v, %v", reply, err)
+				t.Errorf("the reply is %v, %v, want hello", reply, err)
 			}
 			if _, err := c.TLSConnectionState(); (err != nil) != (modes[0] == noTLS) {
 				t.Errorf("the client's TLS state: %v", err)

@@ -134,7 +134,7 @@ func TestEcho(t *testing.T) {
 		}
 	}
 	if s := clients.Stats().Forward; s.Opened != 2 {
-		t.Errorf("%+v", s)
+		t.Errorf("the forward's counters are %+v, want 2 connections opened", s)
 	}
 }
 

@@ -230,7 +230,7 @@ func TestTerminateConfig(t *testing.T) {
 			cfg.Prefixes = append(cfg.Prefixes, netip.MustParsePrefix(f))
 		}
 		if _, err := s.Terminate(cfg); !errors.Is(err, ErrAddress) {
-			t.Errorf("%q: %v", p, err)
+			t.Errorf("%q: Terminate gives %v, want ErrAddress", p, err)
 		}
 	}
 	cfg := TerminateConfig{Prefixes: []netip.Prefix{netip.MustParsePrefix("10.2.0.0/16")}}

@@ -159,7 +159,7 @@ func TestTLSFrontResumes(t *testing.T) {
 				}
 			}
 			if s := ft.tlsServer.Stats(); s.Opened != 3 || s.Resumed != 2 {
-				t.Errorf("%+v", s)
+				t.Errorf("the TLS server's counters are %+v, want 3 connections opened and 2 resumed", s)
 			}
 		})
 	}
@@ -256,7 +256,7 @@ func TestTLSFrontHandshakeFails(t *testing.T) {
 		t.Errorf("the server got %q", b)
 	}
 	if s := ft.brokers.Stats().Terminal; s.Opened != 0 || s.Failed != 3 {
-		t.Errorf("%+v", s)
+		t.Errorf("the terminal's counters are %+v, want no connection opened and 3 failed", s)
 	}
 }
 
@@ -353,12 +353,12 @@ func TestTLSFrontProxy(t *testing.T) {
 	_ = c.CloseWrite()
 	b := <-got
 	if !bytes.HasSuffix(b, []byte("MQTT")) {
-		t.Fatalf("%q", b)
+		t.Fatalf("the backend gets %q, want it to end in MQTT", b)
 	}
 	r := bufio.NewReader(bytes.NewReader(b))
 	h, err := proxyproto.Read(r)
 	if err != nil || r.Buffered() != len("MQTT") {
-		t.Fatalf("%v: %q", err, b)
+		t.Fatalf("parsing gives %v, want a PROXY header and then only MQTT in %q", err, b)
 	}
 	tlvs, _ := h.TLVs()
 	ssl, _ := tlvparse.FindSSL(tlvs)
@@ -372,6 +372,6 @@ func TestTLSFrontProxy(t *testing.T) {
 	if !strings.HasPrefix(h.SourceAddr.String(), "10.99.0.1:") || h.DestinationAddr.String() != "10.2.0.10:1883" ||
 		values[proxyproto.PP2_TYPE_ALPN] != "mqtt" || values[proxyproto.PP2_TYPE_AUTHORITY] != "broker.test" ||
 		cn != "plc-7" || !ssl.Verified() || !ssl.ClientCertConn() || sig != "ecdsa-with-SHA256" || key != "EC256" {
-		t.Errorf("%v %v %+v", h, values, ssl)
+		t.Errorf("the header is %v with %v and %+v, want both addresses, mqtt, broker.test, and the verified ECDSA certificate of plc-7", h, values, ssl)
 	}
 }

@@ -30,7 +30,7 @@ func TestTLSFrontHalfClose(t *testing.T) {
 	_ = c.CloseWrite()
 	ended <- true
 	if b, err := io.ReadAll(c); err != nil || string(b) != "answer" {
-		t.Errorf("%q, %v", b, err)
+		t.Errorf("the client reads %q, %v, want answer", b, err)
 	}
 	waitFor(t, "the end", func() bool { return ft.tlsServer.Stats().Active == 0 })
 
@@ -44,7 +44,7 @@ func TestTLSFrontHalfClose(t *testing.T) {
 	<-got
 	c, raw := ft.dial(t, ft.client())
 	if b, err := io.ReadAll(c); err != nil || string(b) != "greeting" {
-		t.Errorf("%q, %v", b, err)
+		t.Errorf("the client reads %q, %v, want greeting", b, err)
 	}
 	if n, err := raw.Read(make([]byte, 1)); n != 0 || err != io.EOF {
 		t.Errorf("after close_notify came %d bytes and %v, want a FIN", n, err)
@@ -52,7 +52,7 @@ func TestTLSFrontHalfClose(t *testing.T) {
 	_, _ = io.WriteString(c, "too late for you")
 	_ = c.Close()
 	if b := <-got; string(b) != "too late for you" {
-		t.Errorf("%q", b)
+		t.Errorf("the backend reads %q, want \"too late for you\"", b)
 	}
 }
 

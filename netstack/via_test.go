@@ -235,7 +235,7 @@ func TestTerminateVia(t *testing.T) {
 	e.Send([]byte("hello"))
 	e.CloseWrite()
 	if c, n, err := (relay.StreamEnd{Stream: e}).Receive(clients.memory); err != nil || string(c.Bytes[:n]) != "hello" {
-		t.Errorf("%v", err)
+		t.Errorf("Receive gives the error %v, want the bytes hello", err)
 	}
 	e.Close()
 	for _, want := range []unix.Errno{unix.ECONNREFUSED, unix.EHOSTUNREACH} {

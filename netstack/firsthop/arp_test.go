@@ -134,7 +134,7 @@ func TestResolveMAC(t *testing.T) {
 			t.Errorf("after its answer: %s", d)
 		}
 		if got := only(t, w.take()); !bytes.Equal(got, frameOf(routerMAC, macA, etherIPv4, udp(far4, a4, 0))) {
-			t.Errorf("%x", got)
+			t.Errorf("the frame is %x, want the datagram from the router's MAC address to the guest's", got)
 		}
 	})
 }

@@ -66,11 +66,11 @@ func summarizeDHCP(t *testing.T, frame []byte) string {
 		return ""
 	}
 	if len(frame) < headLen+28 {
-		t.Fatalf("%x", frame)
+		t.Fatalf("the frame %x is too short for DHCP", frame)
 	}
 	d, err := dhcpv4.FromBytes(frame[headLen+28:])
 	if err != nil {
-		t.Fatalf("%v: %x", err, frame)
+		t.Fatalf("parsing the DHCP answer: %v: %x", err, frame)
 	}
 	if d.TransactionID != (dhcpv4.TransactionID{1, 2, 3, 4}) || d.ServerIdentifier().String() != "10.1.0.1" || d.OpCode != dhcpv4.OpcodeBootReply {
 		t.Errorf("not an answer: %s", d.Summary())
@@ -155,7 +155,7 @@ func TestRenew(t *testing.T) {
 		a.send(ipFrame(macA, datagram(netip.AddrPortFrom(a4, 68), netip.AddrPortFrom(router4, 67), m)))
 		synctest.Wait()
 		if got := summarizeDHCP(t, only(t, a.take())); got != "ACK 10.1.0.11 to 10.1.0.11" {
-			t.Errorf("%q", got)
+			t.Errorf("the answer to the renewal is %q, want an ACK of 10.1.0.11 to that address", got)
 		}
 	})
 }
@@ -212,7 +212,7 @@ func TestClientIdentifier(t *testing.T) {
 		synctest.Wait()
 		answer, err := dhcpv4.FromBytes(only(t, a.take())[headLen+28:])
 		if err != nil || !bytes.Equal(answer.GetOneOption(dhcpv4.OptionClientIdentifier), []byte{255, 1, 2, 3}) {
-			t.Errorf("%v %v", err, answer)
+			t.Errorf("parsing gives %v and the answer %v, want the client's identifier echoed", err, answer)
 		}
 	})
 }

@@ -155,7 +155,7 @@ func TestDNSResolversInTurn(t *testing.T) {
 	_, w := dnsLab(t, refuses, closed, good)
 	w.send(ipFrame(macA, datagram(client, router, q)))
 	if got := w.wait(t); !bytes.Equal(got[headLen:], datagram(router, client, answerOf(q, 1))) {
-		t.Errorf("%x", got)
+		t.Errorf("the frame is %x, want the working resolver's answer, from the router to the client", got)
 	}
 	_, w = dnsLab(t, refuses)
 	w.send(ipFrame(macA, datagram(client, router, q)))
@@ -191,7 +191,7 @@ func TestDNSTruncation(t *testing.T) {
 	_, w := dnsLab(t, server)
 	w.send(ipFrame(macA, datagram(netip.AddrPortFrom(a4, 4000), netip.AddrPortFrom(router4, 53), q)))
 	if got := w.wait(t)[headLen+28:]; !bytes.Equal(got, set(answerOf(q, 3), 2, 0x83)) {
-		t.Errorf("% x", got)
+		t.Errorf("the answer is % x, want the resolver's own, with its truncation bit", got)
 	}
 }
 
@@ -217,7 +217,7 @@ func TestDNSBounds(t *testing.T) {
 	}
 	for i := 0; !settled(); i++ {
 		if i == 1000 {
-			t.Fatalf("%+v", l.counters("a"))
+			t.Fatalf("the counters stay at %+v, want 6 malformed, portQueries queries, 3 unserved, and one query of the other port", l.counters("a"))
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
@@ -238,7 +238,7 @@ func TestDNSBoundOfAll(t *testing.T) {
 	w.send(ipFrame(macA, datagram(netip.AddrPortFrom(a4, 4000), netip.AddrPortFrom(router4, 53), dnsQuery(7, "broker.example."))))
 	for i := 0; l.counters("a").Unserved == 0; i++ {
 		if i == 1000 {
-			t.Fatalf("%+v", l.counters("a"))
+			t.Fatalf("the counters stay at %+v, want an unserved query", l.counters("a"))
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
@@ -246,6 +246,6 @@ func TestDNSBoundOfAll(t *testing.T) {
 	w.send(ipFrame(macA, datagram(netip.AddrPortFrom(a4, 4000), netip.AddrPortFrom(router4, 53), dnsQuery(7, "broker.example."))))
 	w.wait(t)
 	if c := l.counters("a"); c.Queries != 1 || c.Unserved != 1 {
-		t.Errorf("%+v", c)
+		t.Errorf("the counters are %+v, want one query served and one unserved", c)
 	}
 }

@@ -89,7 +89,7 @@ func TestFragmentsToGuest(t *testing.T) {
 		}
 		got := a.take()
 		if len(got) != 2 || !bytes.Equal(got[0], frameOf(routerMAC, macA, etherIPv4, want[0])) || !bytes.Equal(got[1], frameOf(routerMAC, macA, etherIPv4, want[1])) {
-			t.Errorf("%x", got)
+			t.Errorf("the guest gets %x, want the two fragments in order", got)
 		}
 		p[6] = dontFragment >> 8
 		if d := l.changed("a", func() { _ = l.Write([][]byte{p}) }); d != "too_big=1" {

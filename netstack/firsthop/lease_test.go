@@ -24,10 +24,10 @@ func TestLease(t *testing.T) {
 			t.Fatal(got)
 		}
 		if d := l.changed("a", func() { a.send(ipFrame(macA, udp(a4, far4, 0)), ipFrame(macA, udp(b4, far4, 0))) }); d != "passed=1 spoofed.ipv4=1" {
-			t.Errorf("a: %s", d)
+			t.Errorf("the counters of a have changed by %s, want one packet passed and one spoofed", d)
 		}
 		if d := l.changed("b", func() { b.send(ipFrame(macB, udp(a4, far4, 0))) }); d != "spoofed.ipv4=1" {
-			t.Errorf("b: %s", d)
+			t.Errorf("the counters of b have changed by %s, want one packet spoofed", d)
 		}
 		if got := l.dhcp("b", discover(macB, "10.1.0.11")); got == "" || strings.Contains(got, "10.1.0.11 ") {
 			t.Errorf("b is offered a's: %s", got)
@@ -102,7 +102,7 @@ func TestLeasesFull(t *testing.T) {
 		for _, never := range []string{"10.1.0.0 ", "10.1.0.1 ", "10.1.0.7 "} {
 			for got := range seen {
 				if strings.HasPrefix(got, "OFFER "+never) {
-					t.Errorf("%s", got)
+					t.Errorf("the answer %s offers a reserved address", got)
 				}
 			}
 		}

@@ -188,7 +188,7 @@ func TestRouterAdvertisementOfShortPrefix(t *testing.T) {
 		synctest.Wait()
 		got := only(t, a.take())
 		if at := headLen + 40 + 32; len(got) < at+32 || got[at] != 3 || got[at+2] != 80 || got[at+3] != 0 {
-			t.Errorf("%x", got)
+			t.Errorf("the advertisement is %x, want a prefix option of 80 bits without flags", got)
 		}
 		if d := l.changed("a", func() { a.send(ipFrame(macA, udp(netip.MustParseAddr("fd01::7"), far6, 0))) }); d != "spoofed.ipv6=1" {
 			t.Errorf("an address that it took: %s", d)
@@ -233,7 +233,7 @@ func TestNoIPv6(t *testing.T) {
 			{sheaf + fromA + "86dd" + fmt.Sprintf("%x", icmp6(64, hexALocal, hexLocal, "80000000 00000000")), "local=1"},
 		} {
 			if d := l.changed("a", func() { a.send(unhex(tt.frame)) }); d != tt.changed || len(a.take()) != 0 {
-				t.Errorf("%s: %s", tt.frame, d)
+				t.Errorf("the frame %s changes the counters by %s, want %q and no answer", tt.frame, d, tt.changed)
 			}
 		}
 	})

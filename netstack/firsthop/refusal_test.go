@@ -41,7 +41,7 @@ func TestRefusedLease(t *testing.T) {
 		l.plug("b", PortConfig{Addresses: []netip.Addr{router4.Next()}})
 		l.dhcp("a", discover(macA, ""))
 		if got := l.Ports()[0].Refusal; got != "a lease was refused: 10.1.0.0/30 had no free address" {
-			t.Errorf("%q", got)
+			t.Errorf("the refusal is %q, want it to say that 10.1.0.0/30 had no free address", got)
 		}
 	})
 }

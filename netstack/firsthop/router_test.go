@@ -110,7 +110,7 @@ func TestCountersAreKeptByName(t *testing.T) {
 		}
 		before := l.counters("a")
 		if before.Passed != 1 || before.Spoofed.IPv4 != 1 || before.Received != 2 {
-			t.Errorf("%+v", before)
+			t.Errorf("the counters are %+v, want 2 frames received, one passed and one spoofed", before)
 		}
 		if err := l.Unplug("a"); err != nil {
 			t.Fatal(err)

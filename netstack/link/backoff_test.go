@@ -27,7 +27,7 @@ func TestWrongHypervisorIsSlowedDown(t *testing.T) {
 			go s.Read([][]byte{make([]byte, MaxFrame)}, []int{0})
 			time.Sleep(2 * time.Second)
 			if st := s.Status(); !strings.Contains(st.Fault, fault) || !s.viaHelper && st.Connects != 8 {
-				t.Errorf("%+v", st)
+				t.Errorf("the status is %+v, want the fault %q, and 8 connects unless a helper connects", st, fault)
 			}
 		})
 	}

@@ -88,7 +88,7 @@ func TestPasstHandsOver(t *testing.T) {
 		defer c.Close()
 		callers = append(callers, c)
 		if _, _, err := c.WriteMsgUnix([]byte{0}, rights, nil); err != nil {
-			t.Fatalf("%s: %v", name, err)
+			t.Fatalf("%s: passing the descriptors: %v", name, err)
 		}
 	}
 	before := descriptors(t)
@@ -110,7 +110,7 @@ func TestPasstHandsOver(t *testing.T) {
 		t.Fatalf("read %d, %v", n, err)
 	}
 	if s := l.Status(); s.Connects != 1 {
-		t.Errorf("%+v", s)
+		t.Errorf("the status is %+v, want one connect", s)
 	}
 	for _, c := range callers {
 		if n, err := c.Read(make([]byte, 1)); n != 0 || err == nil {

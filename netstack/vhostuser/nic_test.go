@@ -102,7 +102,7 @@ func TestWithoutMerging(t *testing.T) {
 	must(t, r.nic.Write([][]byte{not, fits, not}))
 	p, ok, err := d.Reap()
 	if err != nil || !ok || len(p) != size || p[headerBuffers] != 1 || string(p[virtio.NetHeaderLen:]) != string(fits) {
-		t.Errorf("%x, %v, %v", p, ok, err)
+		t.Errorf("Reap = %x, %v, %v, want only the frame that fits, in one buffer", p, ok, err)
 	}
 	if s := r.nic.Status(); s.Dropped != 2 || s.Sent != 1 {
 		t.Errorf("status %+v", s)

@@ -85,7 +85,7 @@ func TestGiveFits(t *testing.T) {
 		}
 		copy(around[10:], message)
 		if got := r.Memory.AppendRead(nil, data, page); !bytes.Equal(got, around) {
-			t.Errorf("%v: %q", parts, got[:40])
+			t.Errorf("with the buffers %v, the memory begins with %q, want the message at offset 10 and nothing else changed", parts, got[:40])
 		}
 	}
 }
@@ -142,7 +142,7 @@ func TestGiveMerged(t *testing.T) {
 		before := header
 		ok, err := q.GiveMerged(&header, frame)
 		if ok != (test.used != nil) || err != test.want || header != before {
-			t.Errorf("%+v: %v, %v", test, ok, err)
+			t.Errorf("%+v: GiveMerged = %v, %v, want the case's result and an unchanged header", test, ok, err)
 		}
 		q.Publish()
 		if int(r.UsedIndex()) != len(test.used) {
@@ -157,7 +157,7 @@ func TestGiveMerged(t *testing.T) {
 			binary.LittleEndian.PutUint16(before[10:], uint16(len(test.used)))
 			want := append(before[:], frame...)
 			if got := r.Memory.AppendRead(nil, data, len(want)); !bytes.Equal(got, want) {
-				t.Errorf("%+v: % x", test, got)
+				t.Errorf("%+v: the memory has % x, want % x", test, got, want)
 			}
 		}
 	}

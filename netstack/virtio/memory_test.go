@@ -59,7 +59,7 @@ func TestRegions(t *testing.T) {
 	for _, test := range tests {
 		m, err := virtio.NewMemory(test.regions)
 		if (err == nil) != test.ok || (m == nil) != (err != nil) || err != nil && !errors.Is(err, virtio.ErrRegions) {
-			t.Errorf("%s: %v", test.name, err)
+			t.Errorf("%s: NewMemory gives %v, want success: %v, and otherwise ErrRegions", test.name, err, test.ok)
 		}
 	}
 }
@@ -146,7 +146,7 @@ func TestBuffersAcrossRegions(t *testing.T) {
 				t.Error("written through a hole:", ok, err)
 			}
 		} else if got := r.Memory.AppendRead(nil, border-4, len(sent)); !ok || !bytes.Equal(got, answer) {
-			t.Errorf("%q, %v", got, err)
+			t.Errorf("the memory has %q and Give's error is %v, want %q", got, err, answer)
 		}
 	}
 }

@@ -57,7 +57,7 @@ func TestInterrupts(t *testing.T) {
 		r.SetUsedEvent(test.start + uint16(test.event))
 		take(test.n)
 		if got := q.Publish(); got != test.interrupt {
-			t.Errorf("%+v: %v", test, got)
+			t.Errorf("%+v: Publish = %v, want %v", test, got, test.interrupt)
 		}
 		if got := r.UsedIndex(); got != test.start+uint16(test.n) {
 			t.Errorf("%+v: used index %d", test, got)

@@ -107,7 +107,7 @@ func TestRingPlaces(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := virtio.NewQueue(m, r.Config); !errors.Is(err, test.want) {
-			t.Errorf("%s: %v", test.name, err)
+			t.Errorf("%s: NewQueue gives %v, want %v", test.name, err, test.want)
 		}
 	}
 }
@@ -177,7 +177,7 @@ func TestAvailableIndexIsBounded(t *testing.T) {
 		r.SetAvailIndex(uint16(start + test.then))
 		_, ok, err := q.Take(nil, nil)
 		if !errors.Is(err, test.want) || err == nil && ok != (test.then > test.take) {
-			t.Errorf("%s: %v, %v", test.name, ok, err)
+			t.Errorf("%s: Take = %v, %v, want the error %v, or without one a buffer if any is left", test.name, ok, err, test.want)
 		}
 	}
 }

@@ -20,7 +20,7 @@ func TestParseAddr(t *testing.T) {
 	} {
 		got, err := ParseAddr(s)
 		if got != want || err != nil {
-			t.Errorf("%s: %+v, %v", s, got, err)
+			t.Errorf("ParseAddr(%q) = %+v, %v, want %+v", s, got, err, want)
 		}
 		if got.String() != s {
 			t.Errorf("%s is written %s", s, got)
@@ -32,7 +32,7 @@ func TestParseAddr(t *testing.T) {
 		"vsock:0:1", "vsock:1:1", "vsock:2:1", "vsock:4294967295:1", "vsock:99999999999:1",
 	} {
 		if a, err := ParseAddr(s); !errors.Is(err, ErrAddress) {
-			t.Errorf("%s: %+v, %v", s, a, err)
+			t.Errorf("ParseAddr(%q) = %+v, %v, want ErrAddress", s, a, err)
 		}
 	}
 	if s := (Addr{Guest: "meter-1", CID: 3, Port: 9}).String(); s != "vsock:meter-1:9" {

@@ -52,12 +52,12 @@ func TestGuestConnects(t *testing.T) {
 	}
 	exchange(t, c, gc)
 	if s := h.Ports()[0]; !s.Up || s.Name != "meter" || s.CID != testCID || s.Calls != 1 || s.BytesFrom != exchanged || s.BytesTo != exchanged || s.Received == 0 || s.Sent == 0 || s.Streams != 1 {
-		t.Errorf("%+v", s)
+		t.Errorf("the port is %+v, want meter up with its CID, one call, one stream and %v bytes each way", s, exchanged)
 	}
 	c.Close()
 	waitFor(t, "the guest to confirm the end", func() bool { return h.Ports()[0].Streams == 0 })
 	if s := h.Ports()[0]; s.Violations != 0 || s.Overdue != 0 || s.Invalid != 0 {
-		t.Errorf("%+v", s)
+		t.Errorf("the port is %+v, want no violation, and nothing overdue or invalid", s)
 	}
 }
 
@@ -90,7 +90,7 @@ func exchange(t *testing.T, c net.Conn, gc *guestConn) {
 		done <- true
 	}()
 	if n, err := c.Write(sent); n != len(sent) || err != nil {
-		t.Errorf("%d, %v", n, err)
+		t.Errorf("Write = %d, %v, want %v, nil", n, err, len(sent))
 	}
 	closeWrite(t, c)
 	for range 3 {
@@ -133,7 +133,7 @@ func TestHostConnects(t *testing.T) {
 		t.Errorf("without a guest: %v", err)
 	}
 	if s := h.Ports()[0]; s.Dials != 2 || s.Connects != 1 {
-		t.Errorf("%+v", s)
+		t.Errorf("the port is %+v, want 2 dials and one connect", s)
 	}
 }
 
@@ -204,7 +204,7 @@ func TestListener(t *testing.T) {
 		t.Error(err)
 	}
 	if s := h.Ports()[0]; s.Refused != 2 || s.Calls != 2 {
-		t.Errorf("%+v", s)
+		t.Errorf("the port is %+v, want 2 calls and 2 refusals", s)
 	}
 }
 
@@ -265,7 +265,7 @@ func TestGuestGone(t *testing.T) {
 	c, gc := both(t, l, bootGuest(t, g.path, testCID))
 	exchange(t, c, gc)
 	if s := h.Ports()[0]; s.Connects != 2 {
-		t.Errorf("%+v", s)
+		t.Errorf("the port is %+v, want 2 connects", s)
 	}
 	if err := h.Unplug("other"); err != nil {
 		t.Error(err)
@@ -277,7 +277,7 @@ func TestGuestGone(t *testing.T) {
 		t.Error("a stream of a port that is unplugged")
 	}
 	if s := h.Ports(); len(s) != 1 || s[0].Name != "meter" {
-		t.Errorf("%+v", s)
+		t.Errorf("the ports are %+v, want only meter", s)
 	}
 }
 
@@ -300,7 +300,7 @@ func TestPlug(t *testing.T) {
 		"same CID":       {"b", 3, "b", ErrInUse},
 	} {
 		if err := h.Plug(c.name, PortConfig{CID: c.cid, Path: filepath.Join(dir, c.path)}); !errors.Is(err, c.want) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Plug gives %v, want %v", name, err, c.want)
 		}
 	}
 	if err := h.Plug("b", PortConfig{CID: 4, Path: dir}); err == nil {

@@ -93,7 +93,7 @@ func TestKernelBecomesHost(t *testing.T) {
 			t.Fatal(err)
 		}
 		if b, err := io.ReadAll(c); string(b) != "hello" || err != nil {
-			t.Errorf("%q, %v", b, err)
+			t.Errorf("the connection delivers %q, %v, want hello", b, err)
 		}
 		c.Close()
 	}
@@ -125,7 +125,7 @@ func TestKernelListenFails(t *testing.T) {
 	for why, want := range map[error]error{unix.EADDRINUSE: ErrInUse, unix.EACCES: unix.EACCES} {
 		k.set(why)
 		if _, err := h.Listen(t.Context(), Addr{Port: 80}); !errors.Is(err, want) {
-			t.Errorf("%v: %v", why, err)
+			t.Errorf("if the kernel says %v, Listen gives %v, want %v", why, err, want)
 		}
 	}
 	k.set(unix.EAFNOSUPPORT)
@@ -150,7 +150,7 @@ func TestKernelDial(t *testing.T) {
 	} {
 		k.dialErr = why
 		if _, err := h.Dial(t.Context(), to); !errors.Is(err, want) {
-			t.Errorf("%v: %v", why, err)
+			t.Errorf("if the kernel says %v, Dial gives %v, want %v", why, err, want)
 		}
 	}
 	k.dialErr = errLate

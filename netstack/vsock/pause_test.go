@@ -51,7 +51,7 @@ func TestStreamsSurviveAPause(t *testing.T) {
 		}
 		got := make([]byte, 4)
 		if _, err := io.ReadFull(c, got); err != nil || string(got) != "last" {
-			t.Fatalf("%q, %v", got, err)
+			t.Fatalf("the stream delivers %q, %v, want last", got, err)
 		}
 	}
 	exchange(t, c, gc)

@@ -50,7 +50,7 @@ func opened(t *testing.T) (*table, *stream) {
 	h := packetFrom(opRequest, 1000, 1883)
 	s := tb.receive(&h, nil)
 	if s == nil || s.phase != offered {
-		t.Fatalf("%+v", s)
+		t.Fatalf("a request gives the stream %+v, want one in the phase offered", s)
 	}
 	tb.admit(s)
 	if got := ops(drainPackets(tb)); !slices.Equal(got, []uint16{opResponse}) {
@@ -65,10 +65,10 @@ func TestHeaderRoundTrip(t *testing.T) {
 	h.put(&b)
 	want := []byte{1, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 4, 0, 0, 0, 5, 0, 0, 0, 6, 0, 7, 0, 8, 0, 0, 0, 9, 0, 0, 0, 10, 0, 0, 0}
 	if !bytes.Equal(b[:], want) {
-		t.Errorf("% x", b)
+		t.Errorf("the encoded header is % x, want % x", b, want)
 	}
 	if got := parseHeader(&b); got != h {
-		t.Errorf("%+v", got)
+		t.Errorf("the parsed header is %+v, want %+v", got, h)
 	}
 }
 
@@ -96,7 +96,7 @@ func TestAnswers(t *testing.T) {
 		}
 		all := drainPackets(tb)
 		if len(all) != c.answers {
-			t.Errorf("%s: %+v", name, all)
+			t.Errorf("%s: the answers are %+v, want %v of them", name, all, c.answers)
 		}
 		for _, a := range all {
 			if want := (header{srcCID: h.dstCID, dstCID: h.srcCID, srcPort: h.dstPort, dstPort: h.srcPort, kind: h.kind, op: opReset}); a != want {
@@ -167,7 +167,7 @@ func TestDialed(t *testing.T) {
 		}
 		if c.asks {
 			if got := drainPackets(tb); len(got) != 1 || got[0].op != opRequest || got[0].dstPort != 1883 || got[0].alloc != window {
-				t.Fatalf("%+v", got)
+				t.Fatalf("the packets are %+v, want one request for port 1883 that offers the window", got)
 			}
 		}
 		h := packetFrom(c.op, 1883, s.local)
@@ -289,7 +289,7 @@ func TestConfirmation(t *testing.T) {
 		tb, s := opened(t)
 		tb.close(s, false, start)
 		if got := drainPackets(tb); len(got) != 1 || got[0].op != opShutdown || got[0].flags != noMore {
-			t.Fatalf("%+v", got)
+			t.Fatalf("the packets are %+v, want one shutdown with the flags noMore", got)
 		}
 		if next := tb.expire(start.Add(closeTimeout - 1)); next != start.Add(closeTimeout) || len(tb.streams) != 1 {
 			t.Errorf("looks again at %v", next)
@@ -326,7 +326,7 @@ func TestGuestEnds(t *testing.T) {
 	}
 	b := make([]byte, 10)
 	if n, err := s.read(b); string(b[:n]) != "hello" || err != nil {
-		t.Errorf("%q, %v", b[:n], err)
+		t.Errorf("the stream delivers %q, %v, want hello", b[:n], err)
 	}
 	if _, err := s.read(b); err != io.EOF {
 		t.Errorf("behind it: %v", err)
@@ -351,7 +351,7 @@ func TestCredit(t *testing.T) {
 	s.read(make([]byte, 1))
 	tb.ready(s)
 	if got := drainPackets(tb); len(got) != 1 || got[0].op != opCreditUpdate || got[0].forwarded != window/2 || got[0].alloc != window {
-		t.Errorf("%+v", got)
+		t.Errorf("the packets are %+v, want one credit update for half of the window", got)
 	}
 	h = packetFrom(opCreditRequest, 1000, 1883)
 	h.alloc = 100
@@ -362,7 +362,7 @@ func TestCredit(t *testing.T) {
 	s.out = make([]byte, 150)
 	tb.ready(s)
 	if got := drainPackets(tb); len(got) != 2 || got[0].length != 100 || got[1].op != opCreditRequest {
-		t.Errorf("%+v", got)
+		t.Errorf("the packets are %+v, want 100 bytes and then a request for credit", got)
 	}
 	for _, forged := range []header{{alloc: 0}, {alloc: 50}, {alloc: 1 << 16, forwarded: 101}} {
 		h = packetFrom(opCreditUpdate, 1000, 1883)
@@ -376,7 +376,7 @@ func TestCredit(t *testing.T) {
 	h.alloc, h.forwarded = 100, 30
 	tb.receive(&h, nil)
 	if got := drainPackets(tb); len(got) != 2 || got[0].length != 30 || got[1].op != opCreditRequest {
-		t.Errorf("%+v", got)
+		t.Errorf("the packets are %+v, want 30 bytes and then a request for credit", got)
 	}
 }
 

@@ -20,12 +20,12 @@ func TestAppendReset(t *testing.T) {
 		before := []byte("before")
 		b := AppendReset(before, from, to, 0xfffffffe)
 		if string(b[:len(before)]) != "before" {
-			t.Errorf("%s: %q", tt.from, b[:len(before)])
+			t.Errorf("%s: the buffer begins with %q, want its earlier bytes", tt.from, b[:len(before)])
 		}
 		p := b[len(before):]
 		var h ip.Header
 		if h.Parse(p) != nil || h.Src() != from.Addr() || h.Dst() != to.Addr() || h.Proto != ip.TCP || h.Fragment != ip.Whole {
-			t.Fatalf("%s: % x", tt.from, p)
+			t.Fatalf("%s: the packet is % x, want an unfragmented TCP packet between the two addresses", tt.from, p)
 		}
 		if from.Addr().Is4() && !header.IPv4(p).IsChecksumValid() {
 			t.Errorf("%s: IP checksum", tt.from)
@@ -34,7 +34,7 @@ func TestAppendReset(t *testing.T) {
 		src, dst := tcpip.AddrFromSlice(h.Src().AsSlice()), tcpip.AddrFromSlice(h.Dst().AsSlice())
 		if s.SourcePort() != from.Port() || s.DestinationPort() != to.Port() || s.SequenceNumber() != 0xfffffffe ||
 			s.Flags() != header.TCPFlagRst || !s.IsChecksumValid(src, dst, 0, 0) {
-			t.Errorf("%s: % x", tt.from, p)
+			t.Errorf("%s: the packet is % x, want a bare reset with the given ports and sequence number, and a valid checksum", tt.from, p)
 		}
 	}
 }

@@ -90,7 +90,7 @@ func TestUnreachableServerEndsADial(t *testing.T) {
 		})
 		_, err := newClient(t, s).Dial(t.Context(), client, server)
 		if !errors.Is(err, system.EHOSTUNREACH) && !errors.Is(err, system.ENETUNREACH) {
-			t.Errorf("%v: %v", server, err)
+			t.Errorf("dialling %v gives %v, want an unreachable host or network", server, err)
 		}
 	}
 }

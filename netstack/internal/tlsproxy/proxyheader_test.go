@@ -54,7 +54,7 @@ func read(t *testing.T, b []byte) (*proxyproto.Header, map[proxyproto.PP2Type]st
 	r := bufio.NewReader(bytes.NewReader(b))
 	h, err := proxyproto.Read(r)
 	if err != nil {
-		t.Fatalf("%v: % x", err, b)
+		t.Fatalf("parsing the PROXY header: %v: % x", err, b)
 	}
 	if left, _ := io.ReadAll(r); len(left) != 0 {
 		t.Fatalf("left % x", left)
@@ -100,7 +100,7 @@ func TestProxyTLSFlags(t *testing.T) {
 			}
 			h, values, ssl := read(t, b)
 			if h.SourceAddr.String() != "[fd01::7]:40001" || h.DestinationAddr.String() != "[fd02::10]:8883" || len(values) != 1 {
-				t.Errorf("%v %v %v", h.SourceAddr, h.DestinationAddr, values)
+				t.Errorf("the header is from %v to %v with %v, want [fd01::7]:40001, [fd02::10]:8883 and one value", h.SourceAddr, h.DestinationAddr, values)
 			}
 			cn, _ := ssl.ClientCN()
 			version, _ := ssl.SSLVersion()

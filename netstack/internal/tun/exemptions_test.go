@@ -30,7 +30,7 @@ func wantNoBypass(t *testing.T) {
 	t.Helper()
 	out, err := exec.Command("sh", "-c", "ip rule && ip -6 rule && ip route show table all").CombinedOutput()
 	if err != nil || strings.Contains(string(out), " 1929379") {
-		t.Errorf("%v\n%s", err, out)
+		t.Errorf("ip ends with %v, want success and no table of the bypass in:\n%s", err, out)
 	}
 }
 

@@ -166,7 +166,7 @@ func TestOverlapOfRefusing(t *testing.T) {
 	for p, want := range map[string]bool{"10.2.0.0/24": true, "10.3.0.0/24": false, "10.4.0.0/24": true, "fd02::/64": true, "fd03::/64": false} {
 		var overlap *OverlapError
 		if err := d.AddRoute(netip.MustParsePrefix(p)); (err == nil) != want || err != nil && !errors.As(err, &overlap) {
-			t.Errorf("%s: %v", p, err)
+			t.Errorf("adding the route %s gives %v, want success: %v, and otherwise an OverlapError", p, err, want)
 		}
 	}
 }

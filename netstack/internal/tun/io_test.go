@@ -45,7 +45,7 @@ func TestTUNReadsBatches(t *testing.T) {
 					}
 				}
 				if !bytes.Equal(got, sent) {
-					t.Errorf("%v, %+v: %v", to, c, got)
+					t.Errorf("to %v with %+v, the payloads read are %v, want those that were sent", to, c, got)
 				}
 			}
 		}

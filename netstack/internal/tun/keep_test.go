@@ -97,7 +97,7 @@ func TestKeep(t *testing.T) {
 			awaitNoFaults(t, d, nettest.HangGuard)
 			for range 2 {
 				if r := <-reports; r.Err != nil || len(r.Mended) == 0 || r.Pause < firstPause {
-					t.Errorf("%+v", r)
+					t.Errorf("the report is %+v, want a repair without an error, and a pause of at least %v", r, firstPause)
 				}
 			}
 			link, err := netlink.LinkByName("sheaf0")
@@ -126,7 +126,7 @@ func TestKeepLeaves(t *testing.T) {
 	ipCommand(t, "route add 10.2.0.128/25 dev other", "route replace 10.3.0.0/24 dev other", "route add fd02::/64 dev other metric 2000")
 	r := <-reports
 	if len(r.Mended) != 0 || !errors.Is(r.Err, unix.EEXIST) || !strings.Contains(r.Err.Error(), "route 10.3.0.0/24") {
-		t.Errorf("%+v", r)
+		t.Errorf("the report is %+v, want no repair, and EEXIST for the route 10.3.0.0/24", r)
 	}
 	faults, err := d.Faults()
 	var got []string
@@ -180,7 +180,7 @@ func TestKeepGone(t *testing.T) {
 			select {
 			case r := <-reports:
 				if !errors.Is(r.Err, ErrGone) {
-					t.Errorf("%+v", r)
+					t.Errorf("the report is %+v, want ErrGone", r)
 				}
 			case <-time.After(nettest.HangGuard):
 				t.Error("no report")

@@ -214,7 +214,7 @@ func TestOverlap(t *testing.T) {
 		var overlap *OverlapError
 		switch {
 		case tt.other == "" && err != nil:
-			t.Errorf("%s: %v", tt.add, err)
+			t.Errorf("adding the route %s gives %v, want success", tt.add, err)
 		case tt.other != "" && (!errors.As(err, &overlap) || overlap.Other.String() != tt.other || overlap.Device != "other"):
 			t.Errorf("%s: %v; want it to name %s of other", tt.add, err, tt.other)
 		}

@@ -45,7 +45,7 @@ func testTorn(t *testing.T, k Kind) {
 		p := r.guest()
 		p.send(numbered(7, 160))
 		if err := tear(p.Guest); err != nil {
-			t.Fatalf("%s: %v", name, err)
+			t.Fatalf("%s: tearing the connection: %v", name, err)
 		}
 		p.kill()
 		r.expect(numbered(7, 160)) // The complete frame still arrives.
@@ -65,7 +65,7 @@ func testRubbish(t *testing.T, k Kind) {
 		before := r.link.Status()
 		p.send(numbered(7, 160))
 		if err := send(p.Guest); err != nil {
-			t.Fatalf("%s: %v", name, err)
+			t.Fatalf("%s: sending the rubbish: %v", name, err)
 		}
 		r.expect(numbered(7, 160)) // The valid frame before it still arrives.
 		// A gateway that dials may reconnect before the test sees the link down.

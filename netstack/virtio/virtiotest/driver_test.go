@@ -69,7 +69,7 @@ func TestDriverDetectsCorruptRing(t *testing.T) {
 			_, ok, err = d.Reap()
 		}
 		if (err == nil) != (test.want == "") || err != nil && !strings.Contains(err.Error(), test.want) {
-			t.Errorf("%s: %v", test.name, err)
+			t.Errorf("%s: Reap gives %v, want the complaint %q", test.name, err, test.want)
 		}
 		if err == nil && d.Free() != 4 {
 			t.Errorf("%s: %d descriptors are free", test.name, d.Free())
@@ -142,7 +142,7 @@ func TestMemoryIsShared(t *testing.T) {
 	copy(m.Regions()[0].Data, "shared")
 	var b [6]byte
 	if _, err := m.Files()[0].ReadAt(b[:], 0); err != nil || string(b[:]) != "shared" {
-		t.Errorf("%q, %v", b, err)
+		t.Errorf("the memory's file has %q, %v, want shared", b, err)
 	}
 	if err := m.Files()[0].Truncate(0); !errors.Is(err, os.ErrPermission) {
 		t.Error("truncated:", err)
