@@ -177,7 +177,7 @@ func TestLiteralsOfDomains(t *testing.T) {
 		in := bytes.Repeat([]byte(text), 2*len(domains))
 		out, coding := c.compress(in, groups)
 		if got, err := new(decompressor).decompress(wire.Frame{Literals: out, Coding: coding}); err != nil || !bytes.Equal(got, in) {
-			t.Fatalf("%v: %q, %v", domains, got, err)
+			t.Fatalf("with the domains %v, the literals decompress to %q, %v, want %q", domains, got, err, in)
 		}
 		return len(out)
 	}

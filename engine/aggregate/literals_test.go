@@ -110,7 +110,7 @@ func TestDamagedLiteralsAreAFaultOfTheFrame(t *testing.T) {
 		d := decompressor{}
 		got, err := d.decompress(wire.Frame{Literals: tt.literals, Coding: tt.coding})
 		if (err == nil) != tt.ok || err != nil && !errors.Is(err, codec.ErrFrame) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: decompressing gives the error %v, want success: %v, and otherwise ErrFrame", name, err, tt.ok)
 		}
 		if !tt.ok && len(got) > 0 {
 			t.Errorf("%s: %d bytes with an error", name, len(got))

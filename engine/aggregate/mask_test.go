@@ -204,7 +204,7 @@ func TestTrustMask(t *testing.T) {
 		case tt.want == "" && (trusted || string(got) != string(payload)):
 			t.Errorf("%s: trusted, %q", tt.name, got)
 		case tt.want != "" && (!trusted || string(got) != tt.want):
-			t.Errorf("%s: %+v, %q", tt.name, m.spans, got)
+			t.Errorf("%s: the spans are %+v and the payload is %q, want a trusted mask and %q", tt.name, m.spans, got, tt.want)
 		}
 	}
 }

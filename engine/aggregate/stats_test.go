@@ -141,7 +141,7 @@ func TestLightTopicsAreEvicted(t *testing.T) {
 		if k.Rest {
 			rest += e.Messages
 			if k.Event != "" || e.BytesOut != float64(e.Messages) {
-				t.Errorf("%+v: %+v", k, e)
+				t.Errorf("the row for the rest is %+v with %+v, want no topic and one byte for each message", k, e)
 			}
 		} else if k.Event != "" && k.Event != "new" {
 			least = min(least, e.BytesIn)

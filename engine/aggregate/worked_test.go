@@ -56,7 +56,7 @@ func controlOf(t *testing.T, frame []byte) []byte {
 	t.Helper()
 	f, _, err := wire.ParseFrame(frame)
 	if err != nil || len(f.Literals) != 0 {
-		t.Fatalf("%x: %v", frame, err)
+		t.Fatalf("parsing the frame %x gives %v, want a frame without literals", frame, err)
 	}
 	return f.Control
 }

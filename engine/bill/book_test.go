@@ -99,7 +99,7 @@ func TestClock(t *testing.T) {
 			r.Current.Bytes++
 		}
 		if Month(r.Current) != c.is || Month(r.Previous) != c.was {
-			t.Errorf("%s: %+v", name, r)
+			t.Errorf("%s: the record is %+v, want the current month %+v and the previous one %+v", name, r, c.is, c.was)
 		}
 	}
 }

@@ -15,13 +15,13 @@ func TestTariff(t *testing.T) {
 	} {
 		var p Price
 		if err := p.UnmarshalText([]byte(text)); err != nil || p != want {
-			t.Errorf("%s: %v, %v", text, p, err)
+			t.Errorf("the price %s is read as %v, %v, want %v", text, p, err, want)
 		}
 	}
 	for text, want := range map[string]uint64{"500MB": 500e6, "1,5 gb per Month": 15e8, "500 MB/month": 500e6, "1.5GiB / month": 3 << 29, "1 B/month": 1, "1000 TB/month": maxBytes} {
 		var b Budget
 		if err := b.UnmarshalText([]byte(text)); err != nil || b.Bytes != want {
-			t.Errorf("%s: %v, %v", text, b, err)
+			t.Errorf("the budget %s is read as %v, %v, want %v bytes", text, b, err, want)
 		}
 	}
 	if got := NewTariff(Price{"EUR", 4}, Budget{}).Of(500e6); got != (Cost{500e6, 2}) {
@@ -53,11 +53,11 @@ func FuzzTariff(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		var p Price
 		if p.UnmarshalText([]byte(text)) == nil && (strconv.Quote(p.Currency) != `"`+p.Currency+`"` || !(p.PerGB >= 0 && p.PerGB < 1e50)) {
-			t.Errorf("%q: %v", text, p)
+			t.Errorf("%q is accepted as the price %v, want a printable currency and an amount from 0 to below 1e50", text, p)
 		}
 		var b Budget
 		if b.UnmarshalText([]byte(text)) == nil && (b.Bytes < 1 || b.Bytes > maxBytes) {
-			t.Errorf("%q: %v", text, b)
+			t.Errorf("%q is accepted as the budget %v, want from 1 to maxBytes bytes", text, b)
 		}
 	})
 }

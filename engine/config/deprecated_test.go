@@ -51,7 +51,7 @@ prefixes = "10.1.0.0/24"
 	} {
 		got, err := Parse([]byte(strings.Replace(current, tt.current, tt.deprecated, 1)))
 		if err != nil {
-			t.Errorf("%s: %v", tt.deprecated, err)
+			t.Errorf("parsing the deprecated form %s: %v", tt.deprecated, err)
 			continue
 		}
 		if w := got.Warnings(); len(w) != 1 || !strings.HasPrefix(w[0], tt.warning) {
@@ -68,7 +68,7 @@ prefixes = "10.1.0.0/24"
 func TestAmbiguousForms(t *testing.T) {
 	for _, text := range []string{"[[peer]]\n[[Peer]]", "[peer]\n[[peer]]", "[[peer]]\n[peer]", "[peer]\n[peer]", "[queue]\n[Queue]"} {
 		if _, err := decode([]byte(text), new(Config)); err == nil || !strings.HasPrefix(err.Error(), "line 2: ") {
-			t.Errorf("%q: %v", text, err)
+			t.Errorf("decoding %q gives %v, want an error for line 2", text, err)
 		}
 	}
 }

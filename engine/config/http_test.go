@@ -27,7 +27,7 @@ func TestPageAccess(t *testing.T) {
 		os.WriteFile(cfg.HTTPTokenFile, []byte(c.text), 0o600)
 		os.Chmod(cfg.HTTPTokenFile, c.mode)
 		if token, err := cfg.PageToken(); (err == nil) != c.ok || (token == least) != c.ok {
-			t.Errorf("%+v: %q, %v", c, token, err)
+			t.Errorf("%+v: PageToken = %q, %v, want the token only if the case is ok, and otherwise an error", c, token, err)
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 func TestMemoryIsChecked(t *testing.T) {
 	for m, ok := range map[Memory]bool{{}: true, {Peer: MinMemory, Process: MinMemory, Connections: MinMemory}: true, {Peer: MinMemory - 1}: false, {Process: -1}: false, {Connections: MinMemory - 1}: false} {
 		if err := m.check(); (err == nil) != ok {
-			t.Errorf("%+v: %v", m, err)
+			t.Errorf("checking %+v gives %v, want success: %v", m, err, ok)
 		}
 	}
 }
@@ -21,7 +21,7 @@ func TestTariffErrors(t *testing.T) {
 		`price = "4 EUR"`: "not a price like", `price = 4`: "not a price like", `budget = 500`: "not a budget like", `budget = "5 Mb/month"`: `"Mb" is not one of`,
 	} {
 		if _, err := Parse([]byte(line + "\n" + good(t))); !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", line, err)
+			t.Errorf("parsing %s gives %v, want ErrConfig with %q", line, err, want)
 		}
 	}
 }
@@ -43,7 +43,7 @@ func TestSizes(t *testing.T) {
 		"history = 268435456, peer = 562036735": "need a budget of 562036736 bytes",
 	} {
 		if _, err := parse(keys); !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", keys, err)
+			t.Errorf("parsing %s gives %v, want ErrConfig with %q", keys, err, want)
 		}
 	}
 }

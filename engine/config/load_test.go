@@ -114,7 +114,7 @@ func FuzzParse(f *testing.F) {
 		}
 		text := err.Error()
 		if !hasLine.MatchString(text) || len(text) > 5*maxMessage || strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }) {
-			t.Errorf("%q", text)
+			t.Errorf("the error is %q, want a short, printable one that names a line", text)
 		}
 	})
 }

@@ -18,7 +18,7 @@ func TestPeerMapErrors(t *testing.T) {
 	} {
 		p := Peer{Allowed: Prefixes{{netip.MustParsePrefix("10.128.0.0/16")}}, Map: map[string]string{"172.16.0.0/24": "10.128.0.0/24", tt.remote: tt.local}}
 		if _, err := PeerMap(&p); err == nil || !strings.Contains(err.Error(), tt.want) {
-			t.Errorf("%v: %v", tt, err)
+			t.Errorf("%v: PeerMap gives %v, want an error with %q", tt, err, tt.want)
 		}
 	}
 }

@@ -56,6 +56,6 @@ func TestPeerFileKeepsSiteTable(t *testing.T) {
 	}
 	b, err := MarshalPeer(want)
 	if got, parseErr := ParsePeer("p", b); err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("%v, %v:\n%s", err, parseErr, b)
+		t.Errorf("writing gives %v and parsing %v, want the same peer back from:\n%s", err, parseErr, b)
 	}
 }

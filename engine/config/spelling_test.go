@@ -28,7 +28,7 @@ func TestSpellingsGiveTheSameConfig(t *testing.T) {
 func mustDecode(t *testing.T, text string) (c Config) {
 	t.Helper()
 	if _, err := decode([]byte(text), &c); err != nil {
-		t.Fatalf("%q: %v", text, err)
+		t.Fatalf("decoding %q: %v", text, err)
 	}
 	return c
 }

@@ -57,7 +57,7 @@ func TestSplitErrors(t *testing.T) {
 		`server = ["10.2.0.10"]`:   "expected the address and port",
 	} {
 		if _, err := parseSplit("", table); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
-			t.Errorf("%.40s: %v", table, err)
+			t.Errorf("parsing the table %.40s gives %v, want the complaint %q", table, err, want)
 		}
 	}
 }

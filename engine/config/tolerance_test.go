@@ -52,7 +52,7 @@ func TestHarmlessLiteralIsAcceptedUnchanged(t *testing.T) {
 		change(want)
 		got, err := Accept(c)
 		if err != nil {
-			t.Errorf("%s: %v", warning, err)
+			t.Errorf("%s: Accept fails with %v, want only a warning", warning, err)
 			continue
 		}
 		if w := got.Warnings(); len(w) != 1 || !strings.Contains(w[0], warning) {

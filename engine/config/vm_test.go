@@ -138,7 +138,7 @@ func TestVMAlone(t *testing.T) {
 	}
 	v := c.VM
 	if len(v.Ports) != 5 || v.Ports[4].Kind() != KindVsock || v.Ports[4].Path() != "/run/sheaf/meter-5.sock" || v.Ports[4].Addresses()[0] != netip.MustParseAddr("10.7.0.15") {
-		t.Errorf("%+v", v.Ports)
+		t.Errorf("the ports are %+v, want 5, the last of kind vsock at /run/sheaf/meter-5.sock with 10.7.0.15", v.Ports)
 	}
 	if got := fmt.Sprint(v.DNS); got != "[192.0.2.53:53 [2001:db8::53]:5353]" {
 		t.Errorf("dns %s", got)

@@ -306,7 +306,7 @@ func TestVersionsAndSuites(t *testing.T) {
 		client := b.client()
 		client.MaxVersion, client.CipherSuites = tls.VersionTLS12, []uint16{s.ID}
 		if _, err, _ := b.connect(client); (err == nil) != slices.Contains(Suites, s.ID) {
-			t.Errorf("%s: %v", s.Name, err)
+			t.Errorf("%s: the handshake gives %v, want success only for the listed suites", s.Name, err)
 		}
 	}
 }
@@ -318,7 +318,7 @@ func TestALPNAndKeyLog(t *testing.T) {
 	client.NextProtos = []string{"x-mqtt", "mqtt"}
 	state, err, _ := b.connect(client)
 	if err != nil || state.NegotiatedProtocol != "mqtt" {
-		t.Errorf("%q, %v", state.NegotiatedProtocol, err)
+		t.Errorf("the handshake negotiates %q, %v, want mqtt", state.NegotiatedProtocol, err)
 	}
 	b.serves(b.client(), 2) // A client need not use ALPN.
 	client.NextProtos = []string{"h2"}

@@ -145,10 +145,10 @@ func TestParseLists(t *testing.T) {
 		t.Fatalf("%d lists, %v", len(all), err)
 	}
 	if l := all[issuerOf(one.Certificate)][0]; len(l.serials) != 1 || !l.serials["\x09"] {
-		t.Errorf("%v", l.serials)
+		t.Errorf("the first list has the serials %v, want only 9", l.serials)
 	}
 	if l := all[issuerOf(two.Certificate)][0]; !l.serials["\x05"] || l.issuer != "CN=two" {
-		t.Errorf("%+v", l)
+		t.Errorf("the second list is %+v, want the serial 5 and the issuer CN=two", l)
 	}
 
 	// A delta CRL must not be mistaken for a complete one.

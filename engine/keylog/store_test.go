@@ -61,7 +61,7 @@ func TestStoreTLS13(t *testing.T) {
 		t.Errorf("a master secret %x", got.Master)
 	}
 	if n := s.Stats(); n != (Stats{Lines: 8, Connections: 2, Asked: 1, Kept: 2}) {
-		t.Errorf("%+v", n)
+		t.Errorf("the store has %+v, want 8 lines, 2 connections that are both kept, and one that was asked for", n)
 	}
 }
 
@@ -202,7 +202,7 @@ func TestForgetAndCloseClear(t *testing.T) {
 		t.Error("Forget left secrets behind")
 	}
 	if n := s.Stats(); n.Kept != 1 || n.Evicted != 0 {
-		t.Errorf("%+v", n)
+		t.Errorf("the store has %+v, want one connection kept and none evicted", n)
 	}
 	if err := s.Close(); err != nil {
 		t.Error(err)
@@ -240,7 +240,7 @@ func FuzzStore(f *testing.F) {
 			t.Errorf("at once %+v, cut at %d %+v", n, cut, other)
 		}
 		if n.Kept > limit || n.Kept+n.Evicted != n.Connections || n.Lines < n.Connections {
-			t.Errorf("%+v", n)
+			t.Errorf("the store has %+v, want at most %v kept, the other connections evicted, and a line for each", n, limit)
 		}
 		for _, at := range whole.known {
 			got := whole.Secrets(&at.Value.random)
@@ -259,11 +259,11 @@ func TestWriter(t *testing.T) {
 	w := s.Writer()
 	for n := range 3 {
 		if got, err := w.Write([]byte(tls13(n))); got != len(tls13(n)) || err != nil {
-			t.Errorf("%d, %v", got, err)
+			t.Errorf("Write = %d, %v, want %v, nil", got, err, len(tls13(n)))
 		}
 	}
 	if n := s.Stats(); n.Kept != 3 || n.Bad != 0 {
-		t.Errorf("%+v", n)
+		t.Errorf("the store has %+v, want 3 connections kept and no bad line", n)
 	}
 }
 

@@ -28,7 +28,7 @@ func TestWhoMayRead(t *testing.T) {
 		asked := false
 		Handler(c.token, func(string) any { asked = true; return nil }).ServeHTTP(w, r)
 		if w.Code != c.code || asked && w.Code != 200 || !strings.HasPrefix(w.Header().Get("Content-Security-Policy"), "default-src 'none'") {
-			t.Errorf("%+v: %d %v", c, w.Code, w.Header())
+			t.Errorf("%+v: the answer is %d with %v, want the case's code, a strict content policy, and the gateway asked only for 200", c, w.Code, w.Header())
 		}
 	}
 }

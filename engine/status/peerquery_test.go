@@ -48,7 +48,7 @@ func TestQueries(t *testing.T) {
 		v, _ := url.ParseQuery(params)
 		q, err := ParsePeerQuery(v)
 		if err != nil {
-			t.Fatalf("%s: %v", params, err)
+			t.Fatalf("parsing the query %s: %v", params, err)
 		}
 		var names []string
 		list := q.Apply(fleet, time.Time{})
@@ -98,7 +98,7 @@ func FuzzQuery(f *testing.F) {
 			t.Errorf("%+v became %+v: %v", q, again, err)
 		}
 		if list := q.Apply(fleet, time.Time{}); list.Offset+len(list.Peers) > list.Matched {
-			t.Errorf("%+v: %+v", q, list)
+			t.Errorf("the query %+v gives %+v, want a page within the matched peers", q, list)
 		}
 	})
 }

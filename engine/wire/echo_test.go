@@ -19,7 +19,7 @@ func TestEcho(t *testing.T) {
 		}
 		for n := 1; n < len(b); n++ {
 			if _, _, err := ParseEcho(b[:n]); err != ErrShort {
-				t.Errorf("%x: %v", b[:n], err)
+				t.Errorf("parsing the incomplete echo %x gives %v, want ErrShort", b[:n], err)
 			}
 		}
 		if _, _, err := ParseFrame(b); !errors.Is(err, ErrFrame) {
@@ -35,7 +35,7 @@ func TestEchoProgram(t *testing.T) {
 	longest := strings.Repeat("x", MaxProgram)
 	for said, want := range map[string]string{"": "", longest: longest, longest + "y": longest, "\x1b[2J\n\xff": "?[2J??"} {
 		if got, _, err := ParseEcho(AppendEcho(nil, Echo{Reply: true, Program: said})); got.Program != want || err != nil {
-			t.Errorf("%q: %q, %v", said, got.Program, err)
+			t.Errorf("the program %q arrives as %q, %v, want %q", said, got.Program, err, want)
 		}
 	}
 	b := AppendEcho(nil, Echo{Reply: true})

@@ -185,7 +185,7 @@ func TestVersionBeforeLimits(t *testing.T) {
 	here, there := Hello{Min: 2, Max: 2, Limits: DefaultLimits}, Hello{Min: 3, Max: 4}
 	h, _, err := ParseHello(AppendHello(nil, there))
 	if err != nil || h != there {
-		t.Fatalf("%+v, %v", h, err)
+		t.Fatalf("ParseHello = %+v, %v, want %+v", h, err, there)
 	}
 	_, _, err = Negotiate(here, h)
 	e, ok := errors.AsType[*VersionError](err)

@@ -34,7 +34,7 @@ func TestPad(t *testing.T) {
 func TestPrivacyOfAnyFlags(t *testing.T) {
 	for flags := range 256 {
 		if p := privacyOf(byte(flags)); CheckPad(p.Pad) != nil || privacyOf(p.flags()) != p {
-			t.Errorf("%02x: %+v", flags, p)
+			t.Errorf("the flags %02x give %+v, want valid padding, and the same again after encoding", flags, p)
 		}
 	}
 }

@@ -141,7 +141,7 @@ func TestMemberAndSpan(t *testing.T) {
 	g.member(1).cid = cidAt(8)
 	g.span(0).depth = 2
 	if len(g.Members) != 2 || g.member(0).cid != cidAt(7) || len(g.Spans) != 1 || g.span(0).depth != 2 {
-		t.Errorf("%+v", g)
+		t.Errorf("the group is %+v, want 2 members, the first with the context 7, and one span of depth 2", g)
 	}
 }
 

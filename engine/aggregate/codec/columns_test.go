@@ -289,7 +289,7 @@ func TestCodeColumns(t *testing.T) {
 		}
 		f := x.context(0, s.Packet())
 		if f.key.Version == 6 && f.label != 77 || f.window != s.Window {
-			t.Errorf("%s: %+v", name, f)
+			t.Errorf("%s: the flow's context is %+v, want the window %v, and the flow label 77 with IPv6", name, f, s.Window)
 		}
 	}
 }

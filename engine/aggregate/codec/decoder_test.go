@@ -42,7 +42,7 @@ func TestMust(t *testing.T) {
 	must(nil)
 	defer func() {
 		if err, ok := recover().(error); !ok || !errors.Is(err, ErrFrame) {
-			t.Errorf("%v", err)
+			t.Errorf("the panic's error is %v, want ErrFrame", err)
 		}
 	}()
 	must(invalid("number of pairs"))

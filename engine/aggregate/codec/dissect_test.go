@@ -76,7 +76,7 @@ func TestMemberLayout(t *testing.T) {
 		e.Dissect(seg)
 		mb := e.Member(f, seg, s.Flags)
 		if mb == nil || f.layout != mb.layout {
-			t.Fatalf("%+v", mb)
+			t.Fatalf("the member is %+v, want one that has its flow's layout", mb)
 		}
 		return mb.layout
 	}

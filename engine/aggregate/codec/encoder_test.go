@@ -45,7 +45,7 @@ func TestMemberIsProven(t *testing.T) {
 		tt.key(&f.Key)
 		mb := e.Member(f, seg, tt.flags)
 		if ok = mb != nil; ok != tt.want || ok && mb.Flow != f {
-			t.Errorf("%s: %+v", tt.name, mb)
+			t.Errorf("%s: the member is %+v, want a member of the same flow: %v", tt.name, mb, tt.want)
 		}
 		if kept := len(e.sacks); ok != (kept == 1) {
 			t.Errorf("%s: the SACK blocks of %d segments are kept", tt.name, kept)

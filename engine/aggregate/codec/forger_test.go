@@ -128,10 +128,10 @@ func (f *forger) refused(t *testing.T, name string, err error, want string) {
 	t.Helper()
 	switch {
 	case want == "" && err != nil:
-		t.Errorf("%s: %v", name, err)
+		t.Errorf("%s: the frame is refused with %v, want it decoded", name, err)
 	case want == "":
 		if at := codectest.Differ(f.Encoder, f.d, true); at != "" {
-			t.Errorf("%s: %s", name, at)
+			t.Errorf("%s: the states of the encoder and the decoder differ at %s", name, at)
 		}
 	case err == nil:
 		t.Errorf("%s: no error", name)

@@ -177,7 +177,7 @@ func TestDissectRefuses(t *testing.T) {
 		"SCTP":                       {tcp(func(s *parsers.Segment) { s.Key.Proto, s.TransportLen = 132, 0 }), true},
 	} {
 		if _, ok := dissect(tt.seg, nil, &Fields{sack: new(sack)}); ok != tt.ok {
-			t.Errorf("%s: %v", name, ok)
+			t.Errorf("%s: dissect reports %v, want %v", name, ok, tt.ok)
 		}
 	}
 }
@@ -208,7 +208,7 @@ func TestNewLayoutRefuses(t *testing.T) {
 	} {
 		l, ok := newLayout(tt.b, tt.ip, tt.proto)
 		if ok != tt.ok {
-			t.Errorf("%s: %v", name, ok)
+			t.Errorf("%s: newLayout reports %v, want %v", name, ok, tt.ok)
 		}
 		if ok && &l.bytes[0] == &tt.b[0] {
 			t.Errorf("%s: the bytes are not a copy", name)

@@ -167,7 +167,7 @@ func TestCodeLayoutsRefuses(t *testing.T) {
 			return x.codeLayouts(g)
 		})
 		if !errors.Is(err, ErrFrame) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: decoding the layouts gives %v, want ErrFrame", name, err)
 		}
 	}
 }

@@ -164,7 +164,7 @@ func TestTooManySecrets(t *testing.T) {
 	s.secret[40001] = maxSecrets + 1
 	defer func() {
 		if err, _ := recover().(error); !errors.Is(err, ErrFrame) {
-			t.Errorf("%v", err)
+			t.Errorf("too many secrets cause the panic %v, want ErrFrame", err)
 		}
 	}()
 	x.send(0, codectest.Segment{Client: 1, Port: 1, Down: true, Flags: 0x10, Seq: 1}.Packet())
@@ -184,7 +184,7 @@ func TestSealerRefuses(t *testing.T) {
 		f := x.send(0, codectest.Segment{Client: 1, Port: 1, Down: true, Flags: 0x18, Seq: 1, Payload: payload}.Packet())
 		s.err = fmt.Errorf("%w: no keys", ErrFrame)
 		if _, err := x.decoder(0).Decode(f.Control, f.Literals); !errors.Is(err, ErrFrame) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: decoding gives %v, want ErrFrame", name, err)
 		}
 	}
 }

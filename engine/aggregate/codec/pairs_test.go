@@ -134,7 +134,7 @@ func TestReverseOfANewFlow(t *testing.T) {
 		e.unpaired[key.Reverse()] = peerCIDAt(1)
 		tt.change(e)
 		if got := e.reverse(&key); got != tt.want {
-			t.Errorf("%s: %v", tt.name, got)
+			t.Errorf("%s: the reverse flow is %v, want %v", tt.name, got, tt.want)
 		}
 		if got := e.reverse(&key); !got.none() {
 			t.Errorf("%s: %v a second time", tt.name, got)

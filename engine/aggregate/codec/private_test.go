@@ -43,7 +43,7 @@ func TestPrivateMark(t *testing.T) {
 		before(r)
 		r.coder.Read(w.coder.Finish())
 		if err := r.codeShape(&Group{}); (err == nil && r.private) != (name == "first") {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: decoding the shape gives %v, want a private frame only in the case first", name, err)
 		}
 	}
 }

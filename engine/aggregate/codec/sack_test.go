@@ -89,7 +89,7 @@ func TestGuessBlock(t *testing.T) {
 		_, mb := sacked(t, tt.blocks...)
 		mb.ack = tt.ack
 		if got, ok := guessBlock(mb, tt.k); got != tt.want || ok != tt.ok {
-			t.Errorf("%s: %v, %v", tt.name, got, ok)
+			t.Errorf("%s: guessBlock = %v, %v, want %v, %v", tt.name, got, ok, tt.want, tt.ok)
 		}
 	}
 	if _, ok := guessBlock(&Member{context: &context{}}, 0); ok {

@@ -54,7 +54,7 @@ func TestAcknowledgedFramesAreApplied(t *testing.T) {
 		{4, 4, 4, 0, 0, 4, "all again"},
 	} {
 		if err := h.acknowledge(&s, step.done, step.n); err != nil {
-			t.Errorf("%s: %v", step.what, err)
+			t.Errorf("%s: acknowledging the frames: %v", step.what, err)
 		}
 		if got := len(s.known()); got != step.views {
 			t.Errorf("%s: %d views, expected %d", step.what, got, step.views)

@@ -65,7 +65,7 @@ func TestSimilar(t *testing.T) {
 		{"not seen of a long one", strings.Repeat("-.", 64), strings.Repeat("+.", 64), false},
 	} {
 		if got := similar([]byte(tt.a), []byte(tt.b)); got != tt.want {
-			t.Errorf("%s: %t", tt.name, got)
+			t.Errorf("%s: similar = %t, want %v", tt.name, got, tt.want)
 		}
 	}
 }

@@ -372,7 +372,7 @@ func TestHolesOfATemplate(t *testing.T) {
 		s := Span{template: templateAt(0), Body: body, Holes: holes}
 		cost := w.bits(func() {
 			if err := w.codeHoles(&s); err != nil {
-				t.Errorf("%v: %v", holes, err)
+				t.Errorf("encoding the holes %v: %v", holes, err)
 			}
 			w.learnHoles(&s)
 		})

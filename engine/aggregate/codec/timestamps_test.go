@@ -253,7 +253,7 @@ func TestCodeTSecr(t *testing.T) {
 		atMost(t, tt.name, bits, tt.most)
 		t.Logf("%s: %.2f bits, %.2f to begin with", tt.name, bits, first)
 		if got := read.Members[0].tsecr; got != tt.tsecr {
-			t.Errorf("%s: %d", tt.name, got)
+			t.Errorf("%s: the decoded TSecr is %d, want %v", tt.name, got, tt.tsecr)
 		}
 	}
 	// The cost of a first, untrained difference shows which value it is relative to.

@@ -164,7 +164,7 @@ func TestCodeTextsRefuses(t *testing.T) {
 			return x.codeValues(g)
 		})
 		if !errors.Is(err, ErrFrame) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: decoding the values gives %v, want ErrFrame", name, err)
 		}
 	}
 }

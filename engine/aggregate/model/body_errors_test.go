@@ -75,7 +75,7 @@ func TestBodyErrors(t *testing.T) {
 			c.Read(c.Finish())
 			got, err := new(Body).Code(&c, []byte("dst"), &Edit{Base: []byte(tt.base), Limit: 7})
 			if tt.bad && (err != ErrBody || string(got) != "dst") || !tt.bad && err != nil {
-				t.Errorf("%q, %v", got, err)
+				t.Errorf("decoding the body gives %q, %v, want ErrBody and an unchanged dst: %v", got, err, tt.bad)
 			}
 		})
 	}

@@ -38,7 +38,7 @@ func TestReadAnything(t *testing.T) {
 			switch {
 			case err != nil:
 				if o.verb != "body" || err != ErrBody {
-					t.Fatalf("%s: %v", o, err)
+					t.Fatalf("reading %s gives %v, want no error but ErrBody for a body", o, err)
 				}
 			case len(got.body) > limit:
 				t.Fatalf("%d bytes of body, limit %d", len(got.body), limit)

@@ -66,7 +66,7 @@ func TestFindNonceFirst(t *testing.T) {
 	const number = 1 << 62
 	record := k.Seal(nil, head, &[8]byte{0x40}, []byte("inner"), number)
 	if n, ok := Find(k, record, 0, number+1); !ok || n != number {
-		t.Errorf("%d, %v", n, ok)
+		t.Errorf("Find = %d, %v, want %v, true", n, ok, number)
 	}
 }
 

@@ -112,7 +112,7 @@ func (c *session) say(t *testing.T, from, to *gotls.Conn, text string, before ch
 	}()
 	got := make([]byte, len(text))
 	if _, err := io.ReadFull(to, got); err != nil || string(got) != text {
-		t.Fatalf("%q, %v", got, err)
+		t.Fatalf("the other end reads %q, %v, want %q", got, err, text)
 	}
 	if err := <-sent; err != nil {
 		t.Fatal(err)

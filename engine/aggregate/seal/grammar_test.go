@@ -110,7 +110,7 @@ func TestGrammar(t *testing.T) {
 				t.Errorf("%s: %d bytes, %v", tt.rule, len(b), err)
 			}
 		case err != nil:
-			t.Errorf("%s: %v", tt.rule, err)
+			t.Errorf("%s: Seal fails with %v, want success", tt.rule, err)
 		case !bytes.HasPrefix(b, before) || len(b) != len(before)+tt.sealed:
 			t.Errorf("%s: %d bytes, want %d", tt.rule, len(b)-len(before), tt.sealed)
 		}
@@ -214,7 +214,7 @@ func TestSecrets(t *testing.T) {
 		key := sealtest.Key(0, sealtest.Client)
 		err := g.Table.Tell(&key, []byte(tt.secrets))
 		if tt.ok != (err == nil) || !tt.ok && !errors.Is(err, seal.ErrOpened) {
-			t.Errorf("%s: %v", tt.rule, err)
+			t.Errorf("%s: Tell gives %v, want success: %v, and otherwise ErrOpened", tt.rule, err, tt.ok)
 		}
 	}
 }

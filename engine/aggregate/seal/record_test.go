@@ -23,7 +23,7 @@ func newKeys(t testing.TB, s Suite, seed uint32) *Keys {
 	t.Helper()
 	k, err := NewKeys(s, patterned(s.SecretLen(), seed))
 	if err != nil {
-		t.Fatalf("%s: %v", s, err)
+		t.Fatalf("deriving keys for %s: %v", s, err)
 	}
 	return k
 }
@@ -143,7 +143,7 @@ func TestInPlace(t *testing.T) {
 		want, begin := bytes.Clone(record), HeadLen+k.NonceLen()
 		inner, ok := k.Open(record[begin:begin], record, 7)
 		if !ok || string(inner) != "inner" || &inner[0] != &record[begin] {
-			t.Fatalf("%s: %q, %v", s, inner, ok)
+			t.Fatalf("%s: Open = %q, %v, want \"inner\" within the record's own buffer", s, inner, ok)
 		}
 		if again := k.Seal(record[:0], head, &nonce, inner, 7); !bytes.Equal(again, want) || &again[0] != &record[0] {
 			t.Errorf("%s: %x, want %x", s, again, want)

@@ -174,7 +174,7 @@ func TestTicketByName(t *testing.T) {
 	}
 	s := Sealer{scratch: &there.scratch}
 	if got, err := s.Seal(nil, opened); err != nil || !bytes.Equal(got, payload) {
-		t.Errorf("%q, %v", got, err)
+		t.Errorf("Seal = %q, %v, want the original payload %q", got, err, payload)
 	}
 	there.Begin(new(Stats)) // A new epoch empties the cache.
 	if _, err := s.Seal(nil, opened); err == nil {

@@ -91,6 +91,6 @@ func TestPRF(t *testing.T) {
 		4f bc 91 66 6e 9d ef 9b 97 fc e3 4f 79 67 89 ba a4 80 82 d1 22 ee 42 c5 a7 2e 5a 51 10 ff f7 01
 		87 34 7b 66`)
 	if got := prf(ECDSAAES128GCM.find().hash, secret, seed, len(want)); !bytes.Equal(got, want) {
-		t.Errorf("%x", got)
+		t.Errorf("prf = %x, want %x", got, want)
 	}
 }

@@ -54,7 +54,7 @@ func (v *Vector) Bytes(t testing.TB, key string) []byte {
 	t.Helper()
 	b, err := hex.DecodeString(v.Get(key))
 	if err != nil {
-		t.Fatalf("%s: %v", key, err)
+		t.Fatalf("decoding the hex digits of %s: %v", key, err)
 	}
 	return b
 }
@@ -74,7 +74,7 @@ func Run(t *testing.T, spec, file string, check func(t *testing.T, v *Vector) []
 	lines := strings.Split(string(b), "\n")
 	vectors, err := read(lines, sections(string(text)))
 	if err != nil {
-		t.Fatalf("%s: %v", path, err)
+		t.Fatalf("reading the vectors in %s: %v", path, err)
 	}
 	for _, v := range vectors {
 		t.Run(v.name, func(t *testing.T) {

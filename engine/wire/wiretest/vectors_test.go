@@ -14,7 +14,7 @@ func TestRead(t *testing.T) {
 	}
 	v := all[0]
 	if v.name != "one" || v.hex != "00ff" || v.line != 7 || all[1].line != 12 || v.Get("key") != "v" || v.Get("none") != "" {
-		t.Errorf("%+v, %+v", v, all[1])
+		t.Errorf("the vectors are %+v and %+v, want the first as one with 00ff and key = v on line 7, and the second on line 12", v, all[1])
 	}
 	if got := strings.Join(v.All("do"), "|"); got != "a|b: c" {
 		t.Errorf("do: %s", got)
