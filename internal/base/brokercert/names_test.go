@@ -33,7 +33,7 @@ func TestCheckNames(t *testing.T) {
 		"a URI":                      {x509.Certificate{DNSNames: hosts, URIs: []*url.URL{{Scheme: "spiffe", Host: "example.net"}}}, false},
 	} {
 		if err := CheckNames(&c.leaf, servers, nil); (err == nil) != c.isNarrow {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: CheckNames gives %v, want success: %v", name, err, c.isNarrow)
 		}
 	}
 }
@@ -69,11 +69,11 @@ func TestCheckNamesCountsWhatClientsAccept(t *testing.T) {
 		}
 		der, err := x509.CreateCertificate(rand.Reader, &c.leaf, &c.leaf, key.Public(), key)
 		if err != nil {
-			t.Fatalf("%s: %v", name, err)
+			t.Fatalf("%s: creating the certificate: %v", name, err)
 		}
 		leaf, err := x509.ParseCertificate(der)
 		if err != nil {
-			t.Fatalf("%s: %v", name, err)
+			t.Fatalf("%s: parsing the certificate: %v", name, err)
 		}
 		err = CheckNames(leaf, servers, nil)
 		if (err == nil) != (c.further == "") || err != nil && !strings.Contains(err.Error(), c.further) {
@@ -128,7 +128,7 @@ func TestSoleNameCountsAsAdoptedWithItsAddress(t *testing.T) {
 			t.Errorf("%s: the sole name is %q", name, sole)
 		}
 		if err := CheckNames(&c.leaf, servers, []netip.Addr{other, adopted}); (err == nil) != c.isNarrow {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: CheckNames gives %v, want success: %v", name, err, c.isNarrow)
 		}
 		if CheckNames(&c.leaf, servers, []netip.Addr{other}) == nil {
 			t.Errorf("%s: it passes although it resolves to another address", name)

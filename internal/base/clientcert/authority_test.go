@@ -111,7 +111,7 @@ func TestCopiesWhatOpenSSLHasIssued(t *testing.T) {
 		openssl x509 -req -in csr -CA ca.crt -CAkey ca.key -CAcreateserial -outform DER -out pump.der`)
 	cmd.Dir = dir
 	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+		t.Fatalf("issuing a certificate with OpenSSL: %v: %s", err, out)
 	}
 	ca := must(tls.LoadX509KeyPair(filepath.Join(dir, "ca.crt"), filepath.Join(dir, "ca.key")))
 	wantCopy(t, must(NewAuthority(&ca)), [][]byte{must(os.ReadFile(filepath.Join(dir, "pump.der")))})

@@ -38,7 +38,7 @@ func TestWritesDeleteOnlyAbandonedFiles(t *testing.T) {
 	}
 	for _, f := range files {
 		if _, err := os.Stat(filepath.Join(dir, f.name)); (err == nil) != f.stays {
-			t.Errorf("%+v: %v", f, err)
+			t.Errorf("%+v: Stat gives %v, want the file to stay: %v", f, err, f.stays)
 		}
 	}
 }

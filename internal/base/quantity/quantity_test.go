@@ -67,7 +67,7 @@ func TestCheckPoints(t *testing.T) {
 	}
 	for _, text := range []string{"", "1.5 GB", "0.500 s", "1000.500 MB", "1.0240 GB", "1.000.000 B", "1 001.500 MB", "1.500s", "1.125 EUR/GB", "$1.125 per 5 GB"} {
 		if err := CheckPoints(text); err != nil {
-			t.Errorf("%s: %v", text, err)
+			t.Errorf("CheckPoints(%q) = %v, want nil", text, err)
 		}
 	}
 }

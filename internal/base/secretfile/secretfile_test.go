@@ -46,7 +46,7 @@ func TestCheck(t *testing.T) {
 		{"/run/credentials2/key", 0, 0, 0o440, false},
 	} {
 		if err := Check(test.path, inode{test.uid, test.gid, test.mode}.info()); (err == nil) != test.ok {
-			t.Errorf("%+v: %v", test, err)
+			t.Errorf("%+v: Check gives %v, want success: %v", test, err, test.ok)
 		}
 	}
 }
@@ -77,7 +77,7 @@ func TestVolumes(t *testing.T) {
 		r := reader{uid: test.uid, gid: pod, directory: test.directory.info()}
 		key := test.key.info()
 		if err := errors.Join(r.check("key", key), r.checkOwner("key", key)); (err == nil) != test.ok {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: checking the key gives %v, want success: %v", name, err, test.ok)
 		}
 	}
 }

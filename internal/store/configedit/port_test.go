@@ -24,7 +24,7 @@ func TestSavePort(t *testing.T) {
 	}
 	added := "\n[[vm.port]]\nname = 'm2'\ndial = true\nmac = '52:54:00:00:00:02'\naddress = ['10.1.0.12']\nat = '" + at + "'\n"
 	if got := readText(t, path); got != before+added {
-		t.Errorf("%s", got)
+		t.Errorf("the file is\n%s\nwant\n%s", got, before+added)
 	}
 	other := p
 	other.Dial = false
@@ -36,7 +36,7 @@ func TestSavePort(t *testing.T) {
 	}
 	want := strings.Replace(before, "[[vm.port]]\nname = \"m1\" # it\nat = \"vhost-user:s/m1\"\naddress = \"10.1.0.11\"\n", "", 1) + added
 	if got := readText(t, path); got != want || got == before+added {
-		t.Errorf("%s", got)
+		t.Errorf("without the port m1, the file is\n%s\nwant\n%s", got, want)
 	}
 	for _, name := range []string{"m2", "m2", "m9"} {
 		if err := RemovePort(path, name); err != nil {
@@ -44,7 +44,7 @@ func TestSavePort(t *testing.T) {
 		}
 	}
 	if got := readText(t, path); got != strings.TrimSuffix(want, added) {
-		t.Errorf("%s", got)
+		t.Errorf("the file is\n%s\nwant\n%s", got, strings.TrimSuffix(want, added))
 	}
 	inline := strings.Replace(before, "[vm] # guests\naddress = [\"10.1.0.1/24\"]\ndirectory = \"ports\"\n\n# The first.\n[[vm.port]]\nname = \"m1\" # it\nat = \"vhost-user:s/m1\"\naddress = \"10.1.0.11\"\n", "vm = { address = \"10.1.0.1/24\", port = [{ name = \"m1\", at = \"vhost-user:s/m1\" }] }\n", 1)
 	writeText(t, path, inline)
@@ -55,7 +55,7 @@ func TestSavePort(t *testing.T) {
 		t.Error(err)
 	}
 	if got := readText(t, path); got != inline {
-		t.Errorf("%s", got)
+		t.Errorf("the file is\n%s\nwant it unchanged:\n%s", got, inline)
 	}
 	writeText(t, path, strings.Split(before, "[vm]")[0]+"[terminate]\nprefixes = [\"10.1.0.0/24\"]\n"+before[strings.Index(before, "[[peer]]"):])
 	if err := AddPort(path, &p); err == nil || !strings.Contains(err.Error(), "has no [vm]") {

@@ -145,7 +145,7 @@ func TestFindAllowed(t *testing.T) {
 			items = append(items, tt.text[it.from:it.to])
 		}
 		if got := fmt.Sprint(items); got != tt.want || ok != tt.ok {
-			t.Errorf("%s: %s, %v", tt.text, got, ok)
+			t.Errorf("%s: the items found are %s, %v, want %s, %v", tt.text, got, ok, tt.want, tt.ok)
 		}
 	}
 }

@@ -63,7 +63,7 @@ func (c *Capture) counts() (saved, queued int) {
 		return MissingUnless(m != nil, c.Name+" does not report its counts")
 	})
 	if m[3] != "0" {
-		c.T.Fatalf("%s: %s", c.Name, m[0])
+		c.T.Fatalf("%s: want a capture without dropped packets, but tcpdump reports: %s", c.Name, m[0])
 	}
 	saved, _ = strconv.Atoi(m[1])
 	queued, _ = strconv.Atoi(m[2])

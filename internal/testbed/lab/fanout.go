@@ -120,7 +120,7 @@ func (m *Measurement) WantComplete(t *testing.T, subscribers int) {
 func WantFaultless(t *testing.T, r *check.Report) {
 	t.Helper()
 	if faults := r.Beyond(&check.Report{}, check.ExactlyOnce); len(faults) > 0 {
-		t.Errorf("%v\n%s", r, Tail(strings.Join(faults, "\n"), 5))
+		t.Errorf("the report is %v, want each message exactly once:\n%s", r, Tail(strings.Join(faults, "\n"), 5))
 	}
 }
 

@@ -195,7 +195,7 @@ func (g *Gateway) MustStatus() engine.Status {
 	g.T.Helper()
 	s, err := g.Status()
 	if err != nil {
-		g.T.Fatalf("%s: %v", g.Name, err)
+		g.T.Fatalf("%s: asking for the status: %v", g.Name, err)
 	}
 	return s
 }

@@ -141,7 +141,7 @@ func (l *Lab) Run(name string, args ...string) string {
 	l.T.Helper()
 	out, err := exec.Command(name, args...).CombinedOutput()
 	if err != nil {
-		l.T.Fatalf("%s %s: %v\n%s", name, strings.Join(args, " "), err, out)
+		l.T.Fatalf("running %s %s: %v\n%s", name, strings.Join(args, " "), err, out)
 	}
 	return string(out)
 }

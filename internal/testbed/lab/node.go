@@ -46,7 +46,7 @@ func (n *Node) Run(name string, args ...string) string {
 	n.Lab.T.Helper()
 	out, err := n.Try(name, args...)
 	if err != nil {
-		n.Lab.T.Fatalf("%s: %s %s: %v\n%s", n.Name, name, strings.Join(args, " "), err, out)
+		n.Lab.T.Fatalf("%s: running %s %s: %v\n%s", n.Name, name, strings.Join(args, " "), err, out)
 	}
 	return out
 }

@@ -37,7 +37,7 @@ func Launch(t *testing.T, name string, cmd *exec.Cmd) *Process {
 	cmd.Stderr = &p.Log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
-		t.Fatalf("%s: %v", name, err)
+		t.Fatalf("starting %s: %v", name, err)
 	}
 	go func() {
 		p.Err = cmd.Wait()

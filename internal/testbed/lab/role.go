@@ -97,11 +97,11 @@ func (h *RoleProcess) Wait(result any) {
 	}
 	<-h.Done
 	if h.Err != nil {
-		h.T.Fatalf("%s: %v", h.Name, h.Err)
+		h.T.Fatalf("%s has failed: %v", h.Name, h.Err)
 	}
 	if result != nil {
 		if err := json.Unmarshal(h.Result, result); err != nil {
-			h.T.Fatalf("%s: %q: %v", h.Name, h.Result, err)
+			h.T.Fatalf("%s: parsing its result %q: %v", h.Name, h.Result, err)
 		}
 	}
 }

@@ -15,7 +15,7 @@ func TestParallelTestsExtractOneCommit(t *testing.T) {
 	t.Setenv("GIT_CONFIG_GLOBAL", os.DevNull) // The user may sign commits, or have hooks.
 	const script = `git init -q && echo text >file && git add file && git -c user.name=test -c user.email=test@example.com commit -qm test`
 	if out, err := exec.Command("sh", "-c", script).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+		t.Fatalf("creating the repository: %v: %s", err, out)
 	}
 	dir := filepath.Join(t.TempDir(), "cache", "HEAD")
 	var tests sync.WaitGroup

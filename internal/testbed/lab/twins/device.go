@@ -211,7 +211,7 @@ func (l *Lab) WakeMeters() {
 				meterTimeout)
 			l.T.Logf("%s was awake for %v", d.id, time.Since(began).Round(100*time.Millisecond))
 			if err != nil {
-				l.T.Errorf("%s: %v: %s", d.id, err, out)
+				l.T.Errorf("the meter %s has failed to report: %v: %s", d.id, err, out)
 				return
 			}
 			copies := func() int { return len(l.Broker.arrived.of(readingTopic + d.id).since(began)) }

@@ -72,7 +72,7 @@ func (h *Host) Finish(p *lab.Process, interrupt bool) string {
 	}
 	// A pipeline's other programs die of ^C.
 	if p.Err != nil && !(interrupt && strings.Contains(p.Name, "|")) {
-		p.T.Errorf("%s: %s: %v\n%s", h.Name, p.Name, p.Err, p.Log.String())
+		p.T.Errorf("%s: %s has failed: %v\n%s", h.Name, p.Name, p.Err, p.Log.String())
 	}
 	return p.Log.String()
 }
