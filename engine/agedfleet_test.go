@@ -102,11 +102,11 @@ func TestAgedHubRefusesNobody(t *testing.T) {
 
 		s := hub.g.Status()
 		if m := s.Memory; m.Refused > 0 || m.Used > m.Limit/8*7 || !m.FreesTables {
-			t.Errorf("%+v", m)
+			t.Errorf("the hub's memory is %+v, want no refusal, at most 7/8 of the limit used, and FreesTables", m)
 		}
 		for _, p := range s.Peers {
 			if p.Split.Connections != devices || p.Split.Overflowed > 0 || p.Memory.Ended > 0 {
-				t.Errorf("%s: %+v, %+v", p.Name, p.Split, p.Memory)
+				t.Errorf("%s: split mode is %+v and the memory %+v, want %v connections, none overflowed and none ended", p.Name, p.Split, p.Memory, devices)
 			}
 		}
 	})

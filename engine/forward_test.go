@@ -31,7 +31,7 @@ func TestProxyBehindForward(t *testing.T) {
 			got := make([]byte, len(m))
 			_, _ = io.WriteString(c, m) // or the read fails
 			if _, err := io.ReadFull(r, got); err != nil || string(got) != m {
-				t.Fatalf("%q, %v", got, err)
+				t.Fatalf("after the PROXY header, reading gives %q, %v, want %q", got, err, m)
 			}
 		}
 		for deadline := time.Now().Add(hangGuard); ; time.Sleep(20 * time.Millisecond) {

@@ -199,7 +199,7 @@ func TestUserspaceCarriesConnections(t *testing.T) {
 					_ = c.(localnet.TCPConn).CloseWrite()
 					got, err := io.ReadAll(c)
 					if err != nil || string(got) != want {
-						t.Errorf("%q, %v", got, err)
+						t.Errorf("the connection delivers %q, %v, want %q", got, err, want)
 					}
 				})
 			}
@@ -274,7 +274,7 @@ func TestConnectionsSurviveAnEpoch(t *testing.T) {
 			}
 			got := make([]byte, len(want))
 			if _, err := io.ReadFull(c, got); err != nil || string(got) != want {
-				t.Fatalf("%q, %v", got, err)
+				t.Fatalf("the connection delivers %q, %v, want %q", got, err, want)
 			}
 		}
 		exchange(1)
@@ -303,7 +303,7 @@ func httpGet(t testing.TB, url string) string {
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
 	if err != nil || resp.StatusCode != http.StatusOK {
-		t.Fatalf("%s: %s, %v: %s", url, resp.Status, err, body)
+		t.Fatalf("GET %s: the status is %s and the error %v, want 200: %s", url, resp.Status, err, body)
 	}
 	return string(body)
 }

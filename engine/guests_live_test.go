@@ -149,7 +149,7 @@ func TestGuestsComeAndGo(t *testing.T) {
 	}
 	ports, _ := hypervisor.g.Ports()
 	if len(ports) != 2 || ports[1].Link.Connects != 6 || ports[1].Link.Received == 0 || ports[1].Counters.Passed == 0 {
-		t.Errorf("%+v", ports)
+		t.Errorf("the ports are %+v, want 2, the second with 6 connects and with frames received and passed", ports)
 	}
 }
 
@@ -214,7 +214,7 @@ func TestPortKinds(t *testing.T) {
 			continue
 		}
 		if info, err := os.Lstat(p.Path()); err != nil || info.Mode()&os.ModeSocket == 0 || info.Mode().Perm() != 0o600 {
-			t.Errorf("%s: %v, %v", kind, info, err)
+			t.Errorf("%s: the port's file is %v, %v, want a socket with mode 0600", kind, info, err)
 		}
 		s := hypervisor.g.Status().Guests
 		if len(s.Ports) != i+1 {

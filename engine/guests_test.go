@@ -112,7 +112,7 @@ func TestGuestReachesItsHost(t *testing.T) {
 		t.Error(err)
 	}
 	if s := hypervisor.g.Status(); s.Stack.Terminal.Opened != 1 || s.Peers[0].Sent.Packets != 0 {
-		t.Errorf("%+v", s.Stack)
+		t.Errorf("the stack's status is %+v, want one connection opened, and no packet sent to the peer", s.Stack)
 	}
 }
 

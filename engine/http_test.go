@@ -19,7 +19,7 @@ func TestProbes(t *testing.T) {
 			}
 			resp.Body.Close()
 			if resp.StatusCode != code {
-				t.Errorf("%s: %s", path, resp.Status)
+				t.Errorf("GET %s: the status is %s, want %v", path, resp.Status, code)
 			}
 		}
 		run := func(i int) *site { return start(t, fmt.Sprintf("http = %q\n%s", t.network.Free(), texts[i])) }

@@ -162,10 +162,10 @@ func TestPingOnAllCarriers(t *testing.T) {
 		for name, s := range map[string]*site{"broker": clients, "clients": broker} {
 			p, err := s.g.Ping(t.Context(), name)
 			if err != nil || p.Carrier != carrier || p.Lanes[0].RTT <= 0 || p.Lanes[1].RTT <= 0 || p.Link <= 0 {
-				t.Errorf("%s: %+v, %v", carrier, p, err)
+				t.Errorf("%s: Ping = %+v, %v, want that transport, and round trips for both lanes and the link", carrier, p, err)
 			}
 			if a := s.g.Status().Peers[0].About; a == nil || a.Program != version.Get().Short() || a.MTU != 1500 || a.ClockOffset.Abs() > time.Minute {
-				t.Errorf("%s: %+v", carrier, a)
+				t.Errorf("%s: the peer describes itself as %+v, want this version, an MTU of 1500 and a clock within a minute", carrier, a)
 			}
 		}
 	}

@@ -43,7 +43,7 @@ func TestMonth(t *testing.T) {
 			`sheaf_carrier_bytes_total{direction="sent",kind="handshakes",peer="broker"} `, `sheaf_datagrams_total{outcome="sent",peer="broker"} `,
 		} {
 			if _, value, ok := strings.Cut(metrics, "\n"+want); !ok || value[0] == '0' {
-				t.Errorf("%s%.10s", want, value)
+				t.Errorf("the metrics have %s%.10s, want a value that does not begin with 0", want, value)
 			}
 		}
 		clients.stop()

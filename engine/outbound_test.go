@@ -175,7 +175,7 @@ func TestClass(t *testing.T) {
 		{"IPv6 extension header cut off", v6(60, options[:7]...), tunnel.ClassBulk},
 	} {
 		if got := g.path.outbound.classify(packettest.Header(tt.packet)); got != tt.want {
-			t.Errorf("%s: %v", tt.name, got)
+			t.Errorf("%s: the class is %v, want %v", tt.name, got, tt.want)
 		}
 	}
 }
@@ -193,7 +193,7 @@ func TestReject(t *testing.T) {
 		var s Status
 		g.path.outbound.report(&s)
 		if got := s.Losses; got.Malformed != 2 || got.Reasons()["malformed"] != 2 {
-			t.Errorf("%+v", got)
+			t.Errorf("the losses are %+v, want 2 malformed packets", got)
 		}
 		if len(out.packets) != icmplimit.FlowBurst || g.path.outbound.unroutable.Load() != 21 {
 			t.Errorf("%d answers, %d unroutable", len(out.packets), g.path.outbound.unroutable.Load())

@@ -223,7 +223,7 @@ func TestInspectPorts(t *testing.T) {
 	}
 	defer os.Chmod(h.sockets, 0o700)
 	if _, faults := InspectPorts(cfg); len(faults) < 2 || !strings.Contains(faults[1].Error(), `port "m1": cannot create the socket`) {
-		t.Errorf("%v", faults)
+		t.Errorf("the faults are %v, want the second to say that the socket of m1 cannot be created", faults)
 	}
 }
 

@@ -142,7 +142,7 @@ func TestOneOrTwoFingerprints(t *testing.T) {
 		ok   bool
 	}{{nil, false}, {f[:1], true}, {f[:2], true}, {f[:3], false}, {Fingerprints{f[0], f[0]}, false}, {Fingerprints{f[0], "x"}, false}} {
 		if _, err := tt.list.Parse(); (err == nil) != tt.ok {
-			t.Errorf("%q: %v", tt.list, err)
+			t.Errorf("parsing %q gives %v, want success: %v", tt.list, err, tt.ok)
 		}
 	}
 }

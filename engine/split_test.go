@@ -90,7 +90,7 @@ func TestSplitCoversOnlyTheListedServers(t *testing.T) {
 			clients, _, address := startSplitPair(t, echoServer(t), "quic", "[split]\nserver = '"+server+"'", "[split]")
 			echoAndClose(t, address, []byte("hello"))
 			if s := clients.g.Status().Peers[0].Split; (s.Opened > 0) != split {
-				t.Errorf("%s: %+v", server, s)
+				t.Errorf("%s: split mode has %+v, want a connection opened: %v", server, s, split)
 			}
 		}
 	})

@@ -86,11 +86,11 @@ func TestFrontOverTheTunnel(t *testing.T) {
 		})
 		st := s.broker.g.Status()
 		if len(st.TLSServers) != 1 {
-			t.Fatalf("%+v", st)
+			t.Fatalf("the status is %+v, want one TLS server", st)
 		}
 		got := st.TLSServers[0]
 		if !slices.Equal(got.Servers, []string{"10.2.0.10:1883"}) || got.Stats.Opened != 1 || got.Failed["no certificate"] != 2 || got.Fault != "" || got.Until.Before(time.Now()) {
-			t.Errorf("%+v", got)
+			t.Errorf("the TLS server is %+v, want 10.2.0.10:1883 with one connection, 2 failures for no certificate, no fault and a valid certificate", got)
 		}
 		if st.Secrets == nil || st.Secrets.Connections == 0 || st.Secrets.Bad != 0 {
 			t.Errorf("secrets %+v", st.Secrets)
@@ -197,7 +197,7 @@ keylog = %q
 `, own, key, path), slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug})), func(*Gateway) {})
 		status := s.g.Status()
 		if got := status.Secrets; got == nil || got.Connections != 1 || got.Bad != 1 || len(got.KeyLogs) != 1 || got.KeyLogs[0].Fault != "" {
-			t.Errorf("%+v", got)
+			t.Errorf("the secrets' status is %+v, want one connection, one bad line, and one key log without a fault", got)
 		}
 		told, err := json.Marshal(status)
 		if err != nil {

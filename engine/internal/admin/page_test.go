@@ -132,7 +132,7 @@ func TestFleetAndPeerViews(t *testing.T) {
 	}
 	v := ask("site-7")
 	if e := v.ReceivedEvents; v.Peers[0].Name != "site-7" || v.List != nil || v.Fleet.Peers != 10_000 || len(e) != 3 || e[0].Event != "frequent" || e[1].Protocol != "tls" {
-		t.Errorf("%+v", v)
+		t.Errorf("the view is %+v, want site-7 of 10,000 peers without the list, and 3 topics that begin with frequent and TLS", v)
 	}
 	cache = viewCache{source: &fixedReporter{status: status.Gateway{Peers: s.Peers[:1]}}}
 	if v := ask(""); len(v.Peers) != 1 || v.Fleet.Peers != 1 {
@@ -144,7 +144,7 @@ func TestViewWithoutPeers(t *testing.T) {
 	cache := viewCache{source: new(fixedReporter)}
 	v, err := cache.view(nil)
 	if b, _ := json.Marshal(v); err != nil || !strings.Contains(string(b), `"peers":[],"up":{}`) {
-		t.Errorf("%v: %s", err, b)
+		t.Errorf("the view gives the error %v and %s, want an empty list of peers and an empty object up", err, b)
 	}
 }
 

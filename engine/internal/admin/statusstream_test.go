@@ -27,7 +27,7 @@ func TestStatusIsWrittenPeerByPeer(t *testing.T) {
 		var got status.Gateway
 		err = json.Unmarshal(out.Bytes(), &got)
 		if err != nil || !reflect.DeepEqual(got, status.Gateway{Fingerprint: "f", Peers: peers}) {
-			t.Errorf("%v: %s", err, &out)
+			t.Errorf("parsing the status gives %v, want the fingerprint and all peers in: %s", err, &out)
 		}
 	}
 }

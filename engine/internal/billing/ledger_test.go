@@ -151,12 +151,12 @@ func TestBillsAndTheirSum(t *testing.T) {
 		Rate: 30 * 100, Tariff: euro, Cost: 200, ForecastCost: 400, OverBudget: true,
 	}
 	if b := h.bill("b"); h.bill("a") != a || b.Saved != -6 || b.Forecast != 20 || b.OverBudget {
-		t.Errorf("%+v\n%+v", h.bill("a"), b)
+		t.Errorf("the bills are\n%+v\n%+v\nwant the first unchanged, and the second with -6 saved and a forecast of 20 within its budget", h.bill("a"), b)
 	}
 	sum := h.Report().Bills.Current
 	if got := fmt.Sprint(sum.Usage, sum.Costs, sum.OverBudget); got != "{110 304 194 220 false false} [{EUR 200 400} {USD 10 20}] 1" ||
 		sum.Since != at("2030-06-29") || sum.Start != at("2030-06-01") || sum.End != at("2030-07-01") {
-		t.Errorf("%+v", sum)
+		t.Errorf("the sum is %+v, want the usage and costs of all bills for June 2030, since the 29th, with one over its budget", sum)
 	}
 
 	// Last month keeps its price.
@@ -337,7 +337,7 @@ func TestBillsFollowTheirSites(t *testing.T) {
 	h.remove("a")
 	h.pass(time.Second)
 	if rows, sum := h.Removed(), h.Report().Bills.Current; len(rows) != 1 || rows[0].Bill.Forecast != 100 || sum.Link != 107 || sum.OverBudget != 0 {
-		t.Errorf("%+v\n%+v", rows, sum)
+		t.Errorf("the removed sites and the sum are\n%+v\n%+v\nwant one site with a forecast of 100, and 107 bytes with none over its budget", rows, sum)
 	}
 	h.put("a", "3", free)
 	h.want("a", "2030-06 100")

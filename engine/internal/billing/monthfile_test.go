@@ -82,7 +82,7 @@ func TestSavings(t *testing.T) {
 		h.reboot()
 		h.send("a", 3)
 		if got := h.Report().Saved; got.Today.Saved() != c.today || got.Month.Saved() != c.month {
-			t.Errorf("%v: %+v", c, got)
+			t.Errorf("%v: the savings are %+v, want %v today and %v this month", c, got, c.today, c.month)
 		}
 	}
 }
@@ -181,7 +181,7 @@ func TestBudgetWarnsOnce(t *testing.T) {
 	h.pass(0)
 	h.pass(0)
 	if m := h.Report().Month; m.Bytes != 3000 || m.Fault == "" || strings.Count(h.logged.String(), "not saved") != 1 {
-		t.Errorf("%+v\n%s", m, &h.logged)
+		t.Errorf("the month is %+v, want 3000 bytes, a fault, and one warning that it is not saved:\n%s", m, &h.logged)
 	}
 }
 
@@ -194,7 +194,7 @@ func TestForecastWarnsOnce(t *testing.T) {
 		h.Count(h.meters["a"], status.Totals{Link: c.link})
 		h.pass(0)
 		if m := h.Report().Month; m.Fault != "" || m.Forecast.Bytes != c.forecast || strings.Count(h.logged.String(), "forecast exceeds") != int(c.warnings) {
-			t.Errorf("%v: %+v\n%s", c, m, &h.logged)
+			t.Errorf("%v: the month is %+v, want no fault, and the case's forecast and number of warnings:\n%s", c, m, &h.logged)
 		}
 	}
 }

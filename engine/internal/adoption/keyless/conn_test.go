@@ -317,7 +317,7 @@ func TestDevicesEndOfFile(t *testing.T) {
 		}
 		raw.site.Close()
 		if stats := r.Stats(); stats.Opened != 1 || stats.Active != 0 || r.reserved != 0 {
-			t.Errorf("%s: %+v", name, stats)
+			t.Errorf("%s: the counters are %+v, want one connection opened, none active and no memory reserved", name, stats)
 		}
 	}
 }

@@ -135,7 +135,7 @@ func TestStackServes(t *testing.T) {
 		_, _ = io.WriteString(c, "hello")
 		_ = c.CloseWrite()
 		if got, err := io.ReadAll(c); err != nil || string(got) != "hello" {
-			t.Errorf("%v: %q, %v", to, got, err)
+			t.Errorf("the connection to %v delivers %q, %v, want hello", to, got, err)
 		}
 	}
 }

@@ -306,7 +306,7 @@ func TestTopicAliases(t *testing.T) {
 	site.send(t, hub, a.write(connect5, withAlias("a", 1)), b.write(connect5, withAlias("b", 1)))
 	site.send(t, hub, a.write(withAlias("", 1)), b.write(withAlias("", 1)))
 	if got := hub.publishes(); got["a"].Messages != 2 || got["b"].Messages != 2 {
-		t.Errorf("%+v", got)
+		t.Errorf("the topics are %+v, want 2 messages each on a and b", got)
 	}
 }
 
@@ -328,7 +328,7 @@ func TestMemoryIsBounded(t *testing.T) {
 			most = max(most, hub.scanner.Held())
 		}
 		if got := hub.publishes()["topic"]; test.aliases == 1 && got.Messages != uint64(test.flows) {
-			t.Errorf("%s: %+v", name, got)
+			t.Errorf("%s: the topic has %+v, want %v messages", name, got, test.flows)
 		}
 		held, before := hub.scanner.Held(), heap()
 		hub.scanner, hub.counter = nil, Counter{}

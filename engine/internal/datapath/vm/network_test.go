@@ -163,7 +163,7 @@ func TestPortTotals(t *testing.T) {
 	c := newTotals()
 	c.keep("m1", of(link.Status{Connects: 1, Received: 2, Sent: 3, Dropped: 4, Invalid: 5, Up: true}))
 	if got := c.with("m1", of(link.Status{Connects: 1, Received: 1})); got.Connects != 2 || got.Received != 3 || got.Sent != 3 || got.Dropped != 4 || got.Invalid != 5 || got.Up {
-		t.Errorf("%+v", got)
+		t.Errorf("the totals are %+v, want 2 connects, 3 received, 3 sent, 4 dropped and 5 invalid, and the port down", got)
 	}
 	for i := range maxTotals - 1 {
 		c.keep(fmt.Sprint(i), of(link.Status{Received: 1}))

@@ -35,7 +35,7 @@ func TestCopyOfAnotherHubIssuesNoToken(t *testing.T) {
 		h.cfg.Sites, h.cfg.Enrol.Hubs = &config.Sites{Hubs: test.sites}, test.enrol
 		_, err := Invite(h.cfg, nil, nil, terms(name, 1, "", ""))
 		if (err != nil) != test.refused || err != nil && !strings.Contains(err.Error(), `this is the hub "second"`) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Invite gives %v, want a refusal that names the hub second: %v", name, err, test.refused)
 		}
 	}
 }

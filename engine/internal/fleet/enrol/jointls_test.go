@@ -55,7 +55,7 @@ func TestJoinWithTLSAndForwards(t *testing.T) {
 	joinWithTLS(t, o, ownPortTables)
 	_, cfg := joinWithTLS(t, o, ownPortTables)
 	if f := cfg.Forward; f[0].To != "10.99.0.1:1883" || f[1].To != "10.99.0.1:8883" {
-		t.Errorf("%+v", f)
+		t.Errorf("the forwards are %+v, want them to lead to 10.99.0.1:1883 and 10.99.0.1:8883", f)
 	}
 }
 
@@ -92,7 +92,7 @@ func TestJoinWithImpossibleTLSKeepsTheToken(t *testing.T) {
 		wantError(t, err, "--tls needs")
 		o.TLS, o.Config = false, filepath.Join(t.TempDir(), "sheaf.toml")
 		if _, _, err := Join(t.Context(), o); err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: joining again with the same token, without --tls: %v", name, err)
 		}
 	}
 }

@@ -59,6 +59,6 @@ func TestForwardsFindThePortsWithPassthrough(t *testing.T) {
 	o.Forward = []config.Forward{{From: "tcp::18883"}, {From: "tcp::443"}, {From: "tcp::8443"}}
 	_, cfg := joinWithTLS(t, o, "[8883]>1883 [] false; [443]>443 [x-amzn-mqtt-ca mqtt] true")
 	if f := cfg.Forward; f[0].To+" "+f[1].To+" "+f[2].To != "10.99.0.1:8883 10.99.0.1:443 10.99.0.1:8443" {
-		t.Errorf("%+v", f)
+		t.Errorf("the forwards are %+v, want them to lead to the ports 8883, 443 and 8443 of 10.99.0.1", f)
 	}
 }

@@ -29,7 +29,7 @@ func TestTokenSpellings(t *testing.T) {
 		sampleText[:40] + "\r\n\u00a0 " + sampleText[40:], strings.NewReplacer("0", "O", "1", "l").Replace(sampleText),
 	} {
 		if got, err := ParseToken(text); got != sampleToken || err != nil {
-			t.Errorf("%q: %v", text, err)
+			t.Errorf("parsing %q gives the error %v, want the sample token", text, err)
 		}
 	}
 	if got := fmt.Sprint(sampleToken); got != "token for invitation "+sampleToken.ID() {

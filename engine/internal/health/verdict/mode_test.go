@@ -38,7 +38,7 @@ func TestOldShortageOfMemoryIsNotBlamed(t *testing.T) {
 		for _, e := range []Mode{{Now: c.now, Split: s, Here: missed}, {Now: c.now, Split: s, There: missed}} {
 			e.Health.LastOverflow = overflow
 			if text := e.Judge()[0].Text; strings.Contains(text, whyNoMemory) != c.want {
-				t.Errorf("%+v: %s", c, text)
+				t.Errorf("%+v: the verdict is %q, want it to blame memory: %v", c, text, c.want)
 			}
 		}
 	}

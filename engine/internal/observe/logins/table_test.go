@@ -234,7 +234,7 @@ func FuzzTable(f *testing.F) {
 			for _, g := range []*gateway{&r.site, &r.hub} {
 				for _, c := range (verdict.Reachability{Now: r.now, Logins: g.table.Report(r.now)}).Clients() {
 					if len(c.ID) > 128 || strings.ContainsAny(c.Problem, "\n\x1b") {
-						t.Fatalf("%+v", c)
+						t.Fatalf("a client is %+v, want an identifier of at most 128 bytes, and a problem without control characters", c)
 					}
 				}
 			}

@@ -152,7 +152,7 @@ func TestEndOfAnEarlierConnectionIsNoAttempt(t *testing.T) {
 		var table Attempts
 		table.Dropped(0, tunnel.Received, segment(broker, device, flags), NotAllowed)
 		if got := failures(&table, 0); len(got) != want {
-			t.Errorf("%v: %v", flags, got)
+			t.Errorf("with the flags %v, the failures are %v, want %v of them", flags, got, want)
 		}
 	}
 }

@@ -17,7 +17,7 @@ func TestLinkBytes(t *testing.T) {
 		var got status.Traffic
 		setLinkBytes(&got, v, lanes)
 		if got.Link != want {
-			t.Errorf("%+v: %+v", lanes, got.Link)
+			t.Errorf("%+v: the link's bytes are %+v, want %+v", lanes, got.Link, want)
 		}
 	}
 }
