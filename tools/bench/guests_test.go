@@ -19,7 +19,7 @@ func TestGuests(t *testing.T) {
 	for i := range all {
 		g := &all[i]
 		if g.Frames == 0 || g.Time[up].Min <= 0 || g.Time[down].Min <= 0 || g.Time[up].Median < g.Time[up].Min {
-			t.Errorf("%+v", g)
+			t.Errorf("the result is %+v, want frames, positive times, and a median of at least the minimum", g)
 		}
 	}
 	var b strings.Builder

@@ -61,7 +61,7 @@ func TestSpeed(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s.Packets == 0 || s.Encode.Min <= 0 || s.Decode.Min <= 0 || s.Zstd.Min <= 0 || s.Encode.Median < s.Encode.Min {
-		t.Errorf("%+v", s)
+		t.Errorf("the result is %+v, want packets, positive times, and a median of at least the minimum", s)
 	}
 	if hard, _ := s.missed(); len(hard) > 0 {
 		t.Error(hard)
@@ -89,7 +89,7 @@ func TestFlows(t *testing.T) {
 	}
 	last := &all[1]
 	if last.Packets < flowLeast || last.Encode <= 0 || last.Growth <= 0 {
-		t.Errorf("%+v", last)
+		t.Errorf("the last result is %+v, want at least %v packets, and a positive time and growth", last, flowLeast)
 	}
 	// A flow needs some memory, but not far more than the target.
 	if last.Heap[up] < 100 || last.Heap[down] < 100 || last.heap() > 4*targetMemory {
@@ -235,7 +235,7 @@ func TestRun(t *testing.T) {
 		}
 	}
 	if len(r.Sizes) < 5 || len(r.Speed) < 2 || r.Flows != nil {
-		t.Errorf("%+v", r.Result)
+		t.Errorf("the result is %+v, want at least 5 sizes and 2 speeds, and no flows", r.Result)
 	}
 	for name, content := range r.files {
 		if len(content) == 0 {

@@ -194,7 +194,7 @@ func TestSealing(t *testing.T) {
 			}
 		}
 		if r.Packets == 0 || r.Records == 0 || r.Records > r.Packets || r.Encode <= 0 || r.Decode <= 0 || r.Bytes < 130 || r.Bytes > 170 {
-			t.Errorf("%+v", r.Sealing)
+			t.Errorf("the result is %+v, want records but no more than packets, positive times, and 130 to 170 bytes", r.Sealing)
 		}
 		if hard, _ := missedSealing([]Sealing{r.Sealing}); len(hard) > 0 {
 			t.Error(hard)

@@ -25,7 +25,7 @@ func TestRun(t *testing.T) {
 		var out strings.Builder
 		err := run(t.Context(), append(strings.Fields("-protocol redis -subscribers 2 -every 10ms -for 1s -broker"), c.broker, "-plain", c.plain), &out)
 		if !errors.Is(err, c.want) || !strings.Contains(out.String(), " 2 lost") || !strings.Contains(out.String(), " 1 lost") {
-			t.Errorf("%+v: %v\n%s", c, err, &out)
+			t.Errorf("%+v: the run ends with %v, want %v, and both 2 and 1 lost messages in:\n%s", c, err, c.want, &out)
 		}
 	}
 	if left := good.Keys(); len(left) > 0 {
@@ -42,7 +42,7 @@ func TestUsageErrors(t *testing.T) {
 		"-broker 127.0.0.1:1":                "refused",
 	} {
 		if err := run(t.Context(), strings.Fields(args), t.Output()); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", args, err)
+			t.Errorf("the arguments %s give %v, want an error with %q", args, err, want)
 		}
 	}
 }

@@ -303,7 +303,7 @@ func (b *bench) client(version uint16, program func(address string) *exec.Cmd) (
 	}
 	defer func() {
 		if err := cmd.Wait(); err != nil || b.t.Failed() {
-			b.t.Errorf("%v: %v\n%s", cmd.Args, err, out.String())
+			b.t.Errorf("the client %v ends with %v, and has printed:\n%s", cmd.Args, err, out.String())
 		}
 	}()
 	return b.accept(l, version)
@@ -381,13 +381,13 @@ func TestJumpedTo(t *testing.T) {
 		if err != nil && strings.Contains(string(out), "libssl.so.3") {
 			t.Skip("there is no libssl.so.3")
 		} else if err != nil {
-			t.Fatalf("%v\n%s", err, out)
+			t.Fatalf("compiling with gcc: %v\n%s", err, out)
 		}
 		return target
 	}
 	module := compile("jumping", jumping, "-shared", "-fPIC", "-l:libssl.so.3", "-l:libcrypto.so.3")
 	if out, err := b.command(compile("jumper", jumper, "-ldl"), module).CombinedOutput(); err != nil {
-		t.Errorf("%v\n%s", err, out)
+		t.Errorf("running the program that loads the module: %v\n%s", err, out)
 	}
 }
 

@@ -74,7 +74,7 @@ func TestArguments(t *testing.T) {
 	}
 	var help bytes.Buffer
 	if err := run([]string{"-h"}, io.Discard, &help); !errors.Is(err, flag.ErrHelp) || !strings.Contains(help.String(), "fanoutskew") {
-		t.Errorf("-h: %v, %q", err, help.String())
+		t.Errorf("-h gives %v and %q, want flag.ErrHelp and a help that lists fanoutskew", err, help.String())
 	}
 }
 
@@ -86,6 +86,6 @@ func TestRecording(t *testing.T) {
 	}
 	info, err := os.Stat(filepath.Join(dir, "bulk.pcap.gz"))
 	if err != nil || info.Size() < 300_000 || !strings.Contains(out.String(), "bulk.pcap.gz: ") {
-		t.Errorf("%v, %v: %s", info, err, out.String())
+		t.Errorf("the recording is %v, %v, want at least 300 kB, and its name in: %s", info, err, out.String())
 	}
 }

@@ -58,7 +58,7 @@ func (q *qemu) start() {
 	pidfile := filepath.Join(q.t.TempDir(), "pid")
 	out, err := q.command([]*os.File{other}, "--quiet", "--mtu", "1500", "--port", q.port, "--pid", pidfile, "--fd", "3")
 	if err != nil {
-		q.t.Fatalf("%v\n%s", err, out)
+		q.t.Fatalf("starting the helper: %v\n%s", err, out)
 	}
 	b, err := os.ReadFile(pidfile)
 	if err != nil {
@@ -191,7 +191,7 @@ func TestArguments(t *testing.T) {
 	} {
 		out, err := q.command(nil, c.args...)
 		if err == nil || !strings.Contains(string(out), c.want) {
-			t.Errorf("%q: %v\n%s", c.args, err, out)
+			t.Errorf("the arguments %q give %v, want a failure with %q:\n%s", c.args, err, c.want, out)
 		}
 	}
 }

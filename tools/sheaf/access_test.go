@@ -85,7 +85,7 @@ func TestControlSocketIsItsOwners(t *testing.T) {
 	defer unix.Umask(unix.Umask(0))
 	started(t, p.Clients)
 	if info, err := os.Stat(p.Control); err != nil || info.Mode().Perm() != 0o600 {
-		t.Fatalf("%v, %v", info, err)
+		t.Fatalf("the control socket is %v, %v, want mode 0600", info, err)
 	}
 	clitest.Must(t, os.Chmod(p.Control, 0o666))
 	refusedWith(t, "chmod 600 "+p.Control, "status", "--control", p.Control)

@@ -30,7 +30,7 @@ func TestPeerListShowsBills(t *testing.T) {
 	expectOutput(t, cli.ExitOK, "warning: 007: the month's forecast of", "status", "-c", p.Broker)
 	expectOutput(t, cli.ExitOK, "of the budget of 1.0 kB; counted since ", "status", "007", "--verbose", "-c", p.Broker)
 	if csv := sheaf(t, nil, "peer", "list", "--csv", "-c", p.Broker).Stdout; !strings.HasPrefix(csv, "\ufeffpeer,state,") || !strings.HasSuffix(csv, ",€\n") {
-		t.Errorf("%q", csv)
+		t.Errorf("the CSV is %q, want a byte order mark, the heading, and € at its end", csv)
 	}
 
 	// The bill outlasts the site's removal and the hub's restart, and follows the key to a new name.
@@ -42,6 +42,6 @@ func TestPeerListShowsBills(t *testing.T) {
 	clitest.WantWords(t, sheaf(t, nil, "peer", "list", "--sort", "cost", "-c", p.Broker).Stdout, "007 removed", "1 peer: 1 removed")
 	add("pump")
 	if list := listPeers(t, p.Broker, "--bill"); len(list.Peers) != 1 || list.Peers[0].Bill.Link < 1000 || list.Peers[0].Heard.IsZero() {
-		t.Errorf("%+v", list)
+		t.Errorf("the list is %+v, want one peer that has been heard, with a bill of at least 1000 bytes", list)
 	}
 }

@@ -28,7 +28,7 @@ func TestDown(t *testing.T) {
 		filepath.Join(dir, "none.toml"): "no such file",
 	} {
 		if got := sheaf(t, nil, "down", "-c", path); got.Code != cli.ExitUnusable || got.Stdout != "" || !strings.Contains(got.Stderr, says) {
-			t.Errorf("%s: %+v", path, got)
+			t.Errorf("down with %s gives %+v, want ExitUnusable and only the error %q", path, got, says)
 		}
 	}
 

@@ -49,11 +49,11 @@ func TestEncryptedInStatus(t *testing.T) {
 	records := uint64(0)
 	for _, l := range s.Peers[0].Lanes {
 		if n := l.TLS.Carried["server not named"]; l.TLS.Records != 0 || n > 0 && n < 20 {
-			t.Errorf("%+v", l.TLS)
+			t.Errorf("a lane's TLS counters are %+v, want no record decrypted, and 0 or at least 20 whose server is not named", l.TLS)
 		}
 		for _, e := range l.Events {
 			if e.Encrypted != (e.Protocol == "tls") {
-				t.Errorf("%+v", e)
+				t.Errorf("a topic is %+v, want it marked as encrypted exactly if its protocol is tls", e)
 			}
 			if e.Message == "application_data" {
 				records += e.Messages

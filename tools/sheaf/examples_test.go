@@ -70,7 +70,7 @@ func TestExamples(t *testing.T) {
 		}
 		name := filepath.Base(path)
 		if _, err := engine.ParseConfig(b); err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("parsing the example %s: %v", name, err)
 		}
 		all := optional.ReplaceAll(b, []byte("$1"))
 		if _, err := engine.ParseConfig(all); err != nil {
@@ -78,7 +78,7 @@ func TestExamples(t *testing.T) {
 		}
 		var table map[string]any
 		if err := toml.Unmarshal(all, &table); err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("parsing the TOML of %s: %v", name, err)
 		}
 		keysIn(table, "", func(k string) { shown[k] = true })
 		if strings.HasPrefix(name, "minimal-") {

@@ -27,7 +27,7 @@ func TestManPagesHaveEveryCommandAndFlag(t *testing.T) {
 		cmd := left[0]
 		page, err := os.ReadFile(filepath.Join(folder, manPage(cmd)))
 		if (err != nil) != cmd.Hidden {
-			t.Errorf("%s: %v", cmd.CommandPath(), err)
+			t.Errorf("reading the man page of %s gives %v, want a page exactly if the command is not hidden", cmd.CommandPath(), err)
 		}
 		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
 			if !f.Hidden && !strings.Contains(string(page), strings.ReplaceAll("--"+f.Name, "-", `\-`)+`\fR`) {
@@ -45,7 +45,7 @@ func TestSwitchesAreListedWithoutAValue(t *testing.T) {
 		page, _ := os.ReadFile(filepath.Join(folder, manPage(cmd))) // A hidden command has none.
 		text := sheaf(t, nil, append(strings.Fields(cmd.CommandPath())[1:], "--help")...).Stdout + string(page)
 		if !strings.Contains(text, "--help   ") || strings.Contains(text, "[=true") || strings.Contains(text, "(default false)") {
-			t.Errorf("%s:\n%s", cmd.CommandPath(), text)
+			t.Errorf("%s: want --help and the other switches listed without a value:\n%s", cmd.CommandPath(), text)
 		}
 	}
 }

@@ -26,7 +26,7 @@ func TestNoCommandOverwritesAnotherKindOfFile(t *testing.T) {
 	} {
 		got := sheaf(t, strings.NewReader(""), args...)
 		if got.Code == cli.ExitOK || !strings.Contains(got.Stderr, victim) || clitest.ReadText(t, victim) != notes {
-			t.Fatalf("%q: %+v", args, got)
+			t.Fatalf("%q gives %+v, want a failure that names the file and leaves it unchanged", args, got)
 		}
 	}
 }

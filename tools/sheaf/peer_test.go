@@ -26,7 +26,7 @@ func listPeers(t *testing.T, config string, args ...string) (list engine.PeerLis
 	t.Helper()
 	got := sheaf(t, nil, append([]string{"peer", "list", "--json", "-c", config}, args...)...)
 	if err := json.Unmarshal([]byte(got.Stdout), &list); err != nil {
-		t.Fatalf("%v: %+v", err, got)
+		t.Fatalf("parsing the JSON of peer list: %v: %+v", err, got)
 	}
 	return list
 }

@@ -37,7 +37,7 @@ func TestPing(t *testing.T) {
 func TestLogInJSON(t *testing.T) {
 	p := clitest.NewPair(t, porttest.Free(t))
 	if got := sheaf(t, nil, "up", "--check", "-c", clitest.Edited(t, p.Clients, "control =", "log_format = \"xml\"\ncontrol =")); !strings.Contains(got.Stderr, "expected text or json") {
-		t.Errorf("%+v", got)
+		t.Errorf("up --check gives %+v, want an error that expects text or json", got)
 	}
 	started(t, p.Broker)
 	_, _, log := started(t, clitest.Edited(t, p.Clients, "control =", "log_format = \"json\"\ncontrol ="))

@@ -85,7 +85,7 @@ func TestUpWithoutReader(t *testing.T) {
 	routes := func() (all []string) {
 		r, err := engine.NewClient(p.Control).Routes(t.Context())
 		if err != nil {
-			t.Fatalf("%v; %v", err, wait(t, c))
+			t.Fatalf("asking for the routes: %v; the gateway has ended with %v", err, wait(t, c))
 		}
 		for _, r := range r {
 			all = append(all, r.Prefix.String())

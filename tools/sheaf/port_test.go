@@ -51,18 +51,18 @@ func TestPort(t *testing.T) {
 	} {
 		got := port(test.args...)
 		if got.Code != test.code || !strings.HasPrefix(got.Stdout, test.stdout) || !strings.Contains(got.Stderr, test.stderr) || (test.stderr == "") != (got.Stderr == "") {
-			t.Errorf("%q: %+v", test.args, got)
+			t.Errorf("port %q gives %+v, want the exit code %v, the output %q and the error %q", test.args, got, test.code, test.stdout, test.stderr)
 		}
 	}
 	var list []engine.PortStatus
 	if err := json.Unmarshal([]byte(port("list", "--json").Stdout), &list); err != nil || len(list) != 3 || list[1].MAC != "52:54:00:00:00:02" {
-		t.Errorf("%+v, %v", list, err)
+		t.Errorf("port list gives %+v, %v, want 3 ports, the second with 52:54:00:00:00:02", list, err)
 	}
 	if got := clitest.ReadText(t, filepath.Join(ports, "m3.toml")); got != "at = '"+m3+"'\n" {
 		t.Errorf("saved %q", got)
 	}
 	if got := port("del", "m3", "--save", ports); got.Code != 0 {
-		t.Errorf("%+v", got)
+		t.Errorf("port del --save gives %+v, want success", got)
 	}
 	if left, _ := os.ReadDir(ports); len(left) != 0 {
 		t.Errorf("left %v", left)

@@ -27,7 +27,7 @@ func (g guestGateway) run(line string, code int, wants ...string) string {
 	g.t.Helper()
 	got := sheaf(g.t, nil, append(strings.Fields(strings.ReplaceAll(line, "DIR", g.dir)), "-c", g.config)...)
 	if got.Code != code {
-		g.t.Fatalf("%s: %+v", line, got)
+		g.t.Fatalf("%s gives %+v, want the exit code %v", line, got, code)
 	}
 	clitest.WantWords(g.t, strings.ReplaceAll(got.Stdout+got.Stderr, g.dir, "DIR"), wants...)
 	return got.Stdout

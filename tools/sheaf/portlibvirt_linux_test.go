@@ -31,7 +31,7 @@ func (g guestGateway) addForLibvirt(user, words string, wants ...string) string 
 	root.AddCommand(port.New(host))
 	got := clitest.Run(g.t, root, nil, strings.Fields(strings.ReplaceAll("port add "+words+" --libvirt -c "+g.config, "DIR", g.dir))...)
 	if got.Code != 0 || !strings.HasPrefix(got.Stdout, "<memoryBacking>") {
-		g.t.Fatalf("%s: %+v", words, got)
+		g.t.Fatalf("port add %s gives %+v, want success and XML that begins with <memoryBacking>", words, got)
 	}
 	output := strings.ReplaceAll(got.Stderr+got.Stdout, g.dir, "DIR")
 	clitest.WantWords(g.t, output, wants...)

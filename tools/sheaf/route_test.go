@@ -52,26 +52,26 @@ func TestRoute(t *testing.T) {
 	} {
 		got := route(test.args...)
 		if got.Code != test.code || got.Stdout != test.stdout || !strings.Contains(got.Stderr, test.stderr) || (test.stderr == "") != (got.Stderr == "") {
-			t.Errorf("%q: %+v", test.args, got)
+			t.Errorf("route %q gives %+v, want the exit code %v, the output %q and the error %q", test.args, got, test.code, test.stdout, test.stderr)
 		}
 	}
 	var routes []engine.Route
 	if err := json.Unmarshal([]byte(route("list", "--json").Stdout), &routes); err != nil || len(routes) != 2 || routes[1].Peer != "broker" {
-		t.Errorf("%v, %v", routes, err)
+		t.Errorf("route list gives %v, %v, want 2 routes, the second to broker", routes, err)
 	}
 	before, _ := os.ReadFile(saved)
 	if got := route("add", "10.6.0.0/16", "broker", "--save", saved); got.Code != 0 {
-		t.Errorf("%+v", got)
+		t.Errorf("route add --save gives %+v, want success", got)
 	}
 	if got := route("del", "10.6.0.0/16", "--save", saved); got.Code != 0 {
-		t.Errorf("%+v", got)
+		t.Errorf("route del --save gives %+v, want success", got)
 	}
 	if after, _ := os.ReadFile(saved); string(after) != string(before) {
 		t.Errorf("added and removed:\n%s", after)
 	}
 	b, err := os.ReadFile(saved)
 	if err != nil || !strings.Contains(string(b), `"10.200.0.1/32"`) || !strings.Contains(string(b), "# the servers") {
-		t.Errorf("%v\n%s", err, b)
+		t.Errorf("reading the saved file gives %v, want it to keep 10.200.0.1/32 and its comment:\n%s", err, b)
 	}
 	if got := sheaf(t, nil, "__complete", "route", "--control", p.Control, "add", "10.0.0.0/8", ""); !strings.HasPrefix(got.Stdout, "broker\n") {
 		t.Errorf("completion %+v", got)
@@ -83,7 +83,7 @@ func TestRouteWithoutGateway(t *testing.T) {
 	for _, args := range [][]string{{"route", "list"}, {"route", "add", "10.0.0.0/8", "a"}, {"route", "del", "10.0.0.0/8"}, {"status"}, {"status", "--watch"}} {
 		got := sheaf(t, nil, append(args, "--control", none)...)
 		if got.Code != cli.ExitUnusable || got.Stdout != "" || !strings.Contains(got.Stderr, "no gateway is running at "+none) || !strings.Contains(got.Stderr, "--control PATH") {
-			t.Errorf("%q: %+v", args, got)
+			t.Errorf("%q gives %+v, want ExitUnusable and only an error that names the socket and --control", args, got)
 		}
 	}
 }
@@ -91,7 +91,7 @@ func TestRouteWithoutGateway(t *testing.T) {
 // TestCompletion holds that the shells' completions are there to be found.
 func TestCompletion(t *testing.T) {
 	if got := sheaf(t, nil, "--help"); !strings.Contains(got.Stdout, "  completion ") {
-		t.Errorf("%+v", got)
+		t.Errorf("--help gives %+v, want the command completion listed", got)
 	}
 	for shell, want := range map[string]string{"bash": "complete -o default", "zsh": "#compdef sheaf", "fish": "complete -c sheaf"} {
 		got := sheaf(t, nil, "completion", shell)

@@ -61,7 +61,7 @@ func sampleOutput(t *testing.T, command string) string {
 	case strings.HasPrefix(command, "sheaf replay "), strings.HasPrefix(command, "sheaf inspect "):
 		r := sheaf(t, nil, strings.Fields(command)[1:]...)
 		if r.Code != 0 {
-			t.Fatalf("%s: %s", command, r.Stderr)
+			t.Fatalf("%s has failed: %s", command, r.Stderr)
 		}
 		return r.Stdout
 	case command == "sudo sheaf status":

@@ -51,7 +51,7 @@ func (f *testFleet) run(config, line string, code int, wants ...string) string {
 	f.t.Helper()
 	got := sheaf(f.t, nil, append(strings.Fields(line), "-c", config)...)
 	if got.Code != code {
-		f.t.Fatalf("%s: %+v", line, got)
+		f.t.Fatalf("%s gives %+v, want the exit code %v", line, got, code)
 	}
 	clitest.WantWords(f.t, got.Stdout+got.Stderr, wants...)
 	return got.Stdout
@@ -193,7 +193,7 @@ func TestSetCommandsTakeTurns(t *testing.T) {
 	for _, key := range []string{"window", "quiet", "ack_wait", "ping_wait"} {
 		commands.Go(func() {
 			if got := sheaf(t, nil, "set", key+"=7ms", "-c", f.Broker); got.Code != cli.ExitOK {
-				t.Errorf("%s: %+v", key, got)
+				t.Errorf("setting %s gives %+v, want success", key, got)
 			}
 		})
 	}

@@ -72,7 +72,7 @@ func TestStatusOfPair(t *testing.T) {
 	}
 	got := sheaf(t, nil, "status", "-v", "--control", p.Control)
 	if got.Code != cli.ExitOK || got.Stderr != "" {
-		t.Fatalf("%+v", got)
+		t.Fatalf("status -v gives %+v, want success without errors", got)
 	}
 	for _, want := range []string{"sheaf has been up for", "  state          up", "  sent ", "  received ", "  messages  up", "opaque", "breakdown of sent", "flush reasons: ", "subnets 10.2.0.0/24", "  hint: "} {
 		if !strings.Contains(got.Stdout, want) {
@@ -85,10 +85,10 @@ func TestStatusOfPair(t *testing.T) {
 	dec := json.NewDecoder(strings.NewReader(got.Stdout))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(&s); err != nil || got.Code != cli.ExitOK {
-		t.Fatalf("%v: %+v", err, got)
+		t.Fatalf("parsing the JSON gives %v and status gives %+v, want success", err, got)
 	}
 	if len(s.Peers) != 1 || s.Peers[0].Sent.Bytes < 30_000 || s.Peers[0].Received.Bytes < 30_000 {
-		t.Errorf("%+v", s)
+		t.Errorf("the status is %+v, want one peer with at least 30 kB in each direction", s)
 	}
 	var out bytes.Buffer
 	indented := json.NewEncoder(&out)
@@ -100,7 +100,7 @@ func TestStatusOfPair(t *testing.T) {
 		t.Errorf("written again it is another:\n%s", diff)
 	}
 	if got := sheaf(t, nil, "status", "--events", "-1", "--control", p.Control); got.Code != cli.ExitUnusable || !strings.Contains(got.Stderr, "expected 0 or more rows") {
-		t.Errorf("%+v", got)
+		t.Errorf("status --events -1 gives %+v, want ExitUnusable and an error that expects 0 or more rows", got)
 	}
 	if code := run([]string{"status", "--control", p.Control}, nil, &clitest.Failing{}, io.Discard); code != cli.ExitUnusable {
 		t.Errorf("exit code %d where nothing can be written", code)
@@ -140,7 +140,7 @@ func TestStatusWatch(t *testing.T) {
 		t.Error(err)
 	}
 	if strings.Contains(out.String(), "\x1b") || strings.Count(errs.String(), "\n") != 1 {
-		t.Errorf("%s\n%s", out.String(), errs.String())
+		t.Errorf("want no escape sequence in the output, and one line of errors:\n%s\n%s", out.String(), errs.String())
 	}
 
 	ctx, cancel = context.WithCancel(t.Context())
@@ -184,7 +184,7 @@ func TestStatusCountsAllMessages(t *testing.T) {
 	_, row, _ := strings.Cut(got.Stdout, "PUBLISH")
 	fmt.Sscan(strings.ReplaceAll(row, ",", ""), &kind)
 	if kind < 3000 || strings.Count(got.Stdout, "plant/") != 2*2 { // Each direction has two rows.
-		t.Errorf("%+v", got)
+		t.Errorf("status gives %+v, want at least 3000 PUBLISH messages, and two topics in each direction", got)
 	}
 }
 

@@ -23,7 +23,7 @@ func TestSuggestedCommandsNameTheFile(t *testing.T) {
 	f.run(f.Broker, "drain", cli.ExitOK)
 	for _, command := range []string{"status", "doctor"} {
 		if got := sheaf(t, nil, command, "-c", f.Broker).Stdout; !strings.Contains(got, "sheaf drain --undo -c "+f.Broker) {
-			t.Errorf("%s:\n%s", command, got)
+			t.Errorf("want %s to suggest drain --undo with the same -c:\n%s", command, got)
 		}
 	}
 }

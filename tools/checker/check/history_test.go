@@ -78,7 +78,7 @@ func TestEachKindIsCaught(t *testing.T) {
 func TestFaultsNameTheSubscriber(t *testing.T) {
 	faults := historyOf("abc", "abc ac abc").Report().Faults(AtLeastOnce)
 	if len(faults) != 1 || !strings.HasPrefix(faults[0], "ac: 2 received, 1 lost") {
-		t.Errorf("%q", faults)
+		t.Errorf("the faults are %q, want one, which says that ac has received 2 and lost 1", faults)
 	}
 }
 

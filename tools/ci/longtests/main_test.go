@@ -33,7 +33,7 @@ func BenchmarkDirect() { testing.Short() }`)},
 	const want = "./a -run=^(FuzzImported|TestDirect|TestMethod|TestProperty|TestVariable)$\n./c -run=^(.*)$\n"
 	var out strings.Builder
 	if err := run(&out, root); err != nil || out.String() != want {
-		t.Errorf("%v:\n%s", err, &out)
+		t.Errorf("the run ends with %v and prints\n%s\nwant\n%s", err, &out, want)
 	}
 	root["b/broken_test.go"] = root["b/testdata/broken_test.go"]
 	if err := run(&out, root); err == nil {

@@ -85,10 +85,10 @@ func TestApply(t *testing.T) {
 				t.Errorf("%s %q: %v, want %q", tt.function, tt.was, err, tt.err)
 			}
 		case err != nil:
-			t.Errorf("%s %q: %v", tt.function, tt.was, err)
+			t.Errorf("applying a mutant to %s at %q: %v", tt.function, tt.was, err)
 		default:
 			if diff := cmp.Diff(strings.Replace(source, tt.from, tt.to, 1), string(got)); diff != "" {
-				t.Errorf("%s %q: %s", tt.function, tt.was, diff)
+				t.Errorf("the source with a mutant in %s at %q (-want +got):\n%s", tt.function, tt.was, diff)
 			}
 		}
 	}
@@ -117,7 +117,7 @@ func TestListFits(t *testing.T) {
 			_, err = m.apply(source)
 		}
 		if err != nil {
-			t.Errorf("%s:%d: %s: %v", defaultList, m.line, &m, err)
+			t.Errorf("%s:%d: the mutant %s does not fit the code: %v", defaultList, m.line, &m, err)
 		}
 		if was := rules[m.String()]; was != 0 {
 			t.Errorf("%s:%d: %s is in line %d, too", defaultList, m.line, &m, was)

@@ -41,13 +41,13 @@ func TestSummary(t *testing.T) {
 	}
 	events, err := exec.Command("go", "test", "-json", "-vet=off").Output()
 	if err != nil {
-		t.Fatalf("%v: %s", err, events)
+		t.Fatalf("running go test: %v: %s", err, events)
 	}
 	if err := os.WriteFile("events", events, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	var out strings.Builder
 	if err := run(&out, "events"); err != nil || out.String() != summary {
-		t.Errorf("%v:\n%s", err, &out)
+		t.Errorf("the run ends with %v and prints\n%s\nwant\n%s", err, &out, summary)
 	}
 }

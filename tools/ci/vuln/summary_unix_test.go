@@ -32,7 +32,7 @@ func TestSummarySaysNotRun(t *testing.T) {
 		cmd.Dir = dir
 		out, err := cmd.CombinedOutput()
 		if !regexp.MustCompile(want).Match(out) || (err != nil) != (targets == "bad") {
-			t.Errorf("%s: %v:\n%s", targets, err, out)
+			t.Errorf("%s: the script ends with %v, want a failure only for bad, and a match for %q in:\n%s", targets, err, want, out)
 		}
 	}
 }

@@ -150,7 +150,7 @@ func wantAgreement(t *testing.T, files []string) map[string]int {
 		for _, m := range scan(t, file) {
 			counts[m.protocol]++
 			if problem := m.disagreement(); problem != "" {
-				t.Errorf("%s: %s %s %q: %s: %.80q", filepath.Base(file), m.protocol, m.kind, m.topic, problem, m.data)
+				t.Errorf("%s: the scanner and the layer disagree on %s %s %q: %s: %.80q", filepath.Base(file), m.protocol, m.kind, m.topic, problem, m.data)
 				break
 			}
 		}

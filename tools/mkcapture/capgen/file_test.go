@@ -32,7 +32,7 @@ func TestFilesAreWhatTheProgramMakes(t *testing.T) {
 		var made bytes.Buffer
 		packets, err := f.WritePcap(&made)
 		if err != nil {
-			t.Errorf("%s: %v", f.Name, err)
+			t.Errorf("generating %s: %v", f.Name, err)
 			continue
 		}
 		if !bytes.Equal(plain(t, f.Name, stored), made.Bytes()) {
@@ -52,11 +52,11 @@ func plain(t *testing.T, name string, b []byte) []byte {
 	}
 	z, err := gzip.NewReader(bytes.NewReader(b))
 	if err != nil {
-		t.Fatalf("%s: %v", name, err)
+		t.Fatalf("opening %s as gzip: %v", name, err)
 	}
 	b, err = io.ReadAll(z)
 	if err != nil {
-		t.Fatalf("%s: %v", name, err)
+		t.Fatalf("decompressing %s: %v", name, err)
 	}
 	return b
 }
@@ -66,7 +66,7 @@ func checkReadable(t *testing.T, name string, r io.Reader, packets int) {
 	t.Helper()
 	p, err := pcapgo.NewReader(r)
 	if err != nil {
-		t.Errorf("%s: %v", name, err)
+		t.Errorf("opening %s with gopacket: %v", name, err)
 		return
 	}
 	if p.LinkType() != layers.LinkTypeRaw {

@@ -55,12 +55,12 @@ func TestRegularWorkloads(t *testing.T) {
 				}
 				if tt.cfg.WebSocket {
 					if f.data, err = unframe(f.data, key.dst.Port() == webSocketPort); err != nil {
-						t.Errorf("%v: %v", key, err)
+						t.Errorf("removing the WebSocket frames of the flow %v: %v", key, err)
 					}
 				}
 				n, err := countPublish(f.data)
 				if err != nil {
-					t.Errorf("%v: %v", key, err)
+					t.Errorf("counting the PUBLISH messages of the flow %v: %v", key, err)
 				}
 				published += n
 			}

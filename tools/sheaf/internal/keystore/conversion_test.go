@@ -47,7 +47,7 @@ func convert(t *testing.T, source, input string) (string, certfile.File) {
 		t.Fatalf("the file is not recognised: %v", err)
 	}
 	if out, err := shell(dir, c.Command, input); err != nil {
-		t.Fatalf("%s: %v\n%s", c.Command, err, out)
+		t.Fatalf("running the suggested command %s: %v\n%s", c.Command, err, out)
 	}
 	if info, err := os.Stat(target); err != nil || info.Mode().Perm() != 0o600 {
 		t.Fatalf("%s has written %v, %v", c.Command, info, err)
@@ -59,7 +59,7 @@ func wantPair(t *testing.T, certificate, key certfile.File) *x509.Certificate {
 	t.Helper()
 	pair, err := certfile.ParsePair(certificate, key)
 	if err != nil || pair.Flaw != nil || pair.Leaf.Subject.CommonName != host {
-		t.Fatalf("%v, %v:\n%s", err, pair.Flaw, certificate.Content)
+		t.Fatalf("parsing the pair gives %v with the flaw %v, want neither, and the host's certificate:\n%s", err, pair.Flaw, certificate.Content)
 	}
 	return pair.Leaf
 }
@@ -87,7 +87,7 @@ func TestOpenSSLCommandsConvert(t *testing.T) {
 			dir := t.TempDir()
 			path, _ := certtest.Write(t, dir, "own", certtest.NewCA(t, "CA").Issue(t, certtest.Leaf{Name: host}))
 			if out, err := shell(dir, "openssl "+arguments+" -out 'a store' -passout pass:"+password, ""); err != nil {
-				t.Fatalf("%v\n%s", err, out)
+				t.Fatalf("creating the key store with OpenSSL: %v\n%s", err, out)
 			}
 			command, converted := convert(t, dir+"/a store", password+"\n")
 			if options, _, _ := strings.Cut(command, " -in "); strings.Contains(options, "legacy") != strings.Contains(arguments, "legacy") {
@@ -177,7 +177,7 @@ func TestOtherFilesAreNotRecognised(t *testing.T) {
 	certificate, key := certtest.Write(t, t.TempDir(), "own", certtest.NewCA(t, "CA").Issue(t, certtest.Leaf{}))
 	for _, text := range []string{"", "{}", `{"a": {"b": 1}}`, "null", clitest.ReadText(t, certificate), clitest.ReadText(t, key)} {
 		if c, err := (Request{}).convert([]byte(text)); c != nil || err != nil {
-			t.Errorf("%q: %+v, %v", text, c, err)
+			t.Errorf("convert(%q) = %+v, %v, want no conversion and no error", text, c, err)
 		}
 	}
 }

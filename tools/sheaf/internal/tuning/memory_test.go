@@ -65,7 +65,7 @@ func TestLiveMemoryIsReported(t *testing.T) {
 	runtime.GC()
 	defer LimitMemory(g)()
 	if m := g.Memory(); m.Used < int64(len(other)) {
-		t.Errorf("%+v", m)
+		t.Errorf("the memory is %+v, want at least %v bytes used", m, len(other))
 	}
 	runtime.KeepAlive(other)
 }

@@ -21,7 +21,7 @@ func TestOutputIsBounded(t *testing.T) {
 	}
 	for _, program := range []string{"echo", "yes"} {
 		if out, err := boundedOutput(exec.Command(program, "1234"), 4); out != "" || !errors.Is(err, errLongOutput) {
-			t.Errorf("%s: %q, %v", program, out, err)
+			t.Errorf("the output of %s is %q, %v, want none and errLongOutput", program, out, err)
 		}
 	}
 }

@@ -157,7 +157,7 @@ func TestRepeatedInstallKeepsItsValues(t *testing.T) {
 	}
 	for name, want := range map[string]fs.FileMode{installed: 0o640, mosquitto.DevicePasswordFile: 0o600} {
 		if info, err := os.Stat(f.path(name)); err != nil || info.Mode() != want {
-			t.Errorf("%s: %v, %v", name, info, err)
+			t.Errorf("the file %s is %v, %v, want the mode %v", name, info, err, want)
 		}
 	}
 	f.run("--install", cli.ExitFailing)

@@ -26,7 +26,7 @@ func lastRow(t *testing.T, text string) (c printedCost) {
 	t.Helper()
 	row := regexp.MustCompile(`[\d,]+( +\d+\.\d\d){4}\n\n`).FindString(text)
 	if _, err := fmt.Sscan(strings.ReplaceAll(row, ",", ""), &c.messages, &c.body, &c.headers, &c.link, &c.all); err != nil {
-		t.Fatalf("%v:\n%s", err, text)
+		t.Fatalf("reading the five figures of the last row: %v:\n%s", err, text)
 	}
 	return c
 }
