@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -156,6 +157,23 @@ func withToolchain(t *testing.T, steps []instruction) []instruction {
 	return steps
 }
 
+// withoutSystemd follows the sentence below the README's commands, which starts each gateway after invite or join.
+func withoutSystemd(t *testing.T, steps []instruction) (ordered []instruction) {
+	up := instruction{text: "sudo sheaf up"}
+	if !slices.Contains(steps, up) {
+		t.Fatalf("the README's steps are %q, want %q among them for hosts without systemd", steps, up.text)
+	}
+	for _, step := range steps {
+		if step != up {
+			ordered = append(ordered, step)
+		}
+		if strings.HasPrefix(step.text, "sudo sheaf invite ") || strings.HasPrefix(step.text, "sudo sheaf join ") {
+			ordered = append(ordered, instruction{up.text, step.on})
+		}
+	}
+	return ordered
+}
+
 // TestPagesReadme follows the README, whose commands must print no warning. A TLS client's message must then
 // reach the broker, and its TLS must end at the site.
 func TestPagesReadme(t *testing.T) {
@@ -166,7 +184,7 @@ func TestPagesReadme(t *testing.T) {
 	// The site needs the program too, which the README says in words.
 	install := withToolchain(t, pagesInstructions(t, "README.md#Install"))
 	output := followSteps(t, map[string][]*userhost.Host{"": {near}}, install)
-	output += runSteps(t, hosts, withToolchain(t, pagesInstructions(t, "README.md")))
+	output += runSteps(t, hosts, withToolchain(t, withoutSystemd(t, pagesInstructions(t, "README.md"))))
 	device := connectFleetDevice(near, "device", secure, time.Minute)
 	device.SubscribeTo("hello")
 	device.Send("hello", 1, "through the tunnel")

@@ -110,7 +110,7 @@ func TestReadmeBill(t *testing.T) {
 	plant, hub := billedGateways(t)
 	secure := startFleet(plant, hub)
 	steps := pagesInstructions(t, "README.md#Bring up a tunnel interface", "README.md#Route a pub-sub subnet", "README.md#Move an existing TLS fleet")
-	followSteps(t, readmeHosts(plant, hub), steps)
+	followSteps(t, readmeHosts(plant, hub), withoutSystemd(t, steps))
 	app := hub.ConnectMQTT("app", hubBroker.Addr(), hubBroker, nil)
 	wantSensorsBill(hub.Lab, "adopt.csv", "adopted with the certificate", app, func(id string, keepalive time.Duration) *lab.MQTTClient {
 		return connectFleetDevice(plant, id, secure, keepalive)

@@ -26,7 +26,7 @@ func (m machine) followAsRoot(t *testing.T, text string) string {
 	t.Helper()
 	script := "cd /src"
 	for _, command := range sudoCommand.FindAllString(text, -1) {
-		if !strings.Contains(command, "# only without systemd") {
+		if command != "sudo sheaf up" { // The README asks for that only on a host without systemd.
 			script += "\n" + command
 		}
 	}

@@ -27,7 +27,7 @@ func onTerminal(t *testing.T, input string, args ...string) string {
 	return out.String()
 }
 
-// The README shows the whole output of its example.
+// The README shows the output of its example up to the end of the verdict.
 func TestReadmeExample(t *testing.T) {
 	const capture = "testdata/recorded/mqtt-telemetry-200-qos1.pcap.gz"
 	golden, err := filepath.Abs("testdata/terminal.golden")
@@ -38,7 +38,8 @@ func TestReadmeExample(t *testing.T) {
 	command := "$ sheaf replay " + capture + "\n"
 	before, sample, _ := strings.Cut(clitest.ReadText(t, "README.md"), command)
 	_, after, _ := strings.Cut(sample, "```")
-	clitest.GoldenFile(t, "README.md", before+command+report+"```"+after)
+	verdict, _, _ := strings.Cut(report, "Assumed:")
+	clitest.GoldenFile(t, "README.md", before+command+verdict+"...\n```"+after)
 }
 
 func TestTerminalGetsTheBriefReport(t *testing.T) {
