@@ -4,6 +4,7 @@
 //	a message on an urgent topic, or on an unknown    not at all
 //	  one if there are urgent topics (topic.go)
 //	a message that its sender does not wait for       Window
+//	  of AMQP, STOMP or MQTT over WebSocket           ConfirmWindow
 //	a message that awaits a reply, or may do so       ConfirmWindow
 //	  if its sender cannot send another meanwhile     a burst
 //	  if that will soon be so (slots.go)              until its reply is just in time
@@ -30,6 +31,11 @@
 //
 // For AMQP, STOMP and MQTT over WebSocket, the gateway reads the negotiated keepalive, and ends every wait before the
 // other host would time out.
+//
+// The messages of those protocols count as requests, whose frames ask for an acknowledgement, unless package oneway
+// finds that nothing answers them. That changes no wait. An urgent message stays a request, and so does one whose late
+// repair could exceed the keepalive. Inside WebSocket, the messages of AMQP and STOMP have unknown topics, and wait for
+// a burst.
 //
 // # Urgent topics
 //

@@ -18,6 +18,10 @@ const (
 	// repairTime plus repairRoundTrips round trips is the part of a timeout that is reserved for repairing losses.
 	repairTime       = 2 * time.Second
 	repairRoundTrips = 4
+	// lossesInARow is how many frames may be lost in a row without a timeout, if only the next one reveals each loss.
+	lossesInARow = 2
+	// minReveal is the shortest time for that. Probes after a shorter one would cost more than they save.
+	minReveal = time.Second
 )
 
 // A silence measures how long the other host has heard nothing from a flow. It limits the flow's waits, so that
@@ -62,5 +66,20 @@ func (s *silence) maxWait(now, roundTrip time.Duration) time.Duration {
 		return stream.Never
 	}
 	usual := max(limit.Interval-lasted, limit.Interval/intervalShare)
-	return min(usual, limit.Timeout-lasted-repairTime-repairRoundTrips*roundTrip)
+	return min(usual, s.margin(now, roundTrip))
+}
+
+// maxReveal returns the [stream.Delivery.MaxReveal] of bytes that leave at the given time. It reports false if the
+// other host may time out unless their loss is repaired at once.
+func (s *silence) maxReveal(at, roundTrip time.Duration) (reveal time.Duration, ok bool) {
+	if s.handshake.Limit().Timeout == 0 {
+		return 0, s.handshake.IsRead()
+	}
+	reveal = s.margin(at, roundTrip) / lossesInARow
+	return reveal, reveal >= minReveal
+}
+
+// margin returns how much later than the given time the flow's bytes could leave, with time to repair a loss.
+func (s *silence) margin(at, roundTrip time.Duration) time.Duration {
+	return s.handshake.Limit().Timeout - (at - s.since) - repairTime - repairRoundTrips*roundTrip
 }

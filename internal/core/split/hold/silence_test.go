@@ -88,7 +88,7 @@ func TestWaitAfterASilence(t *testing.T) {
 func TestHeartbeatDoesNotDelayTheMessageThatItInterrupts(t *testing.T) {
 	c := amqpLogin(60).start(t, 20*ms)
 	c.now += 30 * sec
-	c.send(amqpPublish + amqpHeartbeat)
+	c.send(confirmSelect + amqpPublish + amqpHeartbeat)
 	if d := c.send(amqpBody); d != (stream.Delivery{Wait: 20 * ms, Kind: stream.Request}) {
 		t.Errorf("%+v", d)
 	}

@@ -1,7 +1,8 @@
 // Package idletime reads from a connection's handshake how long each host may be silent.
 //
 // A host sends no keepalives while it sends messages. If a gateway held those messages for too long, the other host
-// would therefore end the connection. The package knows MQTT inside WebSocket, AMQP 0-9-1, AMQP 1.0 and STOMP.
+// would therefore end the connection. The package knows AMQP 0-9-1, AMQP 1.0 and STOMP,
+// also inside WebSocket, and MQTT inside WebSocket.
 // MQTT over TCP needs no limit, because the broker's gateway pings in the client's place.
 // The package has no goroutine, clock or I/O.
 //
@@ -40,11 +41,15 @@ type Handshake struct {
 	writes         int
 	isClient       bool // isClient is set if the host has spoken first, as the clients of all these protocols do.
 	isOver         bool
+	isRead         bool
 	limit          Limit
 }
 
 // Limit returns the host's limit. It is zero until the handshake is complete.
 func (h *Handshake) Limit() Limit { return h.limit }
+
+// IsRead reports whether the handshake was understood to its end. A zero Limit then means that the host has none.
+func (h *Handshake) IsRead() bool { return h.isRead }
 
 // Sent takes the host's next bytes, which are borrowed for the call.
 func (h *Handshake) Sent(b []byte) { h.add(b, true) }
@@ -73,5 +78,5 @@ func (h *Handshake) add(b []byte, isSent bool) {
 	if h.isClient {
 		limit = both.client
 	}
-	*h = Handshake{isOver: true, limit: limit}
+	*h = Handshake{isOver: true, isRead: err == nil, limit: limit}
 }

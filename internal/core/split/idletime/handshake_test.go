@@ -49,6 +49,14 @@ var handshakes = map[string]struct {
 	"STOMP": {
 		[]string{"CONNECT\nheart-beat:4000, 20000\n\n\x00", "CONNECTED\nheart-beat:1000,10000\n\n\x00"}, limits{Limit{5 * sec, 10 * sec}, Limit{10 * sec, 20 * sec}},
 	},
+	"STOMP in WebSocket": {
+		[]string{upgrade, upgraded, masked("CONNECT\nheart-beat:4000,0\n\n\x00"), "\x81\x1eCONNECTED\nheart-beat:0,4000\n\n\x00"},
+		limits{client: Limit{2 * sec, 4 * sec}},
+	},
+	"AMQP in WebSocket": {
+		[]string{upgrade, upgraded, masked("AMQP\x00\x00\x09\x01" + tuneOK("\x00\x3c"))}, limits{Limit{30 * sec, 90 * sec}, Limit{30 * sec, 60 * sec}},
+	},
+	"JSON in WebSocket":         {turns: []string{upgrade, upgraded, masked("{}")}},
 	"STOMP without heart-beats": {turns: []string{"STOMP\nheart-beat:4000,4000\n\n\x00", "CONNECTED\n\n\x00"}},
 	"MQTT":                      {turns: []string{connect}},
 	"NATS":                      {turns: []string{"", "INFO {}\r\n"}},
@@ -73,6 +81,21 @@ func TestLimits(t *testing.T) {
 			if got, kept := follow(size, test.turns...); got != test.want || kept > 0 {
 				t.Errorf("%s, in writes of %d bytes: %v, and %d bytes are kept", name, size, got, kept)
 			}
+		}
+	}
+}
+
+func TestIsRead(t *testing.T) {
+	for text, want := range map[string]bool{
+		"AMQP\x00\x00\x09\x01" + tuneOK("\x00\x00"):        true,
+		"AMQP\x00\x00\x09\x01":                             false,
+		"AMQP\x00\x00\x09\x01" + strings.Repeat("\x07", 8): false,
+		connect: false,
+	} {
+		var h Handshake
+		h.Sent([]byte(text))
+		if got := h.IsRead(); got != want {
+			t.Errorf("after %q, IsRead is %v, want %v", text, got, want)
 		}
 	}
 }

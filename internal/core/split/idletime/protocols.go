@@ -16,12 +16,14 @@ import (
 	"sheaf/parsers/websocket"
 )
 
-// protocols lists the clients' first bytes. The first match applies.
+// errUnknown means that a connection has none of the protocols here.
+var errUnknown = errors.New("unknown protocol")
+
+// protocols lists the clients' first bytes, on TCP or inside WebSocket. The first match applies.
 var protocols = []struct {
 	prefix []byte
 	parse  func(client, server []byte) (limits, error)
 }{
-	{[]byte("GET "), parseWebSocket},
 	{[]byte("AMQP\x00\x01"), parseAMQP10},
 	{[]byte("AMQP\x03\x01"), parseAMQP10}, // SASL comes first.
 	{[]byte("AMQP"), parseAMQP},
@@ -31,6 +33,35 @@ var protocols = []struct {
 
 // parse returns the limits that the hosts' first bytes set. The error is [parsers.ErrCut] if it needs more bytes.
 func parse(client, server []byte) (limits, error) {
+	upgrade := []byte("GET ")
+	switch {
+	case bytes.HasPrefix(client, upgrade):
+		return parseWebSocket(client, server)
+	case bytes.HasPrefix(upgrade, client):
+		return limits{}, parsers.ErrCut
+	}
+	return parseProtocol(client, server)
+}
+
+// parseWebSocket reads the handshake of the protocol inside WebSocket.
+func parseWebSocket(clientFrames, serverFrames []byte) (limits, error) {
+	const mqttConnect = 0x10
+	client, clientErr := unmask(clientFrames)
+	server, serverErr := unmask(serverFrames)
+	parseInner := parseProtocol
+	if len(client) > 0 && client[0] == mqttConnect {
+		parseInner = parseMQTT
+	}
+
+	both, err := parseInner(client, server)
+	mayContinue := errors.Is(clientErr, parsers.ErrCut) && errors.Is(serverErr, parsers.ErrCut)
+	if errors.Is(err, parsers.ErrCut) && !mayContinue {
+		return limits{}, errUnknown
+	}
+	return both, err
+}
+
+func parseProtocol(client, server []byte) (limits, error) {
 	for _, p := range protocols {
 		if bytes.HasPrefix(client, p.prefix) {
 			return p.parse(client, server)
@@ -39,19 +70,19 @@ func parse(client, server []byte) (limits, error) {
 			return limits{}, parsers.ErrCut
 		}
 	}
-	return limits{}, nil
+	return limits{}, errUnknown
 }
 
-// parseWebSocket reads the keepalive of MQTT. The broker may replace the client's value, and waits for half as long
+// parseMQTT reads the keepalive of MQTT. The broker may replace the client's value, and waits for half as long
 // again (MQTT 5.0 sections 3.1.2.10 and 3.2.2.3.14).
-func parseWebSocket(client, server []byte) (limits, error) {
+func parseMQTT(client, server []byte) (limits, error) {
 	const propertyServerKeepAlive = 0x13
 	var (
 		keepalive time.Duration
 		version   uint8
 	)
-	for _, frames := range [][]byte{client, server} {
-		m, packet, err := firstMQTTPacket(frames, version)
+	for _, b := range [][]byte{client, server} {
+		m, packet, err := firstMQTTPacket(b, version)
 		if err != nil {
 			return limits{}, err
 		}
@@ -66,18 +97,14 @@ func parseWebSocket(client, server []byte) (limits, error) {
 	return limits{client: Limit{Interval: keepalive, Timeout: keepalive * 3 / 2}}, nil
 }
 
-// firstMQTTPacket returns the first packet in one direction of a WebSocket that is not an AUTH, and its unmasked bytes.
-func firstMQTTPacket(frames []byte, version uint8) (mqtt.Message, []byte, error) {
-	payload, frameErr := unmask(frames)
+// firstMQTTPacket returns the first packet in b that is not an AUTH, and the bytes from its start.
+func firstMQTTPacket(b []byte, version uint8) (mqtt.Message, []byte, error) {
 	for {
-		m, n, err := mqtt.Parse(payload, version)
-		if errors.Is(err, parsers.ErrCut) {
-			return m, nil, frameErr
-		}
+		m, n, err := mqtt.Parse(b, version)
 		if err != nil || m.Name != mqtt.AUTH {
-			return m, payload, err
+			return m, b, err
 		}
-		payload = payload[n:]
+		b = b[n:]
 	}
 }
 
