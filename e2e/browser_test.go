@@ -62,7 +62,7 @@ func (b *browser) do(path string, args jsonObject, result any) {
 		err = json.Unmarshal(answer.Value, result)
 	}
 	if err != nil || resp.StatusCode != http.StatusOK {
-		b.t.Fatalf("%s %s: %v: %.500s", path, body, err, answer.Value)
+		b.t.Fatalf("the browser's driver answers %s %s with the error %v and %.500s, want status 200", path, body, err, answer.Value)
 	}
 }
 

@@ -120,7 +120,7 @@ func openWrtSample(t *testing.T) string {
 	generate.Dir = lab.RepositoryPath("packaging")
 	text, err := generate.CombinedOutput()
 	if err != nil {
-		t.Fatalf("%v: %s", err, text)
+		t.Fatalf("generating OpenWrt's configuration: %v: %s", err, text)
 	}
 	return string(text)
 }

@@ -18,7 +18,7 @@ func TestDemoAfterGoInstall(t *testing.T) {
 	dir := t.TempDir()
 	install := func(from, name string) {
 		if out, err := exec.Command("install", from, filepath.Join(dir, name)).CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
+			t.Fatalf("installing a program: %v: %s", err, out)
 		}
 	}
 	install(lab.Sheaf(t), "sheaf")

@@ -31,7 +31,7 @@ func startLiveReplay(n *lab.Node, args ...string) (p *lab.Process, report func(s
 		_ = cmd.Process.Signal(sig)
 		lab.Eventually(t, lab.HangGuard, func() string { return lab.MissingUnless(!p.Running(), p.Name+" does not end") })
 		if err := json.Unmarshal([]byte(out.String()), &r); err != nil || !r.Exact() || r.Live == nil || (p.Err == nil) != (sig != 0) {
-			t.Fatalf("%s: %v, %v\n%s", p.Name, p.Err, err, &out)
+			t.Fatalf("%s: the exit is %v and parsing gives %v, want an exact live report, and success only after a signal:\n%s", p.Name, p.Err, err, &out)
 		}
 		return r
 	}

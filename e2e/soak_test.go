@@ -219,7 +219,7 @@ func (s gauges) sample(g *lab.Gateway) {
 		var v float64
 		_, rest, _ := strings.Cut(string(text), "\n"+f.metric+" ")
 		if _, err := fmt.Sscan(rest, &v); err != nil {
-			g.T.Fatalf("%s: %s: %v", g.Name, f.metric, err)
+			g.T.Fatalf("%s: reading the metric %s: %v", g.Name, f.metric, err)
 		}
 		s[f.metric] = append(s[f.metric], v)
 	}

@@ -129,7 +129,7 @@ func (c *checkedTraffic) finish() (sheaf, plain *check.Report) {
 		t.Logf("%s, sheaf: %v", f.protocol, sheaf)
 		t.Logf("%s, plain: %v", f.protocol, plain)
 		for _, fault := range sheaf.Beyond(plain, check.Protocols[f.protocol].Guarantee) {
-			t.Errorf("%s: %s", f.protocol, fault)
+			t.Errorf("%s has a fault that it lacks without the tunnel: %s", f.protocol, fault)
 		}
 	}
 	return sheaf, plain

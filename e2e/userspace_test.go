@@ -89,7 +89,7 @@ func TestStalledConnections(t *testing.T) {
 	t.Logf("resident: %d MB, %d with ordinary connections, %d with stalled ones; %+v", empty/1e6, ordinary/1e6, stalled/1e6, s.Memory)
 	t.Logf("a download takes %v alone, %v beside them", alone, timed(bulk[1]))
 	if s.Terminal.Active < connections || s.Memory.Limit != limit || s.Memory.Held > limit || stalled-empty > limit {
-		t.Errorf("%+v", s)
+		t.Errorf("the stack's status is %+v, want at least %v active connections, and no more memory than the limit of %v", s, connections, limit)
 	}
 }
 

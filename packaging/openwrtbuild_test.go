@@ -128,7 +128,7 @@ func TestOpenWrtNeedsRoom(t *testing.T) {
 		out, err := exec.Command("busybox", "ash", "-c", df, script, test.argument).CombinedOutput()
 		warned := strings.Contains(string(out), "about "+enough+" kB") && strings.Contains(string(out), "has "+short+" kB")
 		if (err != nil) != test.fails || warned != test.warns || !warned && len(out) > 0 {
-			t.Errorf("%+v: %v: %s", test, err, out)
+			t.Errorf("%+v: the script ends with %v and prints %q, want the case's failure and warning, and nothing else", test, err, out)
 		}
 	}
 }

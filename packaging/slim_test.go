@@ -46,7 +46,7 @@ func TestSlimRefuses(t *testing.T) {
 	refuses := func(word string, args ...string) {
 		out, err := exec.Command("timeout", slices.Concat([]string{"10m"}, a.emulator, []string{a.binary}, args)...).CombinedOutput()
 		if err == nil || !bytes.Contains(out, []byte("slim")) || !bytes.Contains(out, []byte(word)) {
-			t.Errorf("%v: %v: %s", args, err, out)
+			t.Errorf("%v ends with %v, want a refusal that names the slim build and %q: %s", args, err, word, out)
 		}
 	}
 	const end = "\n[terminate]\nprefixes = ['10.1.0.1/32']"

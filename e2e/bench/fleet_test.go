@@ -286,7 +286,7 @@ func benchSettings(h *fleetHub, table *fleetTable) {
 		before := h.wanBytes()
 		seconds = secondsFor(func() {
 			if out, err := h.command("reload"); err != nil {
-				h.T.Fatalf("%v: %s", err, out)
+				h.T.Fatalf("reloading the hub: %v: %s", err, out)
 			}
 			await()
 		})

@@ -152,7 +152,7 @@ func (h *fleetHub) addPeer() {
 	out, err := h.command("peer", "add", fmt.Sprint("site-", h.peers), "-c", h.Config, "--fingerprint", key.String(), "--allowed", siteLAN(h.peers).String())
 	h.peers++
 	if err != nil {
-		h.T.Fatalf("%v: %s", err, out)
+		h.T.Fatalf("adding a peer to the hub: %v: %s", err, out)
 	}
 }
 
@@ -165,7 +165,7 @@ func (h *fleetHub) get(portAndPath string) string {
 	body, err := io.ReadAll(resp.Body)
 	h.lab.OrFatal(err)
 	if resp.StatusCode != http.StatusOK {
-		h.T.Fatalf("%s: %s", portAndPath, resp.Status)
+		h.T.Fatalf("GET %s: the status is %s, want 200", portAndPath, resp.Status)
 	}
 	return string(body)
 }

@@ -59,7 +59,7 @@ func releaseProgram(t *testing.T, commit string) string {
 		exec.Command("tar", "-C", source, "-xf", archive),
 	} {
 		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%v: %v\n%s", cmd, err, out)
+			t.Fatalf("running %v: %v\n%s", cmd, err, out)
 		}
 	}
 	if _, err := lab.Download(exec.Command("go", "build", "-C", source, "-buildvcs=false", "-o", program, "./tools/sheaf")); err != nil {

@@ -80,7 +80,7 @@ func TestBenchSites(t *testing.T) {
 			t.Logf("%s: %s: %+.1f %%", row.load.Name, what, 100*share)
 		}
 		for _, miss := range row.misses() {
-			t.Errorf("%s: %s", row.load.Name, miss)
+			t.Errorf("the site %s misses a target: %s", row.load.Name, miss)
 		}
 	}
 	for _, row := range adoptRows {

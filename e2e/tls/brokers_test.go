@@ -114,7 +114,7 @@ func TestTLSRefusesUnencryptedTransport(t *testing.T) {
 	for _, g := range l.Configure(lab.TunnelOptions{Top: `carrier = ["quic", "plain"]`, Tables: l.KeyLogTables(l.Broker(), keylog, false, l.TLSBrokerAddress())}) {
 		out, err := g.Site.Router.Try("timeout", "10", lab.Sheaf(t), "up", "-c", g.Config)
 		if err == nil || !strings.Contains(out, "[[tls]]") || !strings.Contains(out, "plain") {
-			t.Errorf("%s: %v\n%s", g.Site.Router.Name, err, out)
+			t.Errorf("%s: up ends with %v, want a refusal that names [[tls]] and plain:\n%s", g.Site.Router.Name, err, out)
 		}
 	}
 }

@@ -193,7 +193,7 @@ func controlResponses(g *lab.Gateway, path string) []byte {
 	defer c.CloseIdleConnections()
 	b, err := get(&c, "http://gateway"+path)
 	if err != nil {
-		g.T.Errorf("%s: %v", g.Name, err)
+		g.T.Errorf("%s: asking the control socket: %v", g.Name, err)
 	}
 	return b
 }

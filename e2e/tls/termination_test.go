@@ -71,17 +71,17 @@ func TestTLSTermination(t *testing.T) {
 
 	for _, suite := range []string{"TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256"} {
 		if out := handshake(l, p, at, append(p.ClientFlags(names[0]), "-tls1_3", "-ciphersuites", suite, "-alpn", "mqtt")...); !strings.Contains(out, "TLSv1.3, Cipher is "+suite) || !strings.Contains(out, "ALPN protocol: mqtt") {
-			t.Errorf("%s: %s", suite, out)
+			t.Errorf("want TLS 1.3 with the suite %s and the ALPN protocol mqtt in the handshake: %s", suite, out)
 		}
 	}
 	for _, suite := range []string{"ECDHE-ECDSA-AES128-GCM-SHA256", "ECDHE-ECDSA-AES256-GCM-SHA384", "ECDHE-ECDSA-CHACHA20-POLY1305"} {
 		if out := handshake(l, p, at6, append(p.ClientFlags(names[0]), "-tls1_2", "-cipher", suite)...); !strings.Contains(out, "TLSv1.2, Cipher is "+suite) {
-			t.Errorf("%s: %s", suite, out)
+			t.Errorf("want TLS 1.2 with the suite %s in the handshake: %s", suite, out)
 		}
 	}
 	for who, options := range map[string][]string{"no certificate": nil, "revoked": p.ClientFlags("revoked")} {
 		if out := handshake(l, p, at, append(options, "-tls1_2")...); !strings.Contains(out, "alert") {
-			t.Errorf("%s: %s", who, out)
+			t.Errorf("%s: want an alert in the handshake: %s", who, out)
 		}
 	}
 	if out := handshake(l, p, dead, p.ClientFlags(names[0])...); !strings.Contains(out, "Connection refused") {
@@ -280,7 +280,7 @@ func TestTLSTerminationProxy(t *testing.T) {
 		{"-tls1_3"},
 	} {
 		if out := handshake(l, p, at, options...); !strings.Contains(out, "Verification: OK") {
-			t.Errorf("%v: %s", options, out)
+			t.Errorf("with the options %v, want a verified handshake: %s", options, out)
 		}
 	}
 	var got []proxied

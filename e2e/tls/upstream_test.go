@@ -121,7 +121,7 @@ func TestTLSUpstreamFailures(t *testing.T) {
 			args = append(args, "--cafile", p.Path("ca.pem"), "--cert", p.Path("plc.pem"), "--key", p.Path("plc.key"))
 		}
 		if out, err := l.Clients().LAN.Try("mosquitto_pub", args...); (err == nil) != (c.cause == "") {
-			t.Errorf("%+v: %v: %s", c, err, out)
+			t.Errorf("%+v: mosquitto_pub ends with %v, want success only without a cause: %s", c, err, out)
 		}
 	}
 	doctor, _ := hub.Site.Router.Try(lab.Sheaf(t), "doctor", "--all", "-c", hub.Config)

@@ -51,7 +51,7 @@ func TestGuestBroker(t *testing.T) {
 			port string
 		}{{gateways[0], far.port(k)}, {gateways[1], near.port(k)}, {gateways[1], brokerID.port(k)}} {
 			if s := portStatus(l, p.g, p.port); s.Link.Received == 0 || s.Link.Sent == 0 {
-				t.Errorf("%s: %s: %+v", p.g.Name, p.port, s.Link)
+				t.Errorf("%s: the link of port %s is %+v, want frames in both directions", p.g.Name, p.port, s.Link)
 			}
 		}
 	}

@@ -251,7 +251,7 @@ func (h *hypervisor) wantOnlyTransport(c *lab.Capture) {
 		case f.Src == hostResolver.At.Addr() && f.Dst == hostResolver.At.Addr(): // the gateway's own queries to the host's resolver
 		case f.Dst.IsLinkLocalMulticast(): // This is neighbour discovery or MLD.
 		default:
-			t.Errorf("%v", f)
+			t.Errorf("the link carries %v, want only the tunnel's transport and the host's own packets", f)
 		}
 	}
 	t.Logf("%d packets, %d of the carrier", len(packets), carrier)

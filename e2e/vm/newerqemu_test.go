@@ -31,7 +31,7 @@ func newerQEMU(t *testing.T, dir string) newerEmulator {
 	}
 	var major int
 	if _, err := fmt.Sscanf(string(out), "QEMU emulator version %d.", &major); err != nil {
-		t.Fatalf("%q: %v", out, err)
+		t.Fatalf("reading QEMU's version from %q: %v", out, err)
 	}
 	if major >= 8 {
 		return newerEmulator{program: []string{emulator()}}
@@ -96,6 +96,6 @@ func TestNewerQEMU(t *testing.T) {
 		}
 	}
 	if b, err := os.ReadFile(g.console); err != nil || strings.Contains(string(b), "panic") {
-		t.Errorf("%v\n%s", err, b)
+		t.Errorf("reading the guest's console gives the error %v, want no error and no panic in:\n%s", err, b)
 	}
 }

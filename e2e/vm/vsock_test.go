@@ -131,7 +131,7 @@ func TestVsockGuests(t *testing.T) {
 	whole := order.Sequence{Count: 2 * count, Last: 2*count - 1}
 	l.wantReceived([]string{"meter-1"}, map[string]order.Sequence{"plant/meter-1": whole, "plant/meter-2": whole})
 	if p := l.port("meter-2"); p.Link.Connects != 2 || p.Vsock.Violations != 0 {
-		t.Errorf("%+v %+v", p.Link, p.Vsock)
+		t.Errorf("the port has the link %+v and the vsock counters %+v, want 2 connects and no violation", p.Link, p.Vsock)
 	}
 	l.brokerInGuest()
 	lab.LogGateways(t, l.host)
@@ -197,7 +197,7 @@ func (l *vsockLab) wantSources() {
 			l.T.Errorf("the broker has no connection from %s, the address of %s:\n%s", s.address, s.name, connected)
 		}
 		if v := l.port(s.name).Vsock; v.Streams != 1 || v.Refused > 0 && v.Calls == 0 {
-			l.T.Errorf("%s: %+v", s.name, v)
+			l.T.Errorf("%s: the vsock counters are %+v, want one stream, and refusals only beside a call", s.name, v)
 		}
 	}
 }
