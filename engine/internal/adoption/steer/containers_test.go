@@ -41,7 +41,7 @@ func TestPlansWithContainers(t *testing.T) {
 		s := withContainers("172.17.0.0/16", "172.18.0.0/16", "fd00:18::/64")
 		test.change(&s)
 		if p := s.plans(netip.AddrPort{})[0]; fmt.Sprintf("%v %s", p.Sources, p.Why) != test.want || p.Problem {
-			t.Errorf("%s: %+v", name, p)
+			t.Errorf("%s: the plan is %+v, want the sources and reason %q, and no problem", name, p, test.want)
 		}
 	}
 }
@@ -98,7 +98,7 @@ func TestContainersThatCannotUseTheTunnelAreGivenBack(t *testing.T) {
 			test.connect(s)
 			time.Sleep(time.Minute)
 			if got := s.Status()[0]; !got.Tunnel || got.Problem || len(got.From) != test.sources || !strings.Contains(got.Why, why) {
-				s.t.Errorf("%s: %+v", why, got)
+				s.t.Errorf("want the tunnel with the reason %q and %v sources, and no problem, but the status is %+v", why, test.sources, got)
 			}
 		})
 	}

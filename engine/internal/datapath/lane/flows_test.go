@@ -120,7 +120,7 @@ func TestPeerRestarted(t *testing.T) {
 				segment := tcpSegment(4711, "hello")
 				b.ends[1].Queue.Put(time.Since(b.begin), segment)
 				if p := <-got; !bytes.Equal(p, segment) {
-					t.Fatalf("% x", p)
+					t.Fatalf("the delivered packet is % x, want % x", p, segment)
 				}
 				w[0].Reset(nil)
 				w = run(1)

@@ -83,7 +83,7 @@ func TestLaneThatDoesNotHold(t *testing.T) {
 			time.Sleep(2100 * time.Millisecond)
 		}
 		if n := log.Count("level=WARN"); n != 1 || log.Count("lane is unstable") != 1 || log.Count("") != lanestatus.Flaps {
-			t.Errorf("%s", &log)
+			t.Errorf("want one line for each flap, of which only one warns that the lane is unstable:\n%s", &log)
 		}
 		time.Sleep(minSteadyTime)
 		if fault := l.health.Fault(time.Since(b.begin)); fault != nil || l.health.Epochs() != 7 {

@@ -67,7 +67,7 @@ func TestEpochEndsForMemory(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		if s := l.Budget.Status(); !errors.Is(l.health.LastError(), limit.ErrMemory) || s.Ended != 1 || s.Received+s.Sent != 0 {
-			t.Fatalf("%+v, %v", s, l.health.LastError())
+			t.Fatalf("the budget is %+v and the lane's error %v, want ErrMemory, one epoch ended and no memory held", s, l.health.LastError())
 		}
 		all.SetLimit(0)
 		for i, w := range wirePair(time.Millisecond, 1<<16) {

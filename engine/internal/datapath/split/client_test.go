@@ -148,7 +148,7 @@ func TestOlderPeerIsNotAsked(t *testing.T) {
 		l.version = wire.SplitVersion
 		l.up()
 		if a := <-l.syn(l.nextClient()); a != (answer{}) {
-			t.Errorf("%+v", a)
+			t.Errorf("the SYN's answer is %+v, want an acceptance at once", a)
 		}
 	})
 }
@@ -176,7 +176,7 @@ func TestAttemptThatTimesOutNeverCrosses(t *testing.T) {
 	bubble(t, func(t *testing.T, l *link) {
 		l.down()
 		if a := <-l.syn(l.nextClient()); !errors.Is(a.err, netstack.ErrNoAnswer) || a.took != askTimeout {
-			t.Errorf("%+v", a)
+			t.Errorf("the SYN's answer is %+v, want ErrNoAnswer after %v", a, askTimeout)
 		}
 		l.up()
 		time.Sleep(sec)
@@ -193,7 +193,7 @@ func TestReusedPortWaitsOneRoundTrip(t *testing.T) {
 		client.hangUp()
 		client.Close()
 		if a := <-l.syn(client.stream.Key().Local); a.err != nil || a.took != 2*delay {
-			t.Errorf("%+v", a)
+			t.Errorf("the SYN's answer is %+v, want an acceptance after %v", a, 2*delay)
 		}
 		server.want(publish0+disconnect, io.EOF)
 	})

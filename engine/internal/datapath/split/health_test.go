@@ -25,7 +25,7 @@ func TestWindowIsNotBlamedForTheOtherEnd(t *testing.T) {
 			_ = client.Send([]byte(duplicate))
 			client.Reset()
 			if s := l.site.Status(); s.Abandoned+s.Resent > 0 {
-				t.Errorf("%s: %+v", name, s)
+				t.Errorf("%s: the site's status is %+v, want nothing abandoned or resent", name, s)
 			}
 		})
 	}
@@ -42,7 +42,7 @@ func TestRepeatWithANewIdentifierIsImpatience(t *testing.T) {
 		time.Sleep(delay + 2*burst)
 		client.send("\x32\x06\x00\x01t\x00\x03b")
 		if got := l.site.Health().Impatience; got.Resent != 1 {
-			t.Errorf("%+v", got)
+			t.Errorf("the impatience is %+v, want one message resent", got)
 		}
 	})
 }
@@ -78,7 +78,7 @@ func TestBothEndsRecordAFailedAttempt(t *testing.T) {
 			time.Sleep(sec)
 			for _, g := range []*gateway{l.site, l.hub} {
 				if got := g.cfg.Attempts.Recent(l.now()); len(got) != 1 || got[0].Result != want || got[0].Server != broker {
-					t.Errorf("%v: %+v", cause, got)
+					t.Errorf("%v: the attempts are %+v, want one for the broker with the result %v", cause, got, want)
 				}
 			}
 		})
@@ -121,7 +121,7 @@ func TestSiteRecordsAnUnansweredLogin(t *testing.T) {
 			test.end(client, server)
 			time.Sleep(time.Minute)
 			if got := l.site.cfg.Attempts.Recent(l.now()); len(got) != 1 || got[0].Result != test.want {
-				t.Errorf("%s: %+v", name, got)
+				t.Errorf("%s: the attempts are %+v, want one with the result %v", name, got, test.want)
 			}
 		})
 	}

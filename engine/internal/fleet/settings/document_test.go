@@ -16,7 +16,7 @@ func TestEqualSettingsHaveOneID(t *testing.T) {
 	a := hubDocument("routes = ['10.2.0.0/24', '10.3.0.1']\nwindow = '1s'" + hubTable("a", 1) + hubTable("b", 2))
 	b := hubDocument("routes = ['10.3.0.1/32', '10.2.0.0/24']\nwindow = '1000 ms'" + strings.ToLower(hubTable("b", 2)) + hubTable("a", 1))
 	if a.ID() != b.ID() || Encode(must(a.decode()), nil).ID() != a.ID() {
-		t.Errorf("%s\n%s", a.text, b.text)
+		t.Errorf("want one ID for both of these documents, also after decoding:\n%s\n%s", a.text, b.text)
 	}
 }
 
@@ -25,7 +25,7 @@ func TestPeerOverridesKeyByKey(t *testing.T) {
 	peer := must(hubDocument("serial = 1\nwindow = '0'\nsplit.window = '3s'").decode())
 	const want = `{"version":1,"serial":3,"routes":["10.2.0.0/24"],"window":"0s","split":{"enabled":true,"window":"3s","urgent":["a"]}}`
 	if got := Encode(fleet, peer).text; string(got) != want {
-		t.Errorf("%s", got)
+		t.Errorf("the document is\n%s\nwant\n%s", got, want)
 	}
 }
 

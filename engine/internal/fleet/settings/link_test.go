@@ -166,7 +166,7 @@ func TestNoteLengths(t *testing.T) {
 		{wire.NoteReport, 9, false}, {wire.NoteReport, 10, true}, {wire.NoteReport, 310, true}, {wire.NoteReport, 311, false},
 	} {
 		if err := new(Link).Receive(wire.Note{Kind: test.kind, Body: make([]byte, test.size)}); errors.Is(err, wire.ErrFrame) == test.valid {
-			t.Errorf("%+v: %v", test, err)
+			t.Errorf("%+v: Receive gives %v, want ErrFrame exactly if the note is invalid", test, err)
 		}
 	}
 }
@@ -175,7 +175,7 @@ func FuzzReport(f *testing.F) {
 	f.Add(appendReport(nil, wire.Version, report{phase: 200, kept: 255, why: "\x1b[2J\n" + strings.Repeat("é", 200)}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if r, err := parseReport(b, wire.Version); err == nil && (r.status().State == "" || strings.ContainsAny(r.why, "\x1b\n") || len(r.why) > maxWhy) {
-			t.Errorf("%+v", r)
+			t.Errorf("the accepted report is %+v, want a state, and a reason of at most maxWhy bytes without control characters", r)
 		}
 	})
 }

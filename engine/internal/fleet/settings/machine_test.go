@@ -110,6 +110,6 @@ func TestRevertEndsAFailure(t *testing.T) {
 	}
 	r.offer(r.now, "a", serial(0, ""))
 	if r.phase != phaseCurrent || r.next != nil || r.why != "" {
-		t.Errorf("%+v", r.machine)
+		t.Errorf("the machine is %+v, want the phase current, without next settings or a reason", r.machine)
 	}
 }

@@ -152,7 +152,7 @@ func TestPathsAreBounded(t *testing.T) {
 		var p linkPair
 		p.connect(t, pathsVersion)
 		if err := p.hub.Receive(wire.Note{Kind: wire.NotePaths, Body: []byte(body)}); !errors.Is(err, wire.ErrFrame) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Receive gives %v, want ErrFrame", name, err)
 		}
 	}
 }

@@ -176,7 +176,7 @@ func TestFilters(t *testing.T) {
 		"al*.>": "whole level", "a/*/b.*": "uses +",
 	} {
 		if _, err := ParseFilters([]string{text}); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: %v", text, err)
+			t.Errorf("parsing the filter %q gives %v, want an error with %q", text, err, want)
 		}
 	}
 }
@@ -190,7 +190,7 @@ func FuzzFlow(f *testing.F) {
 		c.flow.Watch(new(Repeats))
 		for _, part := range []string{first, second} {
 			if d := c.send(part); part != "" && (d.Wait > long.Wait || d.Kind == 0) {
-				t.Fatalf("%+v", d)
+				t.Fatalf("the delivery is %+v, want a kind, and a wait of at most %v", d, long.Wait)
 			}
 		}
 	})

@@ -106,7 +106,7 @@ func TestNATSReplies(t *testing.T) {
 		}
 		c.now += 500 * ms
 		if d := c.send(test.sent); d != test.want {
-			t.Errorf("%s: %+v", name, d)
+			t.Errorf("%s: the delivery is %+v, want %+v", name, d, test.want)
 		}
 	}
 }

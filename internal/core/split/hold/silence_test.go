@@ -90,6 +90,6 @@ func TestHeartbeatDoesNotDelayTheMessageThatItInterrupts(t *testing.T) {
 	c.now += 30 * sec
 	c.send(confirmSelect + amqpPublish + amqpHeartbeat)
 	if d := c.send(amqpBody); d != (stream.Delivery{Wait: 20 * ms, Kind: stream.Request}) {
-		t.Errorf("%+v", d)
+		t.Errorf("the body's delivery is %+v, want a request that waits 20 ms", d)
 	}
 }

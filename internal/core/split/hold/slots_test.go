@@ -30,7 +30,7 @@ func TestSynchronousClientWaitsForTheLastReply(t *testing.T) {
 		c.now += 600 * ms
 		c.receive(steps.last)
 		if got := c.send(steps.message); got != blocked {
-			t.Errorf("%s: %+v", name, got)
+			t.Errorf("%s: the delivery is %+v, want %+v", name, got, blocked)
 		}
 	}
 }

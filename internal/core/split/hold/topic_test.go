@@ -153,7 +153,7 @@ func TestUrgentTopicsOfEachProtocol(t *testing.T) {
 func TestUnknownTopicWaitsWithoutFilters(t *testing.T) {
 	for _, m := range []published{viaAMQP10(""), viaKafka(13, 1, "sixteen-byte-id."), viaKafka(12, 2, "levels")} {
 		if got := deliveryOf(t, m, nil); got != confirm {
-			t.Errorf("%q: %+v", m.message, got)
+			t.Errorf("%q: the delivery is %+v, want %+v", m.message, got, confirm)
 		}
 	}
 }
