@@ -43,7 +43,7 @@ func TestCarrier(t *testing.T) {
 		l.carry(Up, 0, burst{Output: &c.out})
 		l.advance(c.silence)
 		if l.ways != [2]Carried{c.up, c.down} {
-			t.Errorf("%s: %+v", name, l.ways)
+			t.Errorf("%s: the link has carried %+v, want %+v up and %+v down", name, l.ways, c.up, c.down)
 		}
 	}
 }
@@ -129,6 +129,6 @@ func TestCopiesOfHosts(t *testing.T) {
 		}
 	}
 	if r := (resent{captured: 1}); r.charges(4) || !r.charges(1) {
-		t.Errorf("%+v", r)
+		t.Errorf("the count of copies is %+v, want charges(4) to be false and charges(1) true", r)
 	}
 }

@@ -142,7 +142,7 @@ func TestFlowOf(t *testing.T) {
 	} {
 		key := flowOf(test.packet)
 		if key.Proto != test.proto || key.SrcPort != test.src || key.DstPort != test.dst || key.DstAddr() != netip.MustParseAddr("fd00::2") {
-			t.Errorf("%s: %+v", test.name, key)
+			t.Errorf("%s: the flow is %+v, want the protocol %v from port %v to port %v of fd00::2", test.name, key, test.proto, test.src, test.dst)
 		}
 	}
 	for n := range 41 {

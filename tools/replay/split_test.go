@@ -141,7 +141,7 @@ func TestSplitStopsAtLargeMessages(t *testing.T) {
 		cfg := splitConfig(time.Second)
 		cfg.Split.MaxLargeBytes = c.limit
 		if p := largeMessages(t, cfg, 3, c.smallEach); p.SplitOmitted != c.omitted || (len(p.Split) == 0) != c.omitted {
-			t.Errorf("%+v: %v, %+v", c, p.SplitOmitted, p.Split)
+			t.Errorf("%+v: SplitOmitted is %v with the results %+v, want split mode omitted: %v", c, p.SplitOmitted, p.Split, c.omitted)
 		}
 	}
 }
@@ -174,7 +174,7 @@ func TestSplitDeliversEveryCapture(t *testing.T) {
 	for _, name := range captures(t) {
 		p := replayFile(t, name, splitConfig(10*time.Second))
 		if p.Error != "" {
-			t.Errorf("%s: %s", name, p.Error)
+			t.Errorf("replaying %s in split mode: %s", name, p.Error)
 		}
 		covered += len(p.Split)
 		cfg := splitConfig(10 * time.Second)

@@ -176,7 +176,7 @@ func (s *simulator) runCell(t *testing.T, c tableCell) string {
 	run := newAdoptionTrial(t, c.adoptionCase())
 	for promise, finding := range s.findingsOf(t, run, run.adoptedPlan()) {
 		if promise.check() == "SAFETY" {
-			t.Errorf("%s: %s", promise, finding)
+			t.Errorf("the promise %s is broken: %s", promise, finding)
 		}
 	}
 	lost, inARow := run.lostAttempts(0)

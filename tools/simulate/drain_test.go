@@ -136,7 +136,7 @@ func TestSteadyTrafficDoesNotDelayACleanStop(t *testing.T) {
 		c := stopCase{link: newLink(100*ms, 10e6), count: 2000, size: size, every: 20 * ms}
 		forEachStop(t, fmt.Sprint(size, " bytes"), c, func(t *testing.T, _ stopCase, r stopResult) {
 			if r.received < r.acknowledged {
-				t.Errorf("%+v", r)
+				t.Errorf("the result is %+v, want everything received that was acknowledged", r)
 			}
 			atMost(t, "seconds to stop", r.took.Seconds(), 6)
 		})
@@ -149,7 +149,7 @@ func TestCleanStopGivesUpOnAnEndlessBacklog(t *testing.T) {
 	forEachStop(t, "slow link", c, func(t *testing.T, c stopCase, r stopResult) {
 		isRemote := len(c.stopping) == 1 && c.stopping[0] != c.sender
 		if r.took < 25*sec || isRemote && r.senderErr == nil {
-			t.Errorf("%+v", r)
+			t.Errorf("the result is %+v, want a stop that takes at least 25 s, and an error for a sender at the other end", r)
 		}
 		atMost(t, "seconds to stop", r.took.Seconds(), 32)
 	})

@@ -76,7 +76,7 @@ func (b baseline) store(t *testing.T, path string) {
 func loadBaseline(t *testing.T, path string) baseline {
 	b, err := readBaseline(path)
 	if err != nil {
-		t.Fatalf("%s: %v", path, err)
+		t.Fatalf("reading the baseline %s: %v", path, err)
 	}
 	return b
 }

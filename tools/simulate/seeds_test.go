@@ -22,7 +22,7 @@ func number(t *testing.T, variable string, otherwise uint64) uint64 {
 	}
 	n, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
-		t.Fatalf("%s: %v", variable, err)
+		t.Fatalf("parsing the number in %s: %v", variable, err)
 	}
 	return n
 }

@@ -62,7 +62,7 @@ func TestFurtherNamesWarnUntilTheOperatorDecides(t *testing.T) {
 		d, out := newAdoptingHub(t, config.Adoption{Server: c.server, Sign: c.sign})
 		d.checkSigning(t.Context(), &d.running.Adopted[0], certtest.NewCA(t, "CA").Issue(t, certtest.Leaf{Hosts: strings.Fields(c.names)}).Leaf)
 		if !strings.Contains(out.String(), c.want) || c.want == "" && out.Len() > 0 {
-			t.Errorf("%+v: %s", c, out)
+			t.Errorf("%+v: doctor prints %q, want %q", c, out, c.want)
 		}
 	}
 }

@@ -70,7 +70,7 @@ func TestStoppedGatewayIsTheCauseButNoFailure(t *testing.T) {
 	x.set(t, "/proc/sys/net/ipv4/ip_forward", "0")
 	var out strings.Builder
 	if err := x.doctor(t, &out).run(t.Context()); err != nil {
-		t.Errorf("%v:\n%s", err, &out)
+		t.Errorf("doctor ends with %v, want no failure:\n%s", err, &out)
 	}
 	clitest.WantWords(t, out.String(), "start with: no gateway is running", "fix: start it: sudo sheaf up")
 }

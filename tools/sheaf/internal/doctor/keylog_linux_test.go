@@ -31,7 +31,7 @@ func TestDoctorKeyLogOnDisk(t *testing.T) {
 			p.config += "[[tls]]\nserver = [\"10.2.0.10:8883\"]\nkeylog = \"" + path + "\"\n"
 			out, _ := p.examine(t, nil)
 			if strings.Contains(out, "is on a disk") != want || want != strings.Contains(out, "put it on a tmpfs") {
-				t.Errorf("%s:\n%s", dir, out)
+				t.Errorf("%s: want the warning of a disk and its fix: %v, in:\n%s", dir, want, out)
 			}
 		})
 	}

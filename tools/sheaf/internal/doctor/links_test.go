@@ -96,7 +96,7 @@ func TestIdleHubMentionsThatItsSitesHaveNoLAN(t *testing.T) {
 		d.running = &engine.Status{Peers: []status.Peer{site}}
 		d.checkLANs()
 		if strings.Contains(out.String(), "add-subnet") != (name == "no LAN") {
-			t.Errorf("%s: %q", name, &out)
+			t.Errorf("%s: doctor prints %q, want add-subnet suggested only without a LAN", name, &out)
 		}
 	}
 }

@@ -33,7 +33,7 @@ func TestPortalAnswersEveryName(t *testing.T) {
 		}
 		d := &doctor{host: &host{lookUp: lookUp}, cfg: new(engine.Config)}
 		if fix := d.fixForOutage(t.Context(), c.endpoint, engine.CauseClosed); strings.Contains(fix.Words, "SIM") != c.want {
-			t.Errorf("%s: %s", name, fix)
+			t.Errorf("%s: the fix is %s, want the SIM mentioned: %v", name, fix, c.want)
 		}
 		if fix := d.fixForOutage(t.Context(), c.endpoint, engine.CauseRefused); strings.Contains(fix.Words, "SIM") {
 			t.Errorf("%s, although the hub has answered: %s", name, fix)

@@ -17,7 +17,7 @@ func TestParseServer(t *testing.T) {
 		"broker": {}, ":1883": {}, "broker:0": {}, "broker:65536": {}, "fd02::1:1883": {},
 	} {
 		if got, err := ParseServer(text); got != want || (err != nil) != (want == Server{}) {
-			t.Errorf("%q: %v, %v", text, got, err)
+			t.Errorf("ParseServer(%q) = %v, %v, want %v, with an error only if that is zero", text, got, err, want)
 		}
 	}
 }
@@ -37,7 +37,7 @@ func TestJoinedSiteGetsAServersRouteFromItsHub(t *testing.T) {
 
 		d.reportTrial(netip.MustParseAddrPort(c.server), &engine.Trial{Outcome: engine.OutcomeNoRoute})
 		if !strings.HasSuffix(out.String(), c.want+"\n") {
-			t.Errorf("%+v: %s", c, &out)
+			t.Errorf("%+v: doctor prints %q, want it to end in %q", c, &out, c.want)
 		}
 	}
 }

@@ -66,7 +66,7 @@ func TestDoctorTLSServer(t *testing.T) {
 	d := &doctor{host: &host{now: time.Now}, out: &out, cfg: &engine.Config{TLS: []engine.TLS{{To: "127.0.0.1:1", Certificate: filepath.Join(t.TempDir(), "none")}}}}
 	d.checkTLSServers(t.Context())
 	if text := strings.Join(strings.Fields(out.String()), " "); !strings.Contains(text, "warn TLS server cannot connect to backend 127.0.0.1:1") {
-		t.Errorf("%q", text)
+		t.Errorf("doctor prints %q, want a warning that the backend 127.0.0.1:1 is unreachable", text)
 	}
 }
 

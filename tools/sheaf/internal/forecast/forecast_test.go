@@ -14,7 +14,7 @@ import (
 func TestLengthLimits(t *testing.T) {
 	for length, valid := range map[time.Duration]bool{time.Second - 1: false, time.Second: true, maxLength: true, maxLength + 1: false} {
 		if err := checkLength(length); (err == nil) != valid {
-			t.Errorf("%v: %v", length, err)
+			t.Errorf("checkLength(%v) = %v, want success: %v", length, err, valid)
 		}
 	}
 }

@@ -19,7 +19,7 @@ func TestPeersClock(t *testing.T) {
 		var b strings.Builder
 		WriteAbout(&b, &engine.About{ClockOffset: offset})
 		if !strings.Contains(b.String(), want) {
-			t.Errorf("%v: %s", offset, &b)
+			t.Errorf("with a clock offset of %v, the output is %q, want %q in it", offset, &b, want)
 		}
 	}
 }
@@ -169,7 +169,7 @@ func TestOddStatus(t *testing.T) {
 		var out bytes.Buffer
 		WriteStatus(&out, test.now, test.before, optionsWithTopics(10))
 		if s := out.String(); strings.ContainsAny(s, "\x1b\x07") || strings.Contains(s, "NaN") || strings.Contains(s, "Inf") {
-			t.Errorf("%s:\n%s", name, s)
+			t.Errorf("%s: want no control character, NaN or Inf in the status:\n%s", name, s)
 		}
 	}
 }

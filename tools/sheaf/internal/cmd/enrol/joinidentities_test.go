@@ -27,7 +27,7 @@ func TestJoinPromisesOnlyWhatTheHubConfirms(t *testing.T) {
 		var g engine.Grant
 		clitest.Must(t, json.Unmarshal([]byte(`{"name":"plant","identity_use":"`+test.use+`"}`), &g))
 		if got := identityNote(&g, test.hasTLS, advice.Shell{}); !regexp.MustCompile("(?s)" + test.want).MatchString(got) {
-			t.Errorf("%+v: %s", test, got)
+			t.Errorf("%+v: the note is %q, want a match for %q", test, got, test.want)
 		}
 	}
 }

@@ -34,7 +34,7 @@ func TestCheck(t *testing.T) {
 		got := sheaf(t, nil, append([]string{"replay", "--check"}, c.args...)...)
 		lines := strings.Split(strings.TrimSuffix(got.Stdout, "\n"), "\n")
 		if got.Code != c.code || withoutNotes(got.Stderr) != "" || len(lines) != len(c.lines) {
-			t.Fatalf("%q: %+v", c.args, got)
+			t.Fatalf("replay --check %q gives %+v, want the exit code %v, no error and %v lines", c.args, got, c.code, len(c.lines))
 		}
 		for i, want := range c.lines {
 			if start, end, _ := strings.Cut(want, "..."); !strings.HasPrefix(lines[i], start) || !strings.HasSuffix(lines[i], end) {
@@ -82,7 +82,7 @@ func TestCheckWithoutABudgetIgnoresDoubtsAboutTime(t *testing.T) {
 	} {
 		got := sheaf(t, strings.NewReader(c.input), "replay", "--check", "-")
 		if got.Code != c.code || !strings.Contains(got.Stdout+got.Stderr, c.want) {
-			t.Errorf("%s: %+v", c.name, got)
+			t.Errorf("%s: replay --check gives %+v, want the exit code %v and %q", c.name, got, c.code, c.want)
 		}
 		if got := sheaf(t, strings.NewReader(c.input), "replay", "--check", "--budget", "1000 GB", "-"); got.Code != cli.ExitFailing {
 			t.Errorf("%s, with a budget: %+v", c.name, got)

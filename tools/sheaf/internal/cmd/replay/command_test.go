@@ -201,7 +201,7 @@ func TestPacketsTooLong(t *testing.T) {
 	file := clitest.TempFile(t, "long.pcap", classic(101, datagram("one"), longest4, segment, longest6, jumbogram, datagram("two")))
 	objects, got := replayJSON(t, file, captured("fanout-10-ipv6.pcap.gz"))
 	if got.Code != cli.ExitOK || got.Stderr != "" || len(objects) != 2 {
-		t.Fatalf("%+v", got)
+		t.Fatalf("replay gives %+v, want success without errors, and 2 reports", got)
 	}
 	o := objects[0]
 	if o["identical"] != 4.0 || fmt.Sprint(o["skip_reasons"]) != "map[longer than an IP packet can be:2]" {
@@ -214,7 +214,7 @@ func TestWritingFails(t *testing.T) {
 	if _, err := os.Stat("/dev/full"); err == nil {
 		got := sheaf(t, nil, "replay", "--out", "/dev/full", captured("fanout-10-ipv6.pcap.gz"))
 		if got.Code != cli.ExitUnusable || !strings.Contains(got.Stderr, "--out /dev/full") || strings.Contains(got.Stdout, "DIFFERENT") {
-			t.Errorf("%+v", got)
+			t.Errorf("replay gives %+v, want ExitUnusable with an error that names --out, and no packet called different", got)
 		}
 	}
 	var errs bytes.Buffer

@@ -25,7 +25,7 @@ func TestReplayGuests(t *testing.T) {
 	}
 	objects, got := replayJSON(t, "--guests", list, capture)
 	if got.Code != cli.ExitOK || len(objects) != 1 {
-		t.Fatalf("%+v", got)
+		t.Fatalf("replay --guests gives %+v, want success and one report", got)
 	}
 	guests, _ := objects[0]["guests"].([]any)
 	if len(guests) != 2 {
@@ -34,7 +34,7 @@ func TestReplayGuests(t *testing.T) {
 	for _, g := range guests {
 		o := g.(object)
 		if o["packets"].(float64) == 0 || o["together"].(float64) == 0 || o["bytes_wire"].(float64) <= o["bytes_frames"].(float64) || o["bytes_frames"].(float64) >= o["bytes_in"].(float64) {
-			t.Errorf("%v", o)
+			t.Errorf("a guest's report is %v, want packets, some together, and frames smaller than both its input and its bytes on the wire", o)
 		}
 	}
 	all, _ := replayJSON(t, capture)
@@ -63,7 +63,7 @@ func TestReplayGuestsOfConfiguration(t *testing.T) {
 	}
 	objects, got := replayJSON(t, "--guests", path, captured("telemetry-40.pcap.gz"))
 	if got.Code != cli.ExitOK || len(objects) != 1 || len(objects[0]["guests"].([]any)) != 2 {
-		t.Fatalf("%+v", got)
+		t.Fatalf("replay --guests gives %+v, want success and one report with 2 guests", got)
 	}
 	if err := os.WriteFile(path, []byte(strings.ReplaceAll(config, "address = \"10.1.1.1\"\n", "")), 0o600); err != nil {
 		t.Fatal(err)
@@ -78,7 +78,7 @@ func TestReplayGuestsOfConfiguration(t *testing.T) {
 	} {
 		got := sheaf(t, nil, "replay", "--guests", name, captured("telemetry-40.pcap.gz"))
 		if got.Code != cli.ExitUnusable || !strings.Contains(got.Stderr, "--guests") || !strings.Contains(got.Stderr, want) {
-			t.Errorf("%s: %+v", name, got)
+			t.Errorf("replay --guests %s gives %+v, want ExitUnusable with an error that names the flag and %q", name, got, want)
 		}
 	}
 }
@@ -87,6 +87,6 @@ func TestGuestsFileAtSizeLimit(t *testing.T) {
 	list := bytes.Repeat([]byte{' '}, engine.MaxConfigSize)
 	copy(list, `[{"name":"meter","addresses":["10.1.1.1"]}]`)
 	if names, err := readGuests([]string{clitest.TempFile(t, "ports.json", list)}); err != nil || len(names) != 1 {
-		t.Errorf("%v, %v", names, err)
+		t.Errorf("readGuests = %v, %v, want one guest", names, err)
 	}
 }

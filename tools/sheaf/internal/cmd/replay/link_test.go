@@ -19,7 +19,7 @@ func TestReplayConfig(t *testing.T) {
 	wire := func(args ...string) any {
 		objects, got := replayJSON(t, append(args, captured("telemetry-40.pcap.gz"))...)
 		if got.Code != cli.ExitOK {
-			t.Fatalf("%q: %+v", args, got)
+			t.Fatalf("replay %q gives %+v, want success", args, got)
 		}
 		return objects[0]["bytes_wire"]
 	}
@@ -72,7 +72,7 @@ func TestReplayLinkErrors(t *testing.T) {
 		"--config=nowhere": "--config: ", "--carrier-overhead=45 --ipv6": "carrier-overhead",
 	} {
 		if got := sheaf(t, nil, strings.Fields("replay x.pcap "+flags)...); got.Code != cli.ExitUnusable || !strings.Contains(got.Stderr, want) {
-			t.Errorf("%s: %+v", flags, got)
+			t.Errorf("replay %s gives %+v, want ExitUnusable and the error %q", flags, got, want)
 		}
 	}
 }
@@ -84,7 +84,7 @@ func TestReplayUsesTheBindingsOfSites(t *testing.T) {
 	hub := clitest.Edited(t, p.Clients, "control =", "sites.protocols = ['opaque@1883']\ncontrol =")
 	objects, got := replayJSON(t, "-c", hub, captured("telemetry-40.pcap.gz"))
 	if got.Code != cli.ExitOK {
-		t.Fatalf("%+v", got)
+		t.Fatalf("replay with the hub's file gives %+v, want success", got)
 	}
 	if _, parsed := objects[0]["protocols"].(map[string]any)["mqtt"]; parsed {
 		t.Error("port 1883 was parsed as MQTT")

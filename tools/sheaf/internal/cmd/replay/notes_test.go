@@ -44,7 +44,7 @@ func TestAmbiguousInputHasNoVerdict(t *testing.T) {
 	} {
 		report := replayText(t, c.input, "--budget", "1 GB")
 		if !regexp.MustCompile("No verdict: .*"+c.flag).MatchString(report) || strings.Contains(report, "30 days") {
-			t.Errorf("%s %s: %s", c.flag, c.value, report)
+			t.Errorf("without %s %s, want no verdict and no monthly figure, but a hint at that flag in: %s", c.flag, c.value, report)
 		}
 		if got := sheaf(t, strings.NewReader(c.input), "replay", "--check", "--budget", "1 GB", "-"); got.Code != cli.ExitFailing || !strings.Contains(got.Stdout, c.flag) {
 			t.Errorf("without %s %s: %+v", c.flag, c.value, got)

@@ -45,12 +45,12 @@ func TestProgress(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 			parts[0](8, 10)
 			if strings.Contains(out.String(), "trying windows for monday.pcap  60%") != terminal {
-				t.Errorf("%s: %q", path, out)
+				t.Errorf("%s: the output is %q, want the progress of the windows only on a terminal", path, out)
 			}
 			bar.end()
 			showsStages := strings.Contains(out.String(), "replaying monday.pcap  50%") && strings.Contains(out.String(), "forecasting monday.pcap  70%")
 			if showsStages != terminal || line.due() != terminal {
-				t.Errorf("%s: %q", path, out)
+				t.Errorf("%s: the output is %q, want the stages and the live line only on a terminal", path, out)
 			}
 			time.Sleep(time.Minute)
 			if line.due() {
@@ -59,7 +59,7 @@ func TestProgress(t *testing.T) {
 			clitest.WantWords(t, out.String(), "1 min 1 s: 20 packets, 7 dropped, 3.0 kB without sheaf, 100 B with sheaf, 30x less")
 			line.ClearLine()
 			if strings.ContainsAny(out.String(), "\r\x1b") != terminal {
-				t.Errorf("%s: %q", path, out)
+				t.Errorf("%s: the output is %q, want control characters only on a terminal", path, out)
 			}
 		})
 	}

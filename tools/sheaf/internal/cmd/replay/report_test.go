@@ -53,7 +53,7 @@ func TestGoldenTable(t *testing.T) {
 func TestTableOfCapture(t *testing.T) {
 	got := sheaf(t, nil, "replay", "--compare", captured("fanout-20-qos1.pcap.gz"))
 	if got.Code != cli.ExitOK || got.Stderr != "" {
-		t.Fatalf("%+v", got)
+		t.Fatalf("replay --compare gives %+v, want success without errors", got)
 	}
 	for _, want := range []string{
 		`^testdata/fanout-20-qos1.pcap.gz: 3,480 packets in [\d.]+ s$`,

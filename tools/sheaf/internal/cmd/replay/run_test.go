@@ -152,7 +152,7 @@ func TestDamageInJSON(t *testing.T) {
 	short := classic(101, datagram("one"), []byte{0x45}, datagram("two"))
 	objects, got := replayJSON(t, clitest.TempFile(t, "cut.pcap", short[:len(short)-1]))
 	if got.Code != cli.ExitOK || len(objects) != 1 {
-		t.Fatalf("%+v", got)
+		t.Fatalf("replay of a damaged capture gives %+v, want success and one report", got)
 	}
 	o := objects[0]
 	if damage, ok := o["damage"].(string); !ok || !strings.Contains(damage, "packet 3") {
@@ -171,7 +171,7 @@ func TestStdin(t *testing.T) {
 	defer f.Close()
 	got := sheaf(t, f, "replay", "-")
 	if got.Code != cli.ExitOK || !strings.HasPrefix(got.Stdout, "-: 943 packets") {
-		t.Errorf("%+v", got)
+		t.Errorf("replay of the standard input gives %+v, want success and 943 packets", got)
 	}
 }
 
@@ -183,7 +183,7 @@ func TestOut(t *testing.T) {
 		out := filepath.Join(t.TempDir(), name)
 		// Without a wait, the order between the flows of a direction stays too.
 		if got := sheaf(t, nil, "replay", "--window", "0", "--quiet", "0", "--ack-wait", "0", "--out", out, in); got.Code != cli.ExitOK {
-			t.Fatalf("%+v", got)
+			t.Fatalf("replay --out gives %+v, want success", got)
 		}
 		head, err := os.ReadFile(out)
 		if err != nil {
@@ -202,7 +202,7 @@ func TestOut(t *testing.T) {
 			t.Errorf("%s holds %d different packets of %d", name, len(got), len(want))
 		}
 		if again := sheaf(t, nil, "replay", out); again.Code != cli.ExitOK || !strings.Contains(again.Stdout, "all 429 came out identical") {
-			t.Errorf("%s: %+v", name, again)
+			t.Errorf("%s: replay of the written capture gives %+v, want success with 429 identical packets", name, again)
 		}
 	}
 }
@@ -240,10 +240,10 @@ func TestOutSparesItsInput(t *testing.T) {
 	got := sheaf(t, nil, "replay", "--out", path, path)
 	after, err := os.ReadFile(path)
 	if got.Code != cli.ExitUnusable || !strings.Contains(got.Stderr, "would overwrite the input") || err != nil || !bytes.Equal(after, short) {
-		t.Errorf("%+v, %v", got, err)
+		t.Errorf("replay gives %+v and reading the input %v, want a refusal to overwrite it, and the input unchanged", got, err)
 	}
 	if got := sheaf(t, nil, "replay", "--out", filepath.Join(path, "x"), path); got.Code != cli.ExitUnusable || !strings.Contains(got.Stderr, "--out") {
-		t.Errorf("%+v", got)
+		t.Errorf("replay gives %+v, want ExitUnusable with an error that names --out", got)
 	}
 	// Of a capture that cannot be read, nothing is left behind.
 	out := filepath.Join(t.TempDir(), "out.pcap")
@@ -276,7 +276,7 @@ func TestSharedCaptures(t *testing.T) {
 func TestUnsupportedCapture(t *testing.T) {
 	got := sheaf(t, nil, "replay", pcaptest.Outside(t, pcaptest.Unsupported))
 	if got.Code != cli.ExitUnusable || !strings.Contains(got.Stderr, "link type 252") {
-		t.Errorf("%+v", got)
+		t.Errorf("replay gives %+v, want ExitUnusable with an error that names link type 252", got)
 	}
 }
 
@@ -305,7 +305,7 @@ func TestHints(t *testing.T) {
 	} {
 		got := sheaf(t, nil, "replay", clitest.TempFile(t, "hint.pcap", tt.capture))
 		if got.Code != cli.ExitOK || got.Stderr != "" {
-			t.Errorf("%s: %+v", tt.name, got)
+			t.Errorf("%s: replay gives %+v, want success without errors", tt.name, got)
 		}
 		for _, want := range tt.want {
 			if !strings.Contains(got.Stdout, want) {

@@ -179,7 +179,7 @@ func TestTLSReport(t *testing.T) {
 	} {
 		got := sheaf(t, nil, append([]string{"replay"}, tt.args...)...)
 		if got.Code != cli.ExitOK || got.Stderr != "" {
-			t.Fatalf("%q: %+v", tt.args, got)
+			t.Fatalf("replay %q gives %+v, want success without errors", tt.args, got)
 		}
 		for _, want := range tt.want {
 			if !regexp.MustCompile(want).MatchString(got.Stdout) {
@@ -217,11 +217,11 @@ func TestWrongSecrets(t *testing.T) {
 		}
 		objects, got := replayJSON(t, "--keylog", clitest.TempFile(t, "keys", wrong), clitest.TempFile(t, "packets.pcap", capture))
 		if got.Code != cli.ExitOK {
-			t.Errorf("%s: %+v", tt.name, got)
+			t.Errorf("%s: replay with wrong secrets gives %+v, want success", tt.name, got)
 		}
 		exact(t, objects[0])
 		if tlsOf(objects[0], "down")["carried"].(object)["secrets do not fit"] == 0.0 && tt.connections > 3 {
-			t.Errorf("%s: %v", tt.name, tlsOf(objects[0], "down"))
+			t.Errorf("%s: the TLS counters are %v, want records whose secrets do not fit", tt.name, tlsOf(objects[0], "down"))
 		}
 	}
 }
@@ -256,7 +256,7 @@ func TestKeyLogUnusable(t *testing.T) {
 	} {
 		got := sheaf(t, nil, "replay", "--keylog", tt.path, capture)
 		if got.Code != cli.ExitUnusable || !strings.Contains(got.Stderr, tt.want) || got.Stdout != "" {
-			t.Errorf("%s: %+v", tt.path, got)
+			t.Errorf("replay --keylog %s gives %+v, want ExitUnusable and only the error %q", tt.path, got, tt.want)
 		}
 	}
 	if err := os.Truncate(long, maxKeyLog); err != nil {
@@ -289,7 +289,7 @@ func TestSharedTLS(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			objects, got := replayJSON(t, "--carrier-overhead", "60", pcaptest.Outside(t, "tls/"+tt.name+".pcapng.gz"))
 			if got.Code != cli.ExitOK {
-				t.Fatalf("%s: %+v", tt.name, got)
+				t.Fatalf("replay of %s gives %+v, want success", tt.name, got)
 			}
 			o := objects[0]
 			exact(t, o)

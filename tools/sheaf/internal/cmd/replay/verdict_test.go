@@ -34,7 +34,7 @@ func replayText(t *testing.T, input string, flags ...string) string {
 	t.Helper()
 	got := sheaf(t, strings.NewReader(input), append([]string{"replay", "-"}, flags...)...)
 	if got.Code != cli.ExitOK || withoutNotes(got.Stderr) != "" {
-		t.Fatalf("%q: %+v", flags, got)
+		t.Fatalf("replay %q gives %+v, want success without errors", flags, got)
 	}
 	return got.Stdout
 }
@@ -177,7 +177,7 @@ func TestVerdictIsForAnAdoptedBroker(t *testing.T) {
 func TestBudgetCheckIsForARoutedBroker(t *testing.T) {
 	budget := fmt.Sprint(verdictOf(t, clitest.ReadText(t, wakers)).With*85/100, "B/month")
 	if got := clitest.Run(t, New(), nil, "--check", "--budget", budget, wakers); got.Code != 0 {
-		t.Errorf("%+v", got)
+		t.Errorf("replay --check gives %+v, want success within the budget", got)
 	}
 }
 

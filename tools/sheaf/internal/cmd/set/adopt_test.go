@@ -112,7 +112,7 @@ func (h *testHub) set(line string, code int, wants ...string) string {
 	h.accepted = nil
 	got := clitest.Run(h.t, root, nil, slices.Concat([]string{"set", "-c", h.path}, strings.Fields(line))...)
 	if got.Code != code {
-		h.t.Fatalf("%s: %+v", line, got)
+		h.t.Fatalf("set %s gives %+v, want the exit code %v", line, got, code)
 	}
 	clitest.WantWords(h.t, got.Stdout+got.Stderr, wants...)
 	return got.Stdout
@@ -197,7 +197,7 @@ func TestSetNamesTheAddressesAndWarnsOfPrivateOnes(t *testing.T) {
 		"172.31.0.9":          {nil, false},
 	} {
 		if out := h.set("adopt+="+host+":1883", 0, c.addresses...); strings.Contains(out, "only private addresses") != c.warns {
-			t.Errorf("%s:\n%s", host, out)
+			t.Errorf("%s: want a warning of private addresses: %v, in:\n%s", host, c.warns, out)
 		}
 	}
 }

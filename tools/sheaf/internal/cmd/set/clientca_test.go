@@ -142,7 +142,7 @@ func TestSetWarnsOfACAThatTheListenerHasNoUseFor(t *testing.T) {
 		h := newTestHub(t)
 		out := h.set(h.listen(c.listener)+h.caFlags("bundle", ca)+adoptTLS, 0)
 		if _, warning, _ := strings.Cut(out, "Warning: "); !strings.Contains(warning, c.warning) || c.warning == "" && warning != "" {
-			t.Errorf("%s:\n%s", name, out)
+			t.Errorf("%s: want the warning %q in:\n%s", name, c.warning, out)
 		}
 	}
 }

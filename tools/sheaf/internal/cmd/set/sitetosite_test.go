@@ -44,7 +44,7 @@ func TestReachOfAnotherSitePrintsTheMissingCommand(t *testing.T) {
 	} {
 		h := newHubWithLANs(t)
 		if out := h.set(first, 0, "sudo sheaf set "+missing+" -c"); strings.Contains(out, "NEXT_HOP") {
-			t.Errorf("%s:\n%s", first, out)
+			t.Errorf("set %s prints the placeholder NEXT_HOP, want only the missing command:\n%s", first, out)
 		}
 		h.set(first, 0, "sudo sheaf set "+missing+" -c")
 		h.set(missing, 0)
