@@ -138,14 +138,26 @@ func (g *Gateway) SetFirewallFault(err error) {
 // WithHubSettings returns the configuration with which a site would start: its own, with the settings
 // that it has stored from its hub. Without settings_from, or after an error, that is cfg itself.
 func WithHubSettings(cfg *Config) (*Config, error) {
+	return withHubSettings(cfg, describeHost(cfg.TUN != nil))
+}
+
+// withHubSettings is like [WithHubSettings], but judges the hub's routes by the given host.
+func withHubSettings(cfg *Config, host func() settings.Host) (*Config, error) {
 	if cfg.SettingsFrom == "" {
 		return cfg, nil
 	}
-	site, err := settings.Open(config.Normalize(cfg), describeHost(cfg.TUN != nil), slog.New(slog.DiscardHandler))
+	site, err := settings.Open(config.Normalize(cfg), host, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return cfg, err
 	}
 	return site.Config(), nil
+}
+
+// describeBootingHost describes this machine at a time when its networks may be missing.
+func describeBootingHost() settings.Host {
+	host := describeHost(true)()
+	host.IsBooting = true
+	return host
 }
 
 // describeHost returns a function that describes this machine. Its networks matter only if the gateway

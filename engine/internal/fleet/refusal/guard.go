@@ -12,6 +12,7 @@
 //
 // A removed default route is released at once, because holding it would cut the host off. For the same reason, a site
 // that takes its settings from a hub releases a removed route at once if the route lies inside the site's own LAN.
+// At its start, such a site also releases a subnet that it would decline as a route, unless a peer has had that subnet.
 package refusal
 
 import (
@@ -228,6 +229,29 @@ func (g *Guard) release(p netip.Prefix) error {
 	default:
 		return g.forget(s)
 	}
+}
+
+// ReleaseStrays stops refusing each subnet that no peer is known to have had, if it conflicts with the host's own
+// networks. Such a subnet stems from an unreachable route that Start has found, in this run or an earlier one.
+// ReleaseStrays must be called after Start.
+func (g *Guard) ReleaseStrays(conflicts func(netip.Prefix) bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	var strays []*subnet
+	for p, s := range g.subnets.All() {
+		if s.peer == "" && !s.inUse() && !s.mapRange && conflicts(p) {
+			strays = append(strays, s)
+		}
+	}
+
+	for _, s := range strays {
+		if err := g.forget(s); err != nil {
+			g.log.Warn("cannot release a subnet that conflicts with this host's networks", "prefix", s.prefix, "err", err)
+			continue
+		}
+		g.log.Info("subnet released: no peer has had it, and it conflicts with this host's networks", "prefix", s.prefix)
+	}
+	g.wake()
 }
 
 func notRefused(p netip.Prefix) error {

@@ -255,3 +255,20 @@ func TestLANIsSparedOnlyWhenASubnetIsRemoved(t *testing.T) {
 		g.want("10.2.0.0/24 10.3.0.0/24")
 	})
 }
+
+// Release 0.13.0 blocked a declined route at boot, and then recorded it as a removed subnet.
+func TestStrayThatConflictsWithTheHostIsReleased(t *testing.T) {
+	inBubble(t, func(t *testing.T, path string) {
+		const removed, recorded, leftover, harmless = "10.1.0.0/16", "10.2.0.0/16", "10.3.0.0/16", "172.16.0.0/24"
+		g := start(t, path, removed, recorded)
+		g.Remove(prefix(removed))
+		g.want(removed + " " + recorded)
+		g.stop()
+
+		g = start(t, path, "", leftover+" "+harmless)
+		g.ReleaseStrays(prefix("10.0.0.0/8").Overlaps)
+		g.want(removed + " " + harmless)
+		g.stop()
+		start(t, path, "", "").want(removed + " " + harmless)
+	})
+}

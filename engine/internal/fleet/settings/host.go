@@ -13,6 +13,8 @@ type Host struct {
 	HasStack bool
 	// Containers lists the networks of the host's own containers.
 	Containers []netip.Prefix
+	// IsBooting is set if the host may not have its networks yet. The site then takes no new route.
+	IsBooting bool
 
 	// accepted lists the hub's routes that the site has accepted earlier, and installed those that the host has now.
 	accepted, installed []netip.Prefix

@@ -57,6 +57,14 @@ func (m *merged) checkRoute(route netip.Prefix, others []config.Peer) error {
 	if slices.Contains(m.host.accepted, route) && canInstall {
 		return nil
 	}
+	if m.host.IsBooting {
+		return fmt.Errorf("%v cannot be checked before this host has its networks", route)
+	}
+	return m.checkNetworks(route)
+}
+
+// checkNetworks returns an error if a route does not fit the host's networks.
+func (m *merged) checkNetworks(route netip.Prefix) error {
 	host := m.host.Networks
 	if m.TUN != nil { // The tunnel's own network may be a route.
 		host.Addresses = slices.DeleteFunc(slices.Clone(host.Addresses), func(a netip.Addr) bool {
@@ -122,6 +130,11 @@ func (s *Site) describeHost() Host {
 	host.accepted = s.accepted
 	host.installed = routesOf(s.effect.hubs)
 	return host
+}
+
+// ConflictsWithHost reports whether the site would decline a new route because of the host's networks.
+func (s *Site) ConflictsWithHost(route netip.Prefix) bool {
+	return s.effect.checkNetworks(route) != nil
 }
 
 // acceptRoutes remembers the hub's routes that are in effect. It forgets a route only when neither the applied

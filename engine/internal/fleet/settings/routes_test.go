@@ -108,6 +108,22 @@ func TestNewRouteIsDeclinedWhileItHidesALAN(t *testing.T) {
 	s.want("", "declines 2 routes; the first: 10.3.0.0/24 lies")
 }
 
+// Any route fits a host without addresses, so the unit that blocks the routes at boot must not judge them.
+func TestBootingSiteTakesOnlyAcceptedRoutes(t *testing.T) {
+	const accepted, declined = "10.3.0.0/24", "10.20.0.0/16"
+	s := newMovingSite(t, "10.20.5.1/24")
+	s.receive(accepted, declined)
+	s.want(accepted, "declines a route: "+declined)
+	for route, want := range map[string]bool{accepted: false, declined: true} {
+		if got := s.ConflictsWithHost(netip.MustParsePrefix(route)); got != want {
+			t.Errorf("%s conflicts with the host: got %v, want %v", route, got, want)
+		}
+	}
+
+	s.Site = must(Open(s.local, func() Host { return Host{IsBooting: true} }, slog.New(slog.DiscardHandler)))
+	s.want(accepted, "declines a route: "+declined)
+}
+
 // The gateway cannot add a route that the host has for the same prefix. That must not block other settings.
 func TestAcceptedRouteWaitsForTheHostsEqualRoute(t *testing.T) {
 	const route, same = "10.3.0.0/24", "10.3.0.7/24"
