@@ -26,6 +26,7 @@ type gate struct {
 func (g *gate) init(p *Peer) {
 	g.peer = p
 	g.inbound = rate.NewLimiter(rate.Every(inboundEvery), inboundBurst)
+	g.keyConflict.lastSeen = p.t.book.Get(p.name).Remote.Addr()
 }
 
 // expect registers a connection that the peer dialed, until it gets a lane or ends.

@@ -113,3 +113,33 @@ func TestTargetCrashLoop(t *testing.T) {
 		s.check(t, p)
 	}
 }
+
+// A replacement starts before the old gateway stops. Without UDP it doubles its pauses, and so may wait for as long again.
+func TestTargetOverlappingReplacement(t *testing.T) {
+	const overlap = 200 * sec
+	s := newSimulator(t)
+	for transport, limit := range map[string]time.Duration{"quic": 30 * sec, "tls": overlap * 5 / 4} {
+		p := scripted(0, newLink(100*ms, 1e6))
+		p.profile = "metered"
+		p.carriers = []string{transport}
+		p.script = func(w *world) {
+			site := w.sites[0]
+			w.awaitConnection()
+			old := read(w, &site.process)
+			site.start()
+			replacement := read(w, &site.process)
+			time.Sleep(overlap)
+
+			w.locked(func() { site.process = old })
+			if !site.status().Up {
+				t.Errorf("over %s, the old gateway is down during the overlap, want it to keep the tunnel", transport)
+			}
+			site.stop(false)
+			w.locked(func() { site.process = replacement })
+			took := w.await("the takeover", 3*recoveryLimit, func() bool { return site.status().Carrier != "" })
+			atMost(t, "seconds until the replacement connects over "+transport, took.Seconds(), limit.Seconds())
+			w.awaitConnection()
+		}
+		s.check(t, p)
+	}
+}

@@ -269,8 +269,10 @@ func (d *doctor) dial(ctx context.Context, p *tunnel.Peer, table *engine.Peer) f
 	}
 }
 
-// fixClonedKey is for gateways that share a key.
-const fixClonedKey = `leave the original gateway and its peer as they are; on the copy only, stop sheaf, delete its key and configuration, ` +
+// fixClonedKey is for gateways that share a key. A restart ends a gateway's wait, and makes the hub keep that gateway.
+const fixClonedKey = `if one gateway replaces the other, stop the old one, keep the new one's files, and restart the new one if it is down; ` +
+	`otherwise leave the original gateway and its peer as they are, and restart that gateway if it is down; ` +
+	`on the copy only, stop sheaf, delete its key and configuration, ` +
 	`and run "sheaf join" with the token of "sheaf invite NEW_NAME" (without enrolment, give it a new key and its own [[peer]] table)`
 
 // causeLane applies to a connected peer whose lanes are down for an unknown reason.

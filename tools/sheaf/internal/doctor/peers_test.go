@@ -39,6 +39,8 @@ func TestDoctorAsks(t *testing.T) {
 		{engine.PeerStatus{Connected: true, Error: "3 epochs in a row"}, false, "FAIL peer datacentre is connected, but: 3 epochs", "logs of both"},
 		{engine.PeerStatus{Error: "e", Cause: engine.CauseVersion}, true, "FAIL peer datacentre is down: e", "upgrade the older"},
 		{engine.PeerStatus{Error: "e", Cause: engine.CauseKey}, false, "FAIL peer datacentre is down: e", "fingerprint of this"},
+		{engine.PeerStatus{Error: "e", Cause: engine.CauseReplaced}, false, "FAIL peer datacentre is down: e", "key: if one gateway replaces the other, stop the old one, keep the new one's files, and restart"},
+		{engine.PeerStatus{Up: true, Symptoms: status.Symptoms{Clones: []string{"a", "b"}}}, true, "FAIL peer datacentre has a cloned key", "fix: if one gateway replaces the other, stop the old one, keep the new one's files, and restart"},
 		{engine.PeerStatus{Error: "e", NextAttempt: time.Time{}.Add(time.Minute)}, false, "FAIL peer datacentre is down: e; next attempt in 1 min 0 s", "start"},
 		{engine.PeerStatus{Endpoint: "127.0.0.1:9"}, false, "FAIL peer datacentre is down: no answer yet", "start the peer's gateway"},
 		{engine.PeerStatus{Error: "e"}, true, "warn peer datacentre has not connected", "this one on :4747; this gateway has refused 2 connection attempts"},
