@@ -48,7 +48,7 @@ for target; do
 	root=$out/$target
 	rm -rf "$root"
 	mkdir -p "$root"/{run,var/lib}/sheaf # for the container
-	chmod 1777 "$root/var/lib/sheaf"
+	chmod 1777 "$root"/{run,var/lib}/sheaf
 	if [ "$cpu" = "$target" ]; then
 		NAME=sheaf OTHER=sheaf-slim flags=() compression=gzip
 		packaging/stage.sh "$root" /usr "$tools/sheaf"

@@ -21,14 +21,14 @@ services:
     environment:
       SHEAF_CONFIG: /var/lib/sheaf/sheaf.toml
     # To adopt a broker with its certificate, the hub must run as the owner of the broker's key.
-    # Enter that user in both lines before the first start, because it will own the volume's files.
+    # Enter that user before the first start, because it will own the volume's files.
     user: "1883:1883"
-    tmpfs: ["/run/sheaf:uid=1883"]
     cap_drop: [ALL]
     ports: ["4747:4747/udp", "4747:4747/tcp"]
     volumes: ["hub:/var/lib/sheaf", "./certs:/certs:ro"]
     restart: unless-stopped
     # A gateway that is stopped first delivers the messages that it holds, which can take 30 s.
+    # At a shutdown of the host, Docker stops the broker at the same time, so stop this service before a reboot.
     stop_grace_period: 60s
 
 volumes:

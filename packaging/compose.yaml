@@ -43,8 +43,6 @@ services:
     cap_add: [NET_ADMIN]
     devices: [/dev/net/tun]
     network_mode: host
-    # Without other capabilities, root cannot write to the image's /run/sheaf.
-    tmpfs: [/run/sheaf]
     volumes: ["tun:/var/lib/sheaf:nocopy"]
     restart: unless-stopped
     stop_grace_period: 60s

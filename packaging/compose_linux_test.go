@@ -42,9 +42,8 @@ func (n *node) newContainer(s service, volume string) container {
 	t, root := n.t, n.buildah("mount", n.buildah("from", "--pull-never", "sheaf"))
 	_, mount, _ := strings.Cut(s.Volumes[0], ":")
 	mount = strings.TrimSuffix(mount, ":nocopy")
-	for _, tmpfs := range s.Tmpfs {
-		path, owner, _ := strings.Cut(tmpfs, ":uid=")
-		run(t, "sh", "-ec", `rm -r "$0"; install -d -m 755 -o "$1" "$0"`, root+path, cmp.Or(owner, "0"))
+	if len(s.Tmpfs) > 0 {
+		t.Errorf("the service mounts %q, want no tmpfs, because Docker and Podman differ in its options and its owner", s.Tmpfs)
 	}
 	run(t, "sh", "-ec", `[ ! -e "$0" ] || { rm -r "$1"; mv "$0" "$1"; }`, volume, root+mount)
 	for _, path := range s.Devices {
