@@ -63,6 +63,7 @@ func TestUnattended(t *testing.T) {
 		busybox ip link set lan up; busybox ip link set veth0 up`)
 
 	provisionTwice(t, hub, site)
+	checkFailingBackup(t, hub)
 	restoreFromTimer(t, hub, site)
 	hub.run(t, `sheaf peer add old --fingerprint "$(sheaf keygen /srv/old.key)" --allowed 10.7.0.0/16
 		sheaf peer remove old`)
@@ -103,10 +104,27 @@ func provisionTwice(t *testing.T, hub, site machine) {
 	}
 }
 
+// checkFailingBackup checks that each run without an archive shows as failed. It leaves empty storage in fstab, unmounted.
+func checkFailingBackup(t *testing.T, hub machine) {
+	hub.run(t, "cp /usr/share/doc/sheaf/examples/unattended/sheaf-backup.service /etc/systemd/system")
+	for _, step := range []struct{ fault, prepare, logged string }{
+		{"no directory", "true", "No such file"},
+		{"no mount", "mkdir /mnt/backup", "not a mountpoint"},
+		{"a mount that fails", "echo 'none /mnt/backup unknown nofail' >/etc/fstab", "unknown filesystem"},
+		{"full storage", "mount -t tmpfs -o size=64k none /mnt/backup; ! cat /dev/zero >/mnt/backup/filler", "No space left"},
+	} {
+		hub.run(t, step.prepare+"; systemctl daemon-reload; systemctl reset-failed; ! systemctl start sheaf-backup")
+		if failed := hub.run(t, "systemctl --failed"); !strings.Contains(failed, "sheaf-backup.service") {
+			t.Errorf("with %s, the failed units are\n%s\nwant sheaf-backup.service", step.fault, failed)
+		}
+		hub.await(t, "journalctl -u sheaf-backup -u mnt-backup.mount | grep '"+step.logged+"'")
+	}
+	hub.run(t, "umount /mnt/backup; echo 'none /mnt/backup tmpfs nofail' >/etc/fstab; systemctl daemon-reload")
+}
+
 // restoreFromTimer leaves the archive in /sheaf-hub.tar.gz.
 func restoreFromTimer(t *testing.T, hub, site machine) {
 	write(t, hub.root+"/etc/systemd/system/sheaf-backup.timer.d/soon.conf", "[Timer]\nOnActiveSec=1\nAccuracySec=1\n")
-	hub.run(t, "mkdir /mnt/backup; mount -t tmpfs none /mnt/backup")
 	hub.run(t, recipe(t, "docs/operations.md", "sheaf-backup.timer"))
 	hub.await(t, "cp -p $(ls /mnt/backup/sheaf-hub-2*.tar.gz | tail -n 1) /sheaf-hub.tar.gz")
 	contains(t, hub.run(t, "stat -c %a /sheaf-hub.tar.gz; systemctl show -P TimersCalendar sheaf-backup.timer"),
