@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -18,14 +19,15 @@ func (m machine) pid() string { return m.shell[slices.Index(m.shell, "--target")
 // network returns a shell that runs this host's programs in the machine's network namespace.
 func (m machine) network() shell { return shell{"nsenter", "--net", "--target", m.pid(), "sh", "-ec"} }
 
-// bootPair starts two new Debian machines with the .deb.
+// bootPair starts two new Debian machines with the .deb, and with any further packages.
 //
 //	site 192.0.2.1 -- 192.0.2.2 hub
-func bootPair(t *testing.T) (hub, site machine) {
+func bootPair(t *testing.T, further ...string) (hub, site machine) {
 	a, dir := built(t, runtime.GOARCH), t.TempDir()
 	needNamespaces(t)
 	hubRoot, siteRoot := filepath.Join(dir, "hub"), filepath.Join(dir, "site")
-	run(t, "unshare", "--mount", "debootstrap", "--variant=minbase", "--include=systemd,busybox", "bookworm", hubRoot)
+	include := "--include=" + strings.Join(append(further, "systemd", "busybox"), ",")
+	run(t, "unshare", "--mount", "debootstrap", "--variant=minbase", include, "bookworm", hubRoot)
 	run(t, "cp", a.deb, hubRoot+"/sheaf.deb")
 	run(t, "chroot", hubRoot, "dpkg", "-i", "/sheaf.deb")
 	write(t, hubRoot+"/etc/systemd/system/service.d/patient.conf", "[Service]\nTimeoutSec=infinity\nWatchdogSec=0\n")

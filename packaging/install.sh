@@ -44,7 +44,7 @@ uninstall)
 	fi
 	rm -rf "$root"/bin/sheaf{,-demo} "$root"/share/doc/sheaf "$root"/share/man/man8/sheaf{,-*}.8.gz \
 		"$root"/share/{bash-completion/completions/sheaf,fish/vendor_completions.d/sheaf.fish,zsh/{vendor-completions,site-functions}/_sheaf} \
-		"$root"/lib/{systemd/{system/sheaf{{,-refuse,-certificates}.service,-certificates.path},networkd.conf.d/50-sheaf.conf},sysusers.d/sheaf.conf}
+		"$root"/lib/{systemd/{system/sheaf{{,-refuse,-shutdown,-certificates}.service,-certificates.path},networkd.conf.d/50-sheaf.conf},sysusers.d/sheaf.conf}
 	if is_system_wide; then
 		script postremove remove
 	fi

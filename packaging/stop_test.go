@@ -27,6 +27,7 @@ func TestSupervisorsWaitForTheDrain(t *testing.T) {
 		count         int
 	}{
 		{"systemd/sheaf.service", `\nTimeoutStopSec=`, 1},
+		{"systemd/sheaf-shutdown.service", `\nTimeoutStopSec=`, 1},
 		{"openwrt/sheaf/files/sheaf.init", `(?:term_timeout|"\$waited" -le) `, 2},
 		{"venus/initscript", `\$waited -lt `, 1},
 		{"compose.yaml", `stop_grace_period: `, 2},
