@@ -119,3 +119,21 @@ func TestBounds(t *testing.T) {
 		}
 	}
 }
+
+func TestWideTableNamesItsColumns(t *testing.T) {
+	for _, separator := range []string{",", ";", "\t"} {
+		table := func(columns int) string {
+			row := func(cells ...string) string {
+				return strings.Join(cells, separator) + strings.Repeat(separator+"x", columns-len(cells)) + "\n"
+			}
+			return row("time", "topic", "payload") + row("1790000000", "a/b", "1")
+		}
+		if _, err := readAll(NewReader(strings.NewReader(table(1024)), 0)); err != nil {
+			t.Errorf("1,024 columns with %q: got %v, want no error", separator, err)
+		}
+		const want = "line 1: this looks like CSV with more than 1024 columns"
+		if _, err := readAll(NewReader(strings.NewReader(table(1025)), 0)); !strings.HasPrefix(fmt.Sprint(err), want) {
+			t.Errorf("1,025 columns with %q: got %v, want %s", separator, err, want)
+		}
+	}
+}
