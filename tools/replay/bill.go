@@ -1,6 +1,10 @@
 package replay
 
-import "sheaf/engine/bill"
+import (
+	"cmp"
+
+	"sheaf/engine/bill"
+)
 
 // A Bill is what a capture would cost under a tariff.
 type Bill struct {
@@ -24,11 +28,11 @@ func (p *Report) Price(t bill.Tariff) {
 	p.Bill.MonthPlain = t.Of(plain)
 }
 
-// Monthly projects a number of bytes from the duration of the capture to 30 days. It reports false if
-// the capture is shorter than a second.
+// Monthly projects a number of bytes from the duration of the capture to 30 days, or from its Period if it
+// has one. It reports false if the capture is shorter than a second.
 func (p *Report) Monthly(bytes float64) (uint64, bool) {
 	if p.Seconds < 1 {
 		return 0, false
 	}
-	return uint64(bytes * 30 * 86400 / p.Seconds), true
+	return uint64(bytes * 30 * 86400 / cmp.Or(p.Period.Seconds(), p.Seconds)), true
 }

@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"math"
 	"time"
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
@@ -42,6 +43,15 @@ func (c *Carried) add(o *Carried) {
 	c.BytesKeepalives += o.BytesKeepalives
 }
 
+// addShare adds a share of what was carried between two readings.
+func (c *Carried) addShare(before, after Carried, share float64) {
+	part := func(before, after uint64) uint64 { return uint64(math.Round(float64(after-before) * share)) }
+	c.CarrierPackets += part(before.CarrierPackets, after.CarrierPackets)
+	c.BytesWire += part(before.BytesWire, after.BytesWire)
+	c.BytesAcks += part(before.BytesAcks, after.BytesAcks)
+	c.BytesKeepalives += part(before.BytesKeepalives, after.BytesKeepalives)
+}
+
 // A carrier models the transport of a Link. It counts the packets that carry frames, the keepalives, and
 // the acknowledgements that need a packet of their own (RFC 9000 section 13.2.2, RFC 9293 section
 // 3.8.6.3). Without a Link, it counts only the packets that carry frames. Its arrays are indexed by
@@ -49,13 +59,47 @@ func (c *Carried) add(o *Carried) {
 type carrier struct {
 	Link
 	estimate.Transport
-	tcp bool
+	tcp     bool
+	repeats bool // repeats is set if the capture stands for traffic that repeats.
 
 	ways       [2]Carried
 	ackAt      [2]time.Duration // ackAt is when an acknowledgement is due, or never.
-	sentAt     [2]time.Duration // sentAt is when the last packet was sent.
-	bulkAt     time.Duration    // bulkAt is when the bulk lane's TCP connection sent its last keepalive.
+	silences   [2]silence
+	bulk       silence // bulk is that of the bulk lane's TCP connection.
 	delayedACK [2]delayedACK
+}
+
+// A silence is the time for which one direction has had no packet.
+//
+// If the capture repeats, the silence before the first packet continues the one after the last. It is therefore counted
+// only then, and both fields are never until the first packet. Otherwise the silence begins with the capture.
+type silence struct {
+	first time.Duration // first is when the first packet was sent.
+	since time.Duration // since is when the last packet or keepalive was sent.
+}
+
+// end records a packet.
+func (s *silence) end(at time.Duration) {
+	if s.first == never {
+		s.first = at
+		s.since = at
+	}
+	s.since = max(s.since, at)
+}
+
+// keepalives returns how many keepalives with the given interval have become due by now.
+func (s *silence) keepalives(now, every time.Duration) float64 {
+	n := max(now-s.since, 0) / every
+	s.since += n * every
+	return float64(n)
+}
+
+// lastKeepalives returns how many more are due until the capture has repeated. Without any packet, that is a fraction.
+func (s *silence) lastKeepalives(period, every time.Duration) float64 {
+	if s.first == never {
+		return float64(period) / float64(every)
+	}
+	return s.keepalives(s.first+period-1, every)
 }
 
 // A delayedACK models when Linux's TCP delays an ACK. After a pause, Linux acknowledges each of the next few
@@ -83,6 +127,9 @@ func (a *delayedACK) came(now time.Duration) bool {
 
 func newCarrier(cfg *Config) *carrier {
 	c := &carrier{ackAt: [2]time.Duration{never, never}}
+	if cfg.Period != nil {
+		c.repeat()
+	}
 	if cfg.Link == nil {
 		c.Transport = estimate.Transport{Overhead: cfg.Overhead, Payload: linksize.UDPPayload}
 		return c
@@ -94,17 +141,30 @@ func newCarrier(cfg *Config) *carrier {
 	return c
 }
 
-// count counts n packets that each have size bytes over IPv4, and returns their cost.
-func (c *carrier) count(d Direction, n, size int) uint64 {
+// repeat makes the carrier count the keepalives of one period of traffic that repeats, from its next packet on.
+func (c *carrier) repeat() {
+	unbegun := silence{first: never, since: never}
+	c.repeats = true
+	c.silences = [2]silence{unbegun, unbegun}
+	c.bulk = unbegun
+}
+
+// cost returns what n packets take that each have size bytes over IPv4.
+func (c *carrier) cost(n, size int) Carried {
 	if c.Repeat && size <= maxRepeated {
 		n *= 2
 	}
 	if c.IPv6 {
 		size += estimate.IPv6Extra
 	}
-	c.ways[d].CarrierPackets += uint64(n)
-	c.ways[d].BytesWire += uint64(n * size)
-	return uint64(n * size)
+	return Carried{CarrierPackets: uint64(n), BytesWire: uint64(n * size)}
+}
+
+// count counts n such packets, and returns their bytes.
+func (c *carrier) count(d Direction, n, size int) uint64 {
+	cost := c.cost(n, size)
+	c.ways[d].add(&cost)
+	return cost.BytesWire
 }
 
 // A burst is what one end of a lane sends at one moment.
@@ -134,13 +194,13 @@ func (c *carrier) carry(d Direction, now time.Duration, b burst) (bytes int) {
 
 // datagram counts a thin datagram, and returns its cost.
 func (c *carrier) datagram(d Direction, now time.Duration, payload int) int {
-	c.sentAt[d] = now
+	c.silences[d].end(now)
 	return int(c.count(d, 1, estimate.Datagram(payload)))
 }
 
 // stream counts a write of n bytes to the stream. It returns their cost without the acknowledgements.
 func (c *carrier) stream(d Direction, now time.Duration, n int) (bytes int) {
-	c.sentAt[d] = now
+	c.silences[d].end(now)
 	c.ackAt[d] = never
 	if a := &c.delayedACK[d]; now-a.cameAt < c.AckDelay {
 		a.answers = true
@@ -160,35 +220,58 @@ func (c *carrier) stream(d Direction, now time.Duration, n int) (bytes int) {
 
 func (c *carrier) acknowledge(d Direction, at time.Duration) {
 	c.ways[d].BytesAcks += c.count(d, 1, c.Ack)
-	c.sentAt[d] = max(c.sentAt[d], at)
+	c.silences[d].end(at)
 	c.ackAt[d] = never
 }
 
 // advance counts the acknowledgements and keepalives that the transport sends up to now.
 func (c *carrier) advance(now time.Duration) {
+	c.acknowledgeBy(now)
+	c.keepAlive(func(s *silence, every time.Duration) float64 { return s.keepalives(now, every) })
+}
+
+// finish counts what the transport sends after the last frame, up to the given end or the end of the period.
+func (c *carrier) finish(end, period time.Duration) {
+	if !c.repeats {
+		c.advance(end + c.AckDelay)
+		return
+	}
+	c.acknowledgeBy(never - 1)
+	c.keepAlive(func(s *silence, every time.Duration) float64 { return s.lastKeepalives(period, every) })
+}
+
+// acknowledgeBy counts the delayed acknowledgements that are due by now.
+func (c *carrier) acknowledgeBy(now time.Duration) {
 	for d, at := range c.ackAt {
 		if at <= now {
 			c.acknowledge(Direction(d), at)
 			c.delayedACK[d].answers = false
 		}
 	}
+}
+
+// keepAlive counts keepalives and probes. due says how many a silence needs at an interval.
+func (c *carrier) keepAlive(due func(s *silence, every time.Duration) float64) {
 	if c.Keepalive <= 0 {
 		return
 	}
-	periods := func(since *time.Duration, every time.Duration) int {
-		n := max(now-*since, 0) / every
-		*since += n * every
-		return int(n)
-	}
-	keep := func(d Direction, n, size int) { c.ways[d].BytesKeepalives += c.count(d, n, size) }
+	probes := due(&c.silences[Down], probeKeepalives*c.Keepalive)
 	if c.tcp { // Each lane has a connection of its own, whose interval soon reaches its limit.
-		n := periods(&c.sentAt[Down], probeKeepalives*c.Keepalive) + periods(&c.bulkAt, probeKeepalives*c.Keepalive)
-		keep(Up, n, c.Ack)
-		keep(Down, n, c.Ack)
+		probes += due(&c.bulk, probeKeepalives*c.Keepalive)
+		c.countKeepalives(Up, probes, c.Ack)
+	} else {
+		c.countKeepalives(Up, due(&c.silences[Up], c.Keepalive), estimate.QUICKeepalive)
+		c.countKeepalives(Up, probes, estimate.QUICProbe)
+	}
+	c.countKeepalives(Down, probes, c.Ack)
+}
+
+// countKeepalives counts n keepalives of the given size.
+func (c *carrier) countKeepalives(d Direction, n float64, size int) {
+	if n == 0 {
 		return
 	}
-	probes := periods(&c.sentAt[Down], probeKeepalives*c.Keepalive)
-	keep(Up, periods(&c.sentAt[Up], c.Keepalive), estimate.QUICKeepalive)
-	keep(Up, probes, estimate.QUICProbe)
-	keep(Down, probes, c.Ack)
+	one := c.cost(1, size)
+	one.BytesKeepalives = one.BytesWire
+	c.ways[d].addShare(Carried{}, one, n)
 }

@@ -48,6 +48,10 @@ type Config struct {
 	// Flushed, if set, is called after each frame has been decoded and its packets have been compared. An
 	// error ends the replay.
 	Flushed func(at time.Duration, d Direction, why aggregate.Reason) error
+	// Period, if set, makes the capture stand for traffic that repeats. It is called at the end with the length of the
+	// capture, and returns the time from one repetition to the next. The Report then has the keepalives and heartbeats
+	// of one period, and projects that period to a month.
+	Period func(length time.Duration) time.Duration
 	// Progress, if set, is called every few records.
 	Progress func()
 }
@@ -120,6 +124,7 @@ type Replay struct {
 	now    time.Duration // now is the time of the last frame.
 	last   time.Duration // last is the time of the last packet.
 	end    time.Duration // end is when a live capture ended, or 0 for a file.
+	period time.Duration // period is the time for which the capture stands. Finish sets it.
 	first  time.Time     // first is when the capture began, or zero if it has no times.
 	number int           // number is the last packet's position in the capture.
 	skips  map[string]uint64
@@ -278,33 +283,6 @@ func (r *Replay) shareHandshake(e *end, packet []byte) error {
 // parsePayload parses a packet into r.seg, and reports whether it has a payload.
 func (r *Replay) parsePayload(packet []byte) bool {
 	return r.parse.Decode(packet, &r.seg) == nil && len(r.seg.Payload()) > 0
-}
-
-// Finish sends the packets that still wait.
-func (r *Replay) Finish() error {
-	err := r.advance(1<<62, true)
-	r.settleTime(time.Now())
-	r.now = max(r.now, r.end)
-	r.link.advance(r.now + r.link.AckDelay)
-	for _, v := range r.rivals {
-		v.link.advance(r.now + v.link.AckDelay)
-	}
-	if r.bridge != nil && err == nil {
-		err = r.bridge.flush(never)
-	}
-	if r.split != nil && err == nil {
-		err = r.split.finish(max(r.last, r.end))
-	}
-	if r.survey != nil && err == nil {
-		err = r.survey.finish(r)
-	}
-	return err
-}
-
-// FinishAt is like [Replay.Finish] for a capture that continues without packets until the given time.
-func (r *Replay) FinishAt(end time.Duration) error {
-	r.end = end
-	return r.Finish()
 }
 
 // drain sends all packets that wait or are held, whether they are due or not.

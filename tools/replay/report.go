@@ -64,6 +64,9 @@ type Report struct {
 	// Unsplit is the busiest TCP port that split mode would leave to packet mode, or zero.
 	Unsplit OddPort `json:"-"`
 
+	// Period is the result of Config.Period, or 0.
+	Period time.Duration `json:"-"`
+
 	// Offloaded counts the TCP segments with an IP length of 0, which were replayed with their captured length.
 	Offloaded uint64 `json:"offloaded,omitempty"`
 
@@ -163,7 +166,10 @@ func (r *Replay) Report(file string, err error) *Report {
 	p.EncodeNs = perPacket(r.Encode, p.Packets)
 	p.DecodeNs = perPacket(r.Decode, p.Packets)
 	p.Difference = r.Worst
-	p.Seconds = round(max(r.last, r.end).Seconds(), 6)
+	p.Seconds = round(r.length().Seconds(), 6)
+	if r.cfg.Period != nil {
+		p.Period = r.period
+	}
 	p.NoBroker = r.cfg.Broker.Addr.IsValid() && !r.sides.met
 	p.OddPorts = r.sides.oddPorts()
 	p.Guests = r.sides.guests.report()

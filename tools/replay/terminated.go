@@ -28,24 +28,6 @@ type terminatedTrial struct {
 	capture *splitmodel.Capture
 	model   *splitmodel.Model
 	link    splitLink
-	bytes   uint64 // bytes is set by finish.
-}
-
-// idleTime is long enough for the link of an idle site to show its mean cost.
-const idleTime = time.Hour
-
-// finish ends the trial with a capture of the given length, and sets its bytes. A short capture can fall
-// between two heartbeats, so the result is at least what an idle link costs on average.
-func (t *terminatedTrial) finish(length time.Duration) error {
-	if err := t.link.finish(t.model, length); err != nil {
-		return err
-	}
-	carried := t.link.total().BytesWire
-	end, err := t.model.Idle(idleTime)
-	t.link.advance(end)
-	idle := float64(t.link.total().BytesWire-carried) * float64(length) / float64(idleTime)
-	t.bytes = max(carried, uint64(idle))
-	return err
 }
 
 // addTerminated gives a packet of the given flow, which is borrowed for the call, to the trials with TLS termination.
@@ -85,7 +67,7 @@ func (t *splitTrials) adopts(f *flow) bool {
 // startTerminated creates the trials with TLS termination. Their gateways have the first of the windows.
 func (t *splitTrials) startTerminated() error {
 	for _, guess := range []splitmodel.Guess{splitmodel.Typical, splitmodel.Incompressible} {
-		model, link, err := t.newModel(t.cfg.Windows[0], nil)
+		model, link, err := t.newModel(t.cfg.Windows[0], nil, true)
 		if err != nil {
 			return err
 		}
@@ -114,7 +96,7 @@ func (t *terminatedTrials) result() Range {
 	if len(t.trials) == 0 || !t.trials[0].capture.HasTerminated() {
 		return Range{}
 	}
-	typical := t.trials[splitmodel.Typical].bytes
-	incompressible := t.trials[splitmodel.Incompressible].bytes
+	typical := t.trials[splitmodel.Typical].link.total().BytesWire
+	incompressible := t.trials[splitmodel.Incompressible].link.total().BytesWire
 	return Range{Low: t.direct + min(typical, incompressible), High: t.direct + max(typical, incompressible)}
 }

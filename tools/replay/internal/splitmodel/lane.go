@@ -18,6 +18,7 @@ const maxInFlight = 1024
 type transmission struct {
 	thin.Output // Output is owned.
 	isReport    bool
+	isCounted   bool
 	arrives     time.Duration
 }
 
@@ -85,29 +86,6 @@ func (m *Model) Advance(to time.Duration) error {
 	}
 }
 
-// Finish sends what still waits at the given time, and the reactions to it.
-func (m *Model) Finish(at time.Duration) error {
-	if err := m.Advance(at); err != nil {
-		return err
-	}
-	m.gateways[Site].Session.SetHeartbeat(0)
-	if err := m.drain(); err != nil {
-		return err
-	}
-	if m.queued > 0 {
-		return fmt.Errorf("%d bytes were not delivered", m.queued)
-	}
-	return m.Advance(m.now + m.rtt() + time.Second) // The last frames are acknowledged.
-}
-
-// Idle continues after [Model.Finish] for the given time, in which the open connections carry nothing.
-func (m *Model) Idle(d time.Duration) (end time.Duration, err error) {
-	site := &m.gateways[Site]
-	site.Session.SetHeartbeat(site.HeartbeatInterval())
-	end = m.now + d
-	return end, m.Advance(end)
-}
-
 // drain sends frames without waiting, until the hosts have nothing more to send.
 func (m *Model) drain() error {
 	m.draining = true
@@ -144,7 +122,7 @@ func (m *Model) send(from End, out *thin.Output) error {
 	}
 	t := transmission{
 		Output:   thin.Output{Datagrams: slices.Clone(out.Datagrams), Stream: bytes.Clone(out.Stream)},
-		isReport: m.packets == 0, arrives: m.now + m.rtt(),
+		isReport: m.packets == 0, isCounted: !m.HasOnlyHeartbeats(), arrives: m.now + m.rtt(),
 	}
 	m.packets = 0
 	if from == Hub {
@@ -174,7 +152,9 @@ func (m *Model) land(keep int) error {
 
 // receive counts what an end has sent, and gives it to the other end.
 func (m *Model) receive(from End, t *transmission) error {
-	m.cfg.Link.Carry(from, m.now, &t.Output, t.isReport)
+	if t.isCounted {
+		m.cfg.Link.Carry(from, m.now, &t.Output, t.isReport)
+	}
 	to := 1 - from
 	if err := m.cores[to].Deliver(m.now, &t.Output, func(packets [][]byte) error {
 		return m.deliver(to, packets)

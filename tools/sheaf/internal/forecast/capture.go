@@ -39,9 +39,12 @@ type Capture struct {
 	kept      []waitingPacket
 	keptBytes int
 
+	// gaps and captured follow all packets, and crossed those that cross a link.
+	gaps              gapMeter
+	captured, crossed periodMeter
+
 	coverage                      Coverage
 	attempts                      attemptMeter
-	gaps                          gapMeter
 	packets, crossing, unassigned uint64
 	replayed                      uint64 // replayed counts the packets that Finish has read from the spool.
 	isSplit                       bool
@@ -86,7 +89,7 @@ func NewCapture(cfg Config) (*Capture, error) {
 	c := &Capture{cfg: cfg, spool: newSpool(), network: network}
 	switch cfg.Rule.kind {
 	case oneLink:
-		c.link, c.err = replay.New(cfg.Replay)
+		c.link, c.err = c.newLink(cfg.Replay, &c.crossed)
 	case byAddress:
 	default:
 		return nil,
@@ -98,6 +101,8 @@ func NewCapture(cfg Config) (*Capture, error) {
 // Add takes the next packet, which is borrowed for the call. If that fails, Finish returns the error.
 func (c *Capture) Add(at time.Duration, client netip.Addr, packet []byte) {
 	c.packets++
+	c.gaps.add(at)
+	c.captured.add(at, packet)
 	if c.err == nil && c.cfg.MaxPackets > 0 && c.packets > uint64(c.cfg.MaxPackets) {
 		c.link = nil
 		c.waiting = nil
@@ -151,7 +156,7 @@ func (c *Capture) carry(p waitingPacket) error {
 		return nil
 	}
 	c.crossing++
-	c.gaps.add(p.at)
+	c.crossed.add(p.at, p.data)
 	if c.link != nil {
 		c.keep(p)
 		return c.link.Add(p.at, p.data)
@@ -206,7 +211,7 @@ func (c *Capture) Finish(length time.Duration) (*Fleet, error) {
 		c.link = nil // Repeat needs the memory of its models.
 		return c.finishLink(link, length)
 	}
-	fleet, err := c.cfg.measureFleet(c.spool, c.period(length), func(site string) (Usage, error) {
+	fleet, err := measureFleet(c.spool, func(site string) (Usage, error) {
 		return c.measure(site, length)
 	})
 	if err != nil {
@@ -226,7 +231,7 @@ func (c *Capture) Repeat(length time.Duration, split replay.SplitConfig, progres
 	cfg := c.cfg.Replay
 	split.IsAdopted = c.network.isAdopted
 	cfg.Split = &split
-	link, err := replay.New(cfg)
+	link, err := c.newLink(cfg, &c.crossed)
 	if err != nil {
 		return nil, err
 	}
@@ -239,10 +244,31 @@ func (c *Capture) Repeat(length time.Duration, split replay.SplitConfig, progres
 	return c.finishLink(link, length)
 }
 
-// period returns the time for which a capture of the given length stands.
-func (c *Capture) period(length time.Duration) period {
-	// A file begins and ends with a packet, so ten periodic messages span only nine periods.
-	return period{length: length, unseen: c.gaps.usual(length, &c.cfg)}
+// newLink returns the replay of a link, whose packets the caller also gives to the meter.
+func (c *Capture) newLink(cfg replay.Config, m *periodMeter) (*replay.Replay, error) {
+	cfg.Period = func(length time.Duration) time.Duration { return c.period(m, length) }
+	return replay.New(cfg)
+}
+
+// Period returns the time for which a capture of the given length stands, together with its local traffic.
+func (c *Capture) Period(length time.Duration) time.Duration { return c.period(&c.captured, length) }
+
+// period returns the time for which the packets of a meter stand.
+func (c *Capture) period(m *periodMeter, length time.Duration) time.Duration {
+	return m.period(length, length+c.missingGap(length))
+}
+
+// missingGap returns for how long the traffic has probably paused before the first packet and after the last.
+func (c *Capture) missingGap(length time.Duration) time.Duration {
+	unusual := c.cfg.unusualPause()
+	if unusual == 0 && c.gaps.longest < length/2 {
+		unusual = c.gaps.longest // If that gap recurs, the others show it.
+	}
+	gap := c.gaps.usual(length, unusual)
+	if c.cfg.IsLive || gap < minGap {
+		return 0
+	}
+	return gap
 }
 
 // finishLink ends the replay of a single link, and returns its forecast.
@@ -251,14 +277,17 @@ func (c *Capture) finishLink(link *replay.Replay, length time.Duration) (*Fleet,
 	if err != nil {
 		return nil, err
 	}
-	fleet := c.cfg.newFleet([]Site{{Records: c.crossing, Usage: usage}}, c.period(length))
+	period := c.period(&c.crossed, length)
+	fleet := newFleet([]Site{{Records: c.crossing, Usage: c.cfg.toMonth(usage, period)}})
+	fleet.Interval = max(period-length, 0)
 	fleet.IsSplit = isSplit
 	return fleet, nil
 }
 
-// measure replays the packets of one site.
+// measure returns the month of one site.
 func (c *Capture) measure(site string, length time.Duration) (Usage, error) {
-	r, err := replay.New(c.cfg.Replay)
+	var meter periodMeter
+	r, err := c.newLink(c.cfg.Replay, &meter)
 	if err != nil {
 		return Usage{}, err
 	}
@@ -267,6 +296,7 @@ func (c *Capture) measure(site string, length time.Duration) (Usage, error) {
 		if err != nil {
 			return Usage{}, err
 		}
+		meter.add(at, packet)
 		if err := r.Add(at, packet); err != nil {
 			return Usage{}, err
 		}
@@ -275,11 +305,14 @@ func (c *Capture) measure(site string, length time.Duration) (Usage, error) {
 	}
 	usage, isSplit, err := finish(r, length)
 	c.isSplit = c.isSplit || isSplit
-	return usage, err
+	return c.cfg.toMonth(usage, c.period(&meter, length)), err
 }
 
 // Broker returns the busiest broker across the link, or nil. It must be called after Finish.
 func (c *Capture) Broker() *Broker { return c.network.broker() }
+
+// OddBroker returns the busiest TCP broker whose port has no protocol, or nil.
+func (c *Capture) OddBroker() *OddBroker { return c.network.oddBroker() }
 
 // Local returns the traffic that stays within the site. It must be called after Finish.
 func (c *Capture) Local() LocalTraffic { return c.network.local }
@@ -292,6 +325,10 @@ func (c *Capture) Coverage() Coverage { return c.coverage }
 
 // IsUnanswered reports whether the clients only tried to connect. It must be called after Finish.
 func (c *Capture) IsUnanswered() bool { return c.attempts.isUnanswered() }
+
+// ShowsRate reports whether a capture of the given length shows how often the link's traffic recurs. It must be called
+// after Finish.
+func (c *Capture) ShowsRate(length time.Duration) bool { return c.crossed.showsRate(length) }
 
 // HasConnection reports whether any TCP connection was answered. It must be called after Finish.
 func (c *Capture) HasConnection() bool { return c.attempts.hasConnection }

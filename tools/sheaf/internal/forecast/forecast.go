@@ -7,6 +7,12 @@
 // A capture of a single link needs no spool. A Capture also finds its busiest [Broker], and leaves out
 // the [LocalTraffic].
 //
+// # From a recording to a month
+//
+// A month repeats the recording. A file begins and ends with a record, so ten periodic messages span only nine periods,
+// and one usual gap is added. If a capture has few hosts, each that is periodic counts by its own period (period.go).
+// The tunnel's keepalives and heartbeats are those of the repeated traffic, even if none falls within the recording.
+//
 // # The range for TLS
 //
 // The ends of the range assume the following:
@@ -30,6 +36,7 @@
 //
 //   - Every site is taken to be connected for the whole recording.
 //   - The compression starts without history, so a short recording overstates the bytes with sheaf.
+//   - If hosts have different periods, the bytes with sheaf are scaled by the same factor as those without it.
 //   - A server is judged by the packets up to a few MB ahead. What a long capture shows
 //     later changes no earlier packet.
 //   - A site accepts an adopted broker's client without TLS only after the hub has connected to the broker, which costs
@@ -73,6 +80,8 @@ type Config struct {
 	IsRepeated bool
 	// Pause, if set, is called by Finish. It returns the length of the longest gap if that gap is not usual, or else 0.
 	Pause func() time.Duration
+	// IsLive is set if the length of a capture includes the silences before its first packet and after its last.
+	IsLive bool
 	// SampleSilence simulates only the start of each long silence in a log, and calculates the rest from a sample.
 	SampleSilence bool
 	// Progress, if set, is called while Finish works.
@@ -87,6 +96,14 @@ func (c *Config) report(done, total uint64) {
 	if c.Progress != nil {
 		c.Progress(done, total)
 	}
+}
+
+// unusualPause returns the result of Pause, or 0 if that is not set.
+func (c *Config) unusualPause() time.Duration {
+	if c.Pause == nil {
+		return 0
+	}
+	return c.Pause()
 }
 
 // Usage counts the IP bytes on a link in both directions.
@@ -122,61 +139,32 @@ type Fleet struct {
 // Median returns the site in the middle of Sites. Of two, it returns the more expensive one.
 func (f *Fleet) Median() Site { return f.Sites[(len(f.Sites)-1)/2] }
 
-// A period is the time for which a recording stands.
-type period struct {
-	length time.Duration
-	// unseen is how long the traffic may have paused around the recording. It lowers only the low end of a range.
-	unseen time.Duration
-}
-
-// A gapMeter finds the usual pause in a series of events.
-type gapMeter struct {
-	last, longest time.Duration
-	squares       float64 // squares sums the squares of the seconds between the events, apart from the longest gap.
-}
-
-// add takes the time of the next event, counted from the first.
-func (g *gapMeter) add(at time.Duration) {
-	gap := at - g.last
-	shorter := min(gap, g.longest).Seconds()
-	g.last = at
-	g.longest = max(gap, g.longest)
-	g.squares += shorter * shorter
-}
-
-// usual returns the mean gap in the given span, without the pause of the Config. Weighting each gap by its length finds
-// the period even if the events come in bursts.
-func (g *gapMeter) usual(span time.Duration, cfg *Config) time.Duration {
-	var unusual time.Duration
-	if cfg.Pause != nil {
-		unusual = cfg.Pause()
-	}
-	squares := g.squares
-	if unusual == 0 || g.longest < unusual {
-		squares += g.longest.Seconds() * g.longest.Seconds()
-	}
-	return time.Duration(squares / max(span-unusual, time.Second).Seconds() * float64(time.Second))
-}
-
-// newFleet scales the usage of sites from the period of a recording to a month.
-func (c *Config) newFleet(sites []Site, p period) *Fleet {
-	f := &Fleet{Sites: sites}
-	scale := float64(month) / float64(p.length)
-	lowScale := float64(month) / float64(p.length+p.unseen)
+// toMonth scales the usage of a site from the given period to a month.
+func (c *Config) toMonth(u Usage, period time.Duration) Usage {
+	scale := float64(month) / float64(period)
 	var fixed uint64
 	if link := c.Replay.Link; link != nil && link.Carrier == tunnel.QUIC && link.Keepalive > 0 {
 		fixed = natTestBytes
 	}
+
+	u.Without = uint64(float64(u.Without) * scale)
+	u.With = uint64(float64(u.With)*scale) + fixed
+	if r := &u.WithCertificate; r.High > 0 {
+		r.Low = uint64(float64(r.Low)*scale*(1-modelError)) + fixed
+		r.High = uint64(float64(r.High)*scale) + fixed
+	}
+	return u
+}
+
+// newFleet sums the months of sites.
+func newFleet(sites []Site) *Fleet {
+	f := &Fleet{Sites: sites}
 	hasTLS := slices.ContainsFunc(sites, func(s Site) bool { return s.WithCertificate.High > 0 })
 	for i := range sites {
 		s := &sites[i]
-		if hasTLS {
-			r := cmp.Or(s.WithCertificate, replay.Range{Low: s.With, High: s.With})
-			s.WithCertificate.Low = uint64(float64(r.Low)*lowScale*(1-modelError)) + fixed
-			s.WithCertificate.High = uint64(float64(r.High)*scale) + fixed
+		if hasTLS && s.WithCertificate.High == 0 {
+			s.WithCertificate = replay.Range{Low: uint64(float64(s.With) * (1 - modelError)), High: s.With}
 		}
-		s.Without = uint64(float64(s.Without) * scale)
-		s.With = uint64(float64(s.With)*scale) + fixed
 		f.Without += s.Without
 		f.With += s.With
 		f.WithCertificate.Low += s.WithCertificate.Low
@@ -188,8 +176,8 @@ func (c *Config) newFleet(sites []Site, p period) *Fleet {
 	return f
 }
 
-// measureFleet measures the sites of a spool one after another.
-func (c *Config) measureFleet(s *spool, p period, measure func(site string) (Usage, error)) (*Fleet, error) {
+// measureFleet measures the months of a spool's sites, one after another.
+func measureFleet(s *spool, measure func(site string) (Usage, error)) (*Fleet, error) {
 	if len(s.sites) == 0 {
 		return nil, errors.New("no traffic belongs to a site")
 	}
@@ -201,7 +189,7 @@ func (c *Config) measureFleet(s *spool, p period, measure func(site string) (Usa
 		}
 		sites = append(sites, Site{name, q.records, usage})
 	}
-	return c.newFleet(sites, p), nil
+	return newFleet(sites), nil
 }
 
 // checkLength returns an error if a recording cannot be scaled to a month.

@@ -54,10 +54,10 @@ func (l *Log) Finish(span time.Duration) (*Fleet, error) {
 	if err := cmp.Or(l.err, l.checkRule(), checkLength(span)); err != nil {
 		return nil, err
 	}
-	// Ten periodic messages span only nine periods, so one gap is added.
-	length := span + l.gaps.usual(span, &l.cfg)
-	fleet, err := l.cfg.measureFleet(l.spool, period{length: length}, func(site string) (Usage, error) {
-		return l.measure(site, length)
+	length := l.Period(span)
+	fleet, err := measureFleet(l.spool, func(site string) (Usage, error) {
+		usage, err := l.measure(site, length)
+		return l.cfg.toMonth(usage, length), err
 	})
 	if err != nil {
 		return nil, err
@@ -66,6 +66,11 @@ func (l *Log) Finish(span time.Duration) (*Fleet, error) {
 	fleet.IsSplit = l.isSplit
 	fleet.Interval = length - span
 	return fleet, nil
+}
+
+// Period returns the time for which a log stands whose first and last messages are the given time apart.
+func (l *Log) Period(span time.Duration) time.Duration {
+	return span + l.gaps.usual(span, l.cfg.unusualPause())
 }
 
 // Repeat is like Finish, which it must follow, but takes other settings for split mode. Several calls may run at the

@@ -31,6 +31,8 @@ type result struct {
 	undecided *openQuestion
 	// partial replaces the Verdict if a capture lacks much of the usual traffic.
 	partial *partialMonth
+	// oddBroker is nil unless a capture has a broker that split mode would cover with --protocol.
+	oddBroker *forecast.OddBroker
 	// doubts has the cause and the remedy for each ambiguity of the input. Any of them rules out a Verdict.
 	doubts []string
 	// isLogInDoubt is set if a doubt is about the records themselves, and not only about their times.
@@ -45,7 +47,10 @@ type result struct {
 func (r result) hasVerdict() bool { return r.Verdict != nil && r.undecided == nil }
 
 // isTypical reports whether the bytes of the Report may be scaled to a month.
-func (r result) isTypical() bool { return len(r.doubts) == 0 && !r.lacksPings && r.partial == nil }
+func (r result) isTypical() bool {
+	isComplete := r.Error == "" && r.Fault == ""
+	return isComplete && len(r.doubts) == 0 && !r.lacksPings && r.partial == nil
+}
 
 // A forecaster is a *forecast.Log or a *forecast.Capture.
 type forecaster interface {
@@ -102,7 +107,8 @@ func (o *options) forecastConfig() (forecast.Config, error) {
 		}
 	}
 	cfg := forecast.Config{Replay: link, ClientKeepalive: o.clientKeepalive, IsRepeated: o.offersRemedy()}
-	if o.live != "" && !o.split {
+	cfg.IsLive = o.live != ""
+	if cfg.IsLive && !o.split {
 		cfg.MaxPackets = maxSplitPackets // The extra work would make a busy interface drop packets.
 	}
 	if o.given("sites") {
@@ -167,6 +173,7 @@ func (r *runner) startForecast(main *replay.Config, in *input, bar *progress) (f
 			return nil, r.opts.sitesError(err)
 		}
 		in.synthesise(keepalive, log.Add)
+		main.Period = log.Period
 		return log, nil
 	}
 	cfg.Replay.Secrets = secrets
@@ -175,6 +182,7 @@ func (r *runner) startForecast(main *replay.Config, in *input, bar *progress) (f
 		return nil, r.opts.sitesError(err)
 	}
 	main.Observe = capture.Add
+	main.Period = capture.Period
 	if in != nil {
 		in.truncated = capture.AddTruncated
 	}
@@ -199,15 +207,18 @@ func (r *runner) conclude(res result, month forecaster, bar *progress) (result, 
 	if p.Error != "" || !p.Exact() || p.BytesIn == 0 {
 		return res, nil
 	}
+	capture, isCapture := month.(*forecast.Capture)
+	if isCapture {
+		res.oddBroker = capture.OddBroker()
+	}
 	if len(res.doubts) > 0 {
 		res.NoVerdict = strings.Join(res.doubts, "; also, ")
 		return res, nil
 	}
 	length := time.Duration(p.Seconds * float64(time.Second))
 	fleet, err := month.Finish(length)
-	capture, isCapture := month.(*forecast.Capture)
 	if isCapture && (err == nil || capture.Coverage().Whole == 0) { // Without whole packets, no site can be found.
-		res.partial = partialMonthOf(capture, fleet)
+		res.partial = partialMonthOf(capture, fleet, length)
 	}
 	switch {
 	case res.partial != nil:

@@ -30,9 +30,10 @@ func replayHTML(t *testing.T, args ...string) (string, object) {
 	if err != nil || got.Code != cli.ExitOK || got.Stderr != "" {
 		t.Fatalf("%v, %+v", err, got)
 	}
-	if bad := regexp.MustCompile(`<script|<img|<link|href=|src=|url\(|@import|NaN|Inf|%s|[\x1b\x{202e}]`).Find(page); bad != nil {
+	if bad := regexp.MustCompile(`<script|<img|<link|href=|src=|url\(|@import|NaN|Inf|%[sp]|-0\.0%|[\x1b\x{202e}]`).Find(page); bad != nil {
 		t.Errorf("the page has %q", bad)
 	}
+	page = regexp.MustCompile(`<span class="word">([^<]*)</span>`).ReplaceAll(page, []byte("$1"))
 	return html.UnescapeString(string(regexp.MustCompile(`(<[^>]*>|\s)+`).ReplaceAll(page, []byte(" ")))), reports[0]
 }
 
@@ -219,7 +220,7 @@ func TestHTMLListsTheAdvice(t *testing.T) {
 	for input, wants := range map[string][]string{
 		adoptCapture(t, "5x10s"): {
 			"<li>All traffic crosses one link.", "<pre>" + initCommand + "</pre><pre>sudo sheaf set adopt+=",
-			"<pre>sudo sheaf set split.window=4s split.confirm_window=4s</pre>", "1.4 to 3.5x less",
+			"<pre>sudo sheaf set split.window=4s split.confirm_window=4s</pre>", "1.4 to 3.4x less",
 			"The month with longer windows as well can differ because it is for decrypted TLS.",
 		},
 		clitest.ReadText(t, captured("telemetry-40.pcap.gz")): {
@@ -231,7 +232,7 @@ func TestHTMLListsTheAdvice(t *testing.T) {
 	} {
 		path := filepath.Join(t.TempDir(), "report.html")
 		replayText(t, input, "--html", path)
-		page := regexp.MustCompile(`</?span>`).ReplaceAllString(clitest.ReadText(t, path), "")
+		page := regexp.MustCompile(`</?span[^>]*>`).ReplaceAllString(clitest.ReadText(t, path), "")
 		clitest.WantWords(t, page, wants...)
 		if block := regexp.MustCompile(`<pre>[^<]*\n`).FindString(page); block != "" {
 			t.Errorf("a block has several lines: %s", block)
@@ -248,6 +249,41 @@ func TestChangesRunFromLowToHigh(t *testing.T) {
 	} {
 		if got := changeRange(100, r); got != want {
 			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestHTMLKeepsFlagsAndKeysWhole(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "report.html")
+	replayText(t, sensorLog(1, 10, 30), "--html", path)
+	_, body, _ := strings.Cut(clitest.ReadText(t, path), "<body>")
+	body = regexp.MustCompile(`<span[^>]*>[^<]*</span>`).ReplaceAllString(body, "")
+	if loose := regexp.MustCompile(`--metered|--keepalive|confirm_window`).FindAllString(body, -1); loose != nil {
+		t.Errorf("words that a browser may break: got %q, want none", loose)
+	}
+}
+
+func TestHTMLAdvisesNoFlagThatItRefuses(t *testing.T) {
+	text, _ := replayHTML(t, clitest.TempFile(t, "site.log", []byte(sensorLog(1, 10, 30))))
+	clitest.WantWords(t, text, "For several sites, replace --html by --sites topic:LEVEL.")
+}
+
+func TestSignedPercent(t *testing.T) {
+	for difference, want := range map[float64]string{-0.0004: "0.0%", 0.0004: "0.0%", -0.0006: "-0.1%", 0.25: "+25.0%"} {
+		if got := signedPercent(difference); got != want {
+			t.Errorf("signedPercent(%v) = %q, want %q", difference, got, want)
+		}
+	}
+}
+
+func TestStoppedReplayProjectsNoMonth(t *testing.T) {
+	log := sensorLog(1, 12, 1) + `{"t":1790000013,"topic":"a","qos":3,"payload":"1"}` + "\n" + sensorLog(1, 50, 1)
+	path := filepath.Join(t.TempDir(), "report.html")
+	got := sheaf(t, strings.NewReader(log), "replay", "-", "--price", "1 EUR/GB", "--html", path)
+	for name, text := range map[string]string{"the text": got.Stdout, "the page": clitest.ReadText(t, path)} {
+		clitest.WantWords(t, text, "stopped after")
+		if month := regexp.MustCompile(`[\d.]+ [MGT]B\b`).FindString(text); month != "" {
+			t.Errorf("%s: got a month of %s, want none", name, month)
 		}
 	}
 }

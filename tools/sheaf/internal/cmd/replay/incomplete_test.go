@@ -197,3 +197,12 @@ func TestReportWithoutModesHasNoCautionAboutThem(t *testing.T) {
 		t.Errorf("got %s", all)
 	}
 }
+
+func TestSingleExchangesGetNoVerdict(t *testing.T) {
+	file := classic(1)
+	for i, server := range []string{"192.0.2.2:1883", "192.0.2.3:1883", "192.0.2.4:1883"} {
+		file = appendRecord(file, 30*i, 100, sentTo(server, 100))
+	}
+	clitest.WantWords(t, replayText(t, string(file)), "No verdict: no device appears twice", "capture for at least twice")
+	wantExitCode(t, string(file), "--check --budget 1GB/month", 0)
+}

@@ -93,3 +93,10 @@ func TestTerminalChangesNoOtherOutput(t *testing.T) {
 		clitest.WantWords(t, clitest.ReadText(t, page), "<td>1m0s")
 	}
 }
+
+func TestNoVerdictIsWrappedOnce(t *testing.T) {
+	report := onTerminal(t, exchangeCapture(t, tlsExchange("192.0.2.2:443", 8, 4)), "-")
+	if !strings.Contains(report, "that month with") {
+		t.Errorf("got a break after %q, want the line to go on:\n%s", "that month", report)
+	}
+}

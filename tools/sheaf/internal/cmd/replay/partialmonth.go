@@ -2,6 +2,7 @@ package replay
 
 import (
 	"fmt"
+	"time"
 
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/forecast"
@@ -18,7 +19,7 @@ type partialMonth struct {
 }
 
 // partialMonthOf returns nil if a capture supports a verdict.
-func partialMonthOf(capture *forecast.Capture, fleet *forecast.Fleet) *partialMonth {
+func partialMonthOf(capture *forecast.Capture, fleet *forecast.Fleet, length time.Duration) *partialMonth {
 	coverage := capture.Coverage()
 	total := coverage.Whole + coverage.Truncated
 	switch {
@@ -39,6 +40,12 @@ func partialMonthOf(capture *forecast.Capture, fleet *forecast.Fleet) *partialMo
 			fleet:  fleet,
 			cause:  cause,
 			remedy: "capture both directions while the clients can reach their broker",
+		}
+	case fleet != nil && !capture.ShowsRate(length):
+		return &partialMonth{
+			fleet:  fleet,
+			cause:  "no device appears twice, so the capture does not show how often its traffic recurs",
+			remedy: "capture for at least twice the interval of the devices' messages or keepalives",
 		}
 	}
 	return nil

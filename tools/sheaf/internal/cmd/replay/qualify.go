@@ -15,12 +15,14 @@ type openQuestion struct {
 	facts []string
 }
 
-// pilotStep says how to answer an openQuestion.
-var pilotStep = step{
-	text: "To find out, adopt the broker with its certificate at one site (see docs/existing-fleet.md), " +
-		"and compare that month\n" +
-		`with "per 30 days" in "sheaf peer list --bill". You can also replay a capture of the same clients without TLS.`,
-	quoted: "sheaf peer list --bill",
+// pilotStep says how to answer an openQuestion. lineBreak joins the halves of its long text.
+func pilotStep(lineBreak string) step {
+	return step{
+		text: "To find out, adopt the broker with its certificate at one site (see docs/existing-fleet.md), " +
+			"and compare that month" + lineBreak +
+			`with "per 30 days" in "sheaf peer list --bill". You can also replay a capture of the same clients without TLS.`,
+		quoted: "sheaf peer list --bill",
+	}
 }
 
 // qualify adds what a capture shows about its broker and its LAN to the verdict. If the verdict would recommend

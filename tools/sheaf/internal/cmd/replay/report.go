@@ -275,7 +275,7 @@ func writeBriefHints(w io.Writer, res result, o *options) {
 		writeSecrets(w, res.Secrets)
 		writeCaptureHints(w, res.Report)
 	} else {
-		if note := portNote(res.Report, o); note != "" {
+		if note := portNote(res, o); note != "" {
 			fmt.Fprintf(w, "\n  %s\n", note)
 		}
 		writeHints(w, res.Report)

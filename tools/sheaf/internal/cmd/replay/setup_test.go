@@ -23,15 +23,15 @@ func (r *helloRecorder) Write(b []byte) (int, error) {
 	return 0, io.ErrClosedPipe
 }
 
-// helloCapture returns a capture of two seconds, in which two clients each send the first segment of a
+// helloCapture returns a capture of two seconds, in which a client twice sends the first segment of a
 // ClientHello for a name to a port of 192.0.2.2.
 func helloCapture(name string, port uint16) string {
 	const segmentSize = 1200
-	packet := func(client byte) []byte {
+	packet := func(clientPort byte) []byte {
 		recorder := new(helloRecorder)
 		_ = tls.Client(recorder, &tls.Config{ServerName: name}).Handshake() // It fails after the ClientHello.
-		p := slices.Concat([]byte{0x45, 0, 0, 0, 0, 0, 0, 0, 64, 6, 0, 0, 10, 1, 1, client, 192, 0, 2, 2},
-			[]byte{0x90, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 1, 5 << 4, 0x18, 0xff, 0xff, 0, 0, 0, 0}, recorder.written[:min(segmentSize, len(recorder.written))])
+		p := slices.Concat([]byte{0x45, 0, 0, 0, 0, 0, 0, 0, 64, 6, 0, 0, 10, 1, 1, 1, 192, 0, 2, 2},
+			[]byte{0x90, clientPort, 0, 0, 0, 0, 0, 1, 0, 0, 0, 1, 5 << 4, 0x18, 0xff, 0xff, 0, 0, 0, 0}, recorder.written[:min(segmentSize, len(recorder.written))])
 		binary.BigEndian.PutUint16(p[2:], uint16(len(p)))
 		binary.BigEndian.PutUint16(p[22:], port)
 		return p

@@ -88,7 +88,7 @@ const minUncovered = 0.1
 
 // modesNote returns the text below the table of modes. It may be empty.
 func modesNote(res result, o *options) string {
-	if res.partial != nil { // The report shows no modes.
+	if res.partial != nil || res.Error != "" { // The report shows no modes.
 		return ""
 	}
 
@@ -97,14 +97,14 @@ func modesNote(res result, o *options) string {
 		longest = max(longest, s.ConfirmWindow)
 	}
 	lines := display.ConfirmWindowCaution(longest)
-	if note := splitNote(res.Report, o); note != "" {
+	if note := splitNote(res, o); note != "" {
 		lines = append(lines, note)
 	}
 	return strings.Join(lines, "\n  ")
 }
 
 // splitNote explains why split mode was not predicted, or only for a part of the traffic. It may be empty.
-func splitNote(p *replay.Report, o *options) string {
+func splitNote(p result, o *options) string {
 	switch {
 	case p.SplitOmitted:
 		return "This capture is large, so the table of modes is shown only with --split."
@@ -126,37 +126,24 @@ func (o *options) listsServers() bool {
 }
 
 // portNote names a busy port that split mode does not cover, followed by the result of portAdvice. It may be empty.
-func portNote(p *replay.Report, o *options) string {
+func portNote(p result, o *options) string {
 	advice := portAdvice(p, o)
 	if advice == "" {
 		return ""
 	}
-	return fmt.Sprintf("Split mode leaves the traffic of port %d to packet mode.\n  %s", p.Unsplit.Port, advice)
+	return fmt.Sprintf("Split mode leaves the traffic of port %d to packet mode.\n  %s", p.oddBroker.Port, advice)
 }
 
-// portAdvice says how to make split mode cover a busy port. It may be empty.
-func portAdvice(p *replay.Report, o *options) string {
-	if o.listsServers() || float64(p.Unsplit.Bytes) < minUncovered*float64(max(p.BytesIn, 1)) {
+// portAdvice says how to make split mode cover a busy broker. It may be empty. Other servers get no advice, because
+// split mode can raise the bill of their traffic.
+func portAdvice(p result, o *options) string {
+	b := p.oddBroker
+	if o.listsServers() || b == nil || b.Share < minUncovered {
 		return ""
 	}
 	return fmt.Sprintf(
 		"If a broker listens on port %d, add --protocol %s@%[1]d, and the same to the gateways' protocols.",
-		p.Unsplit.Port, likelyProtocol(p))
-}
-
-// likelyProtocol returns the capture's only recognised protocol, or else a placeholder.
-func likelyProtocol(p *replay.Report) string {
-	name := ""
-	for _, r := range p.Rows {
-		if !slices.Contains(p.Known, r.Protocol) {
-			continue
-		}
-		if name != "" && name != r.Protocol {
-			return "NAME"
-		}
-		name = r.Protocol
-	}
-	return cmp.Or(name, "NAME")
+		b.Port, cmp.Or(b.Protocol, "NAME"))
 }
 
 // writeModes writes packet mode beside split mode and the verdict, followed by the result of modesNote.

@@ -28,6 +28,9 @@ const (
 	listedSites = 3
 )
 
+// oneLink begins the assumption of a verdict without --sites.
+const oneLink = "All traffic crosses one link."
+
 // tuningFlags are the flags that change the gateways' settings, as opposed to describing the traffic or the link.
 var tuningFlags = []string{
 	"profile", "window", "quiet", "ack-wait", "ping-wait", "similarity", "compress", "isolate", "pad",
@@ -109,12 +112,12 @@ func assumptions(fleet *forecast.Fleet, res result, cfg *forecast.Config) (all [
 		record = "message"
 		rule = "topic:LEVEL"
 	}
-	add(cfg.Rule == forecast.Rule{}, "All traffic crosses one link. For several sites, add --sites %s.", rule)
+	add(cfg.Rule == forecast.Rule{}, "%s For several sites, add --sites %s.", oneLink, rule)
 	add(fleet.Unassigned > 0, "Traffic without a site (%s) crosses no link.", display.Count(fleet.Unassigned, record))
 	add(true, "The whole month is like this recording of %s.", captureLength(p))
 	all = append(all, res.TimeNotes...)
 	add(fleet.Interval.Seconds() > max(notableInterval*p.Seconds, 0.5),
-		"Its usual pause of %s also follows its last message.", display.Duration(fleet.Interval.Round(time.Second)))
+		"Its usual pause of %s also follows its last %s.", display.Duration(fleet.Interval.Round(time.Second)), record)
 	add(fleet.Median().Records < fewRecords,
 		"The compression stays as it is after so few messages. It usually improves.")
 	add(isLog && p.Synthesised.Clients == 1,
@@ -134,7 +137,7 @@ func assumptions(fleet *forecast.Fleet, res result, cfg *forecast.Config) (all [
 // writeVerdict writes the answer, the month's figures, the assumptions and the next step.
 func writeVerdict(w io.Writer, res result, o *options) {
 	if q := res.undecided; q != nil {
-		fmt.Fprintf(w, "\nNo verdict: %s.\n  %s\n%s\n", q.doubt, strings.Join(q.facts, "\n  "), pilotStep)
+		fmt.Fprintf(w, "\nNo verdict: %s.\n  %s\n%s\n", q.doubt, strings.Join(q.facts, "\n  "), pilotStep(display.LineBreak(w, "")))
 		return
 	}
 	v := res.Verdict

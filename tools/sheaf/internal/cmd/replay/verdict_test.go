@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"sheaf/engine"
 	"sheaf/internal/testbed/results"
@@ -241,4 +242,17 @@ func TestLargeMessagesSkipTheWindows(t *testing.T) {
 	if !quick.SplitOmitted || len(slow.Split) != len(splitWindows) || quick.Verdict.Usage != slow.Verdict.Usage {
 		t.Errorf("got %+v and %+v, but %+v and %+v with --split", quick.Split, quick.Verdict.Usage, slow.Split, slow.Verdict.Usage)
 	}
+}
+
+// Two reports span one period, but the month has one report in each. The tables must agree with the verdict on that.
+func TestMonthOfAShortCapture(t *testing.T) {
+	ping := exchange{"192.0.2.2:1883", []byte{0xc0, 0}, []byte{0xd0, 0}}
+	capture := exchangeCaptureEvery(t, 2*time.Minute, 2, ping)
+	var res result
+	clitest.Must(t, json.Unmarshal([]byte(replayText(t, capture, "--json", "--price", "1 EUR/GB")), &res))
+
+	const want = 30 * 86400 / 120 * 2 * 42
+	wantNear(t, "the verdict without sheaf", res.Verdict.Without, want, 0.001)
+	wantNear(t, "the table without sheaf", res.Bill.MonthPlain.Bytes, want, 0.001)
+	clitest.WantWords(t, strings.Join(res.Verdict.Assumptions, " "), "pause of 2 min 0 s also follows its last packet")
 }
