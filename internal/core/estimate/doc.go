@@ -7,7 +7,7 @@
 // tunnel. A [Tally] and its [Conn] values add the headers, ACKs and pings that those would have been.
 // Status, the page, the metrics, the bills and the list of devices all show this one sum.
 //
-// The peer has to guess what only this gateway sees: its hosts' pings and TLS handshakes, and the separate
+// The peer has to guess what only this gateway sees: its hosts' keepalives and TLS handshakes, and the separate
 // writes that a window joins. The gateway makes the same guess, so it knows when to send a statement that
 // corrects it. Statements join frames that are sent anyway, and take at most about 1 % of the link's bytes.
 //
@@ -15,8 +15,7 @@
 // the packages that define them. All sizes are in bytes, from the IP header on.
 //
 // Limitations: split mode is compared with Linux's TCP with timestamps, on a link without loss. Every
-// host is taken to use Nagle's algorithm, so the figure is too low for the bursts of one that does not. TCP
-// keepalives that a gateway answers locally are not counted. Where a gateway terminates TLS in packet
+// host is taken to use Nagle's algorithm, so the figure is too low for the bursts of one that does not. Where a gateway terminates TLS in packet
 // mode, its own handshake counts, which is shorter than most brokers'.
 //
 // The package has no goroutine, clock or I/O.

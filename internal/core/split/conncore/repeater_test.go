@@ -46,6 +46,36 @@ func TestBeatScripts(t *testing.T) {
 			1m1s client closes
 			1m1.1s broker gets EOF
 			10m0s end`,
+		"an old peer gets every beat": `
+			0s client has an old peer
+			0s client sends STOMP
+			100ms broker gets STOMP
+			100ms broker sends CONNECTED
+			200ms client gets CONNECTED
+			20s client sends EOL
+			20.1s broker gets EOL
+			40s client sends EOL
+			40.1s broker gets EOL
+			1m0s client sends EOL
+			1m0.1s broker gets EOL
+			10m0s end`,
+		"a PONG that cannot be found any more resets both ends": `
+			0s client sends LOGIN
+			100ms broker gets LOGIN
+			100ms broker sends INFO
+			200ms client gets INFO
+			20s client sends PING
+			20.1s broker gets PING
+			20.1s broker sends PONG
+			20.2s client gets PONG
+			40s client sends PING
+			40.1s broker gets PING
+			40.1s broker sends PONG
+			40.2s client gets PONG
+			55.1s broker gets PING
+			56s broker sends LEAF
+			56s broker gets RESET
+			56.1s client gets RESET`,
 		"a lone client with rare beats is left alone": `
 			0s client sends STOMP
 			100ms broker gets STOMP

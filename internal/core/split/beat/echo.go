@@ -1,0 +1,69 @@
+package beat
+
+import "time"
+
+// stallTime is how long a host may leave a gateway's ping unanswered before the other host's pings cross again.
+const stallTime = 5 * time.Second
+
+// An echo repeats one layer's beats of the other host.
+type echo struct {
+	pace    pace
+	givenAt time.Duration // givenAt is when the host last got such a beat.
+	isDue   bool
+
+	// size is that of the last real beat, or 0 before the first. opcode is that of the WebSocket frame around it.
+	size   int
+	opcode byte
+
+	asked     ledger        // asked has the pings that the host has yet to answer.
+	askedAt   time.Duration // askedAt is since when it has owed this gateway an answer without giving one.
+	isStalled bool
+}
+
+// setPace takes the pace from the other gateway's hint.
+func (e *echo) setPace(now time.Duration, p pace) {
+	if p != 0 && (e.pace == 0 || p < e.pace) { // A real beat comes with such a hint.
+		e.gave(now)
+	}
+	e.pace = p
+}
+
+// gave records that the host gets a beat.
+func (e *echo) gave(now time.Duration) {
+	e.givenAt = now
+	e.isDue = false
+}
+
+// ask records that the host gets a ping of the gateway's own.
+func (e *echo) ask(now time.Duration, token string) {
+	if !e.asked.hasOwn() {
+		e.askedAt = now
+	}
+	e.asked.add(token, true)
+}
+
+// settle takes an answer of the host, and reports whether it belongs to a ping of the gateway's own.
+func (e *echo) settle(now time.Duration, token string) (isOwn bool) {
+	isOwn = e.asked.settle(token)
+	if isOwn || !e.asked.hasOwn() {
+		e.askedAt = now
+		e.isStalled = false
+	}
+	return isOwn
+}
+
+// dueAt returns when the next beat is due, or Never.
+func (e *echo) dueAt() time.Duration {
+	if e.pace == 0 || e.size == 0 || e.isDue {
+		return Never
+	}
+	return e.givenAt + e.pace.duration()
+}
+
+// stallsAt returns when the host must be reported as stalled, or Never.
+func (e *echo) stallsAt() time.Duration {
+	if e.isStalled || !e.asked.hasOwn() {
+		return Never
+	}
+	return e.askedAt + stallTime
+}

@@ -1,0 +1,29 @@
+package beat
+
+import "time"
+
+// exchangeCost is what a frame and its acknowledgement cost, in units of a beat that only joins such a frame.
+const exchangeCost = 32
+
+// A Load counts what the beats of all hosts at one end of a link would cost if they crossed it. Beats stay off the link
+// only if that exceeds the cost of the gateways' own heartbeat. The zero value is ready for use.
+type Load struct {
+	cost     int64
+	leavesAt time.Duration // leavesAt is when the frame with the latest beat would leave.
+}
+
+// Add counts a beat that waits, or would wait, for the given time before it crosses.
+func (l *Load) Add(now, wait time.Duration) {
+	if now < l.leavesAt {
+		l.cost++
+		l.leavesAt = min(l.leavesAt, now+wait)
+		return
+	}
+	l.cost += exchangeCost
+	l.leavesAt = now + wait
+}
+
+// pays reports whether beats of the given cost in a period are as expensive as a heartbeat at the given interval.
+func pays(cost int64, period, heartbeat time.Duration) bool {
+	return float64(cost)*float64(heartbeat) >= exchangeCost*float64(period)
+}

@@ -1,0 +1,200 @@
+package conncore
+
+import (
+	"time"
+
+	"sheaf/internal/core/estimate"
+	"sheaf/internal/core/split/beat"
+	"sheaf/internal/core/split/keepalive"
+	"sheaf/internal/core/split/stream"
+	"sheaf/tunnel"
+)
+
+// probeTime plus two reply times is how long a gateway goes on repeating beats while its probe is unanswered.
+const probeTime = time.Second
+
+// A Repeater connects a connection's beats to the link, as a [Pinger] does for MQTT over TCP. Only one of the two ever
+// follows a connection, so they share the stream's hint.
+//
+// A [Conn] has one. Replay's model of split mode uses it without a Conn.
+type Repeater struct {
+	conn   *beat.Conn // conn is nil once the connection is known to have no further beats.
+	link   *Link
+	stream *stream.Stream
+	side   keepalive.Host
+
+	isStopped bool                // isStopped is set once the gateway may not speak for the other host any more.
+	hasClosed bool                // hasClosed is set by the host's close, after which the peer needs no hints.
+	demand    keepalive.PingState // demand is the connection's part in Link.beatDemand.
+	hint      uint16              // hint is the last one that this end has set.
+	wait      time.Duration       // wait is how long the host's last beat that crossed could wait for its frame.
+	givenAt   time.Duration       // givenAt is when the host last got bytes from the link.
+	traffic   keepalive.Traffic
+	doubtAt   time.Duration // doubtAt is when the traffic put the link in doubt, or 0.
+}
+
+// NewRepeater returns the Repeater of a stream whose host at this end is side.
+func NewRepeater(now time.Duration, link *Link, s *stream.Stream, side keepalive.Host) *Repeater {
+	r := &Repeater{link: link, stream: s, side: side}
+	r.conn = beat.New(now, side == keepalive.Client, r, &link.beatLoad)
+	return r
+}
+
+// IsActive reports whether either gateway repeats beats.
+func (r *Repeater) IsActive() bool { return r.conn != nil && r.conn.IsActive() }
+
+// Heartbeat implements [beat.Gateway].
+func (r *Repeater) Heartbeat() time.Duration {
+	switch l := r.link; {
+	case !l.PeerRepeatsBeats, r.stream.PeerClosed():
+		return 0
+	case l.pingHeartbeat() != 0:
+		return beat.Never
+	default: // The gateways ask a little later than that, which leaves a margin for beats at the heartbeat's own interval.
+		return l.Heartbeat + l.Heartbeat/32
+	}
+}
+
+// Vouches implements [beat.Gateway].
+func (r *Repeater) Vouches(now, interval time.Duration) bool {
+	return r.mayStandIn(now) && r.doubtAt == 0 && !r.isLinkInDoubt(now, interval)
+}
+
+func (r *Repeater) mayStandIn(now time.Duration) bool {
+	return !r.isStopped && !r.stream.PeerClosed() && r.link.isAlive(now)
+}
+
+func (r *Repeater) isLinkInDoubt(now, interval time.Duration) bool {
+	interval = max(interval, 2*r.link.ReplyTime())
+	return r.traffic.InDoubt(now, interval, r.link.Session.LastHeard(), r.stream.Acknowledged())
+}
+
+// MaxWait returns how long the host's next bytes may wait for a frame, or [stream.Never]. It is called before FromHost.
+func (r *Repeater) MaxWait() time.Duration {
+	if r.conn == nil || r.stream.Unsent() > 0 {
+		return stream.Never
+	}
+	return r.conn.MaxWait()
+}
+
+// FromHost is [beat.Conn.FromHost]. If bytes must cross, the caller calls Sending next.
+func (r *Repeater) FromHost(now time.Duration, b []byte) beat.Result {
+	if r.conn == nil {
+		return beat.Result{Cross: b}
+	}
+
+	result := r.conn.FromHost(now, b)
+	if result.Outcome == beat.Taken {
+		r.link.Counts.PingsAnswered++
+		r.link.beatLoad.Add(now, r.wait)
+	}
+	r.sendHint()
+	return result
+}
+
+// Sending records that so many of the host's bytes, with the outcome that FromHost has given them, are about to enter
+// the stream.
+func (r *Repeater) Sending(now time.Duration, bytes int, d stream.Delivery, outcome beat.Outcome) {
+	switch {
+	case r.conn == nil:
+	case outcome == beat.Crosses:
+		r.wait = d.Wait
+		r.link.beatLoad.Add(now, d.Wait)
+	// The host that awaits a reply notices its loss. But package hold takes all bytes that it cannot read for a reply,
+	// so they count as a message unless something has just come before them.
+	case d.Kind != stream.Reply, now-r.givenAt > answerTime:
+		r.traffic.Sent(now, d.Wait, r.stream.Written()+int64(bytes), r.stream.Acknowledged())
+	}
+}
+
+// Release is [beat.Conn.Release].
+func (r *Repeater) Release() []byte {
+	r.hasClosed = true
+	if r.conn == nil {
+		return nil
+	}
+	return r.conn.Release()
+}
+
+// Insert is [beat.Conn.Insert]. A probe does not hold up the beats at once, because the host would see a gap.
+func (r *Repeater) Insert(now time.Duration, b []byte) int {
+	if r.conn == nil {
+		return 0
+	}
+
+	isUnanswered := r.doubtAt != 0 && now >= r.doubtAt+probeTime+2*r.link.ReplyTime()
+	n, isBeat := r.conn.Insert(now, b, r.mayStandIn(now) && !isUnanswered)
+	if !isBeat {
+		return n
+	}
+
+	r.link.Counts.PingsSent++
+	if r.doubtAt == 0 && r.isLinkInDoubt(now, r.conn.Interval()) {
+		r.doubtAt = now
+		r.link.probe(now)
+	}
+	return n
+}
+
+// ToHost is [beat.Conn.ToHost].
+func (r *Repeater) ToHost(now time.Duration, b []byte) int {
+	if r.conn == nil {
+		return len(b)
+	}
+
+	r.givenAt = now
+	if r.conn.IsActive() {
+		r.traffic.Arrived(now)
+	}
+	return r.conn.ToHost(now, b)
+}
+
+// Revive ends the doubt about the link. It must be called when [Link.Heard] reports true.
+func (r *Repeater) Revive() { r.doubtAt = 0 }
+
+// Stop ends the repeating for good, because the connection is being reset or closed.
+func (r *Repeater) Stop() {
+	r.isStopped = true
+	r.link.beatDemand.Update(r.side, &r.demand, keepalive.PingState{})
+}
+
+// Step follows the peer's hint and runs the timers. It returns when it must be called again without an event, and
+// reports whether Insert may have something new.
+func (r *Repeater) Step(now time.Duration) (deadline time.Duration, mayInsert bool) {
+	if r.conn != nil && r.conn.IsDone() {
+		r.conn = nil
+	}
+	deadline = stream.Never
+	if r.conn != nil && !r.isStopped {
+		if r.link.PeerRepeatsBeats {
+			r.conn.SetHint(now, r.stream.Hint())
+		}
+		mayInsert = now >= r.conn.Deadline()
+		isUrgent := mayInsert && r.conn.Tick(now)
+		r.sendHint()
+		if isUrgent && !r.hasClosed {
+			r.stream.Hasten(now, r.link.policy().Prompt())
+		}
+		deadline = r.conn.Deadline()
+	}
+
+	r.link.beatDemand.Update(r.side, &r.demand, keepalive.PingState{Local: r.IsActive() && !r.isStopped})
+	return deadline, mayInsert
+}
+
+// sendHint passes a changed hint to the peer, with the next frame.
+func (r *Repeater) sendHint() {
+	if hint := r.conn.Hint(); hint != r.hint {
+		r.hint = hint
+		r.stream.SetHint(hint)
+	}
+}
+
+// assume brings the meter's guess about the beats that stay off the link up to date.
+func (r *Repeater) assume(now time.Duration, meter *estimate.Conn) {
+	if r.IsActive() {
+		sent, received := r.conn.Pulses()
+		meter.AssumeBeats(now, tunnel.Sent, sent)
+		meter.AssumeBeats(now, tunnel.Received, received)
+	}
+}
