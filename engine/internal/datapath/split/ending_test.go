@@ -329,7 +329,7 @@ func TestResetAfterAHalfCloseCrosses(t *testing.T) {
 			time.Sleep(time.Minute)
 			socket.ended.Store(true)
 			if seen {
-				l.site.hostCloses(client.stream.Key().Local, broker, true)
+				l.site.hostShows(client.stream.Key().Local, broker, signReset)
 			}
 			time.Sleep(within)
 			if !atServer.reset.Load() {

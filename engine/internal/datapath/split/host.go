@@ -66,18 +66,30 @@ func (c *conn) readHost() (s conncore.HostState) {
 	return s
 }
 
-// hostCloses records that a host at this end has sent a FIN or a reset to one behind the peer.
-func (p *Peer) hostCloses(local, remote netip.AddrPort, reset bool) {
+// A hostSign is what a host's packet shows about its connection.
+type hostSign uint8
+
+const (
+	signFIN hostSign = iota
+	signReset
+	signKeepalive
+)
+
+// hostShows records what a host at this end has sent to one behind the peer.
+func (p *Peer) hostShows(local, remote netip.AddrPort, sign hostSign) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	c := p.conns[p.link.Session.Lookup(p.keyOf(local, remote))]
 	if c == nil || c.mayRedial {
 		return
 	}
-	if reset {
-		c.core.SawReset()
-	} else {
+	switch sign {
+	case signFIN:
 		c.core.SawFIN()
+	case signReset:
+		c.core.SawReset()
+	case signKeepalive:
+		c.core.Meter.TCPKeepalive()
 	}
 	c.wake()
 	p.update(p.now())

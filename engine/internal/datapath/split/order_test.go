@@ -48,7 +48,7 @@ func TestReconnectFollowsABacklogOnASlowLink(t *testing.T) {
 				_ = first.CloseWrite()
 			}()
 			time.Sleep(sec)
-			l.site.hostCloses(first.stream.Key().Local, broker, false)
+			l.site.hostShows(first.stream.Key().Local, broker, signFIN)
 			go l.open().Send([]byte(test.second))
 			second := l.newHost(<-l.hub.accepted, true)
 			for len(locked(second, &second.got)) == 0 {
@@ -129,7 +129,7 @@ func TestPredecessorFromTheSameAddressHasAShortLead(t *testing.T) {
 		l.slowDown(10 * ms)
 		go first.Send([]byte(strings.Repeat(tlsRecord, connorder.MaxLeadOfAddress)))
 		synctest.Wait()
-		l.site.hostCloses(first.stream.Key().Local, broker, false)
+		l.site.hostShows(first.stream.Key().Local, broker, signFIN)
 		first.lock()
 		before := first.stream.Written()
 		first.unlock()

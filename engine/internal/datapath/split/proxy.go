@@ -82,11 +82,12 @@ type Proxy struct {
 	// stopping is set by Stop, and is never cleared.
 	stopping atomic.Bool
 
-	cfg    Config
-	budget stream.Budget
-	resets *resetter
-	dials  dialQueue
-	timers *timerwheel.Wheel
+	cfg       Config
+	budget    stream.Budget
+	resets    *resetter
+	dials     dialQueue
+	sequences sequenceTable
+	timers    *timerwheel.Wheel
 	// dialling maps the stream.Key of each dial in progress, with the addresses that this
 	// end's hosts see, to its *conn.
 	dialling sync.Map
@@ -143,7 +144,7 @@ func (x *Proxy) Divert(now time.Duration, h *ip.Header, p *Peer) Verdict {
 	case new(stream.Segment).Parse(h.Packet):
 		return Forged
 	case x.hosts.HasConnection(server, client):
-		x.NoteClose(h, p)
+		x.Observe(h, p)
 		x.hosts.Input([][]byte{h.Packet})
 		return Taken
 	case x.resets.input(stream.Key{Local: client, Remote: server}, h):
@@ -195,24 +196,31 @@ func (x *Proxy) judgeSYN(now time.Duration, client, server netip.AddrPort, p *Pe
 	return p.clients.admit(now, client, server)
 }
 
-// NoteClose records a host's FIN or reset, which the relay sees only after all bytes before it. The packet is borrowed,
-// and the peer of its destination may be nil.
-func (x *Proxy) NoteClose(h *ip.Header, p *Peer) {
-	flags := layer4.TCPFlags(h)
-	if !flags.Intersects(header.TCPFlagFin | header.TCPFlagRst) {
+// Observe records what a host's packet shows, and the relay does not: a TCP keepalive, or a FIN or a reset ahead of the
+// bytes before it. The packet is borrowed, and the peer of its destination may be nil.
+func (x *Proxy) Observe(h *ip.Header, p *Peer) {
+	var sign hostSign
+	switch flags := layer4.TCPFlags(h); {
+	case flags.Contains(header.TCPFlagRst):
+		sign = signReset
+	case flags.Contains(header.TCPFlagFin):
+		sign = signFIN
+	case x.sequences.isKeepalive(h):
+		sign = signKeepalive
+	default:
 		return
 	}
+
 	from, to, _ := layer4.ConnectionOf(h)
-	reset := flags.Contains(header.TCPFlagRst)
 	t, terminates := x.cfg.TLS[to]
 	if p != nil && (!terminates || (t.Passthrough && t.To != to)) {
-		p.hostCloses(from, to, reset)
+		p.hostShows(from, to, sign)
 	}
 	if !terminates {
 		return
 	}
 	if p := x.cfg.Router.PeerOf(t.To); p != nil {
-		p.hostCloses(from, t.To, reset)
+		p.hostShows(from, t.To, sign)
 	}
 }
 
