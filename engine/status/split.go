@@ -18,7 +18,7 @@ type Split struct {
 	// Heartbeat is the shorter of the two gateways' heartbeats.
 	Heartbeat time.Duration `json:"heartbeat_ns,omitempty"`
 	// Connections is the number of split connections that are open, and LocalKeepalives the number
-	// of those whose MQTT pings stay off the link.
+	// of those whose keepalives stay off the link.
 	Connections     int `json:"connections"`
 	LocalKeepalives int `json:"local_keepalives"`
 	// Reserved is the memory that the connections' streams may fill, in bytes.
@@ -37,8 +37,8 @@ type SplitCounters struct {
 	// Expired counts the connections that this gateway closed because their MQTT host fell silent.
 	Expired uint64 `json:"expired"`
 
-	// PingsAnswered counts the pings of clients that this gateway answered, and PingsSent those that
-	// it sent to brokers in their place.
+	// PingsAnswered counts the pings and heartbeats of local hosts that ended at this gateway, and
+	// PingsSent those that it sent in the place of the peer's hosts.
 	PingsAnswered uint64 `json:"pings_answered"`
 	PingsSent     uint64 `json:"pings_sent"`
 

@@ -34,7 +34,7 @@ func describeSplit(s *status.Split) string {
 		text += fmt.Sprintf(", %s answered locally", display.Count(s.PingsAnswered, "ping"))
 	}
 	if s.PingsSent > 0 {
-		text += fmt.Sprintf(", %s sent in the clients' place", display.Count(s.PingsSent, "ping"))
+		text += fmt.Sprintf(", %s sent in the hosts' place", display.Count(s.PingsSent, "ping"))
 	}
 	return text
 }
