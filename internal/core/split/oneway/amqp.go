@@ -4,7 +4,10 @@ import "bytes"
 
 // These are the frame types and the sizes of AMQP 0-9-1 (section 4.2.3).
 const (
-	frameMethod, frameHeader, frameBody, frameHeartbeat = 1, 2, 3, 8
+	frameMethod    = 1
+	frameHeader    = 2
+	frameBody      = 3
+	frameHeartbeat = 8
 
 	amqpFrameHeader = 7
 	amqpOverhead    = amqpFrameHeader + 1

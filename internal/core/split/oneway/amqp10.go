@@ -4,10 +4,15 @@ import "bytes"
 
 // These are the constructors of AMQP 1.0 that are told apart (section 1.6).
 const (
-	codeDescribed                    = 0x00
-	codeNull, codeTrue, codeBoolean  = 0x40, 0x41, 0x56
-	codeSmallUlong, codeUlong        = 0x53, 0x80
-	codeList0, codeList8, codeList32 = 0x45, 0xc0, 0xd0
+	codeDescribed  = 0x00
+	codeNull       = 0x40
+	codeTrue       = 0x41
+	codeBoolean    = 0x56
+	codeSmallUlong = 0x53
+	codeUlong      = 0x80
+	codeList0      = 0x45
+	codeList8      = 0xc0
+	codeList32     = 0xd0
 )
 
 // These are the descriptors of a transfer (section 2.7.5) and of a message's sections (section 3.2), in their order.
@@ -65,7 +70,13 @@ func (a *amqp10) read(head []byte, from side) unit {
 
 // readTransfer also reports whether the transfer's message goes on in another.
 func (a *amqp10) readTransfer(c *cursor, size int64, from side) (u unit, hasMore bool) {
-	const format, settled, more, state, aborted = 3, 4, 5, 7, 9
+	const (
+		format  = 3
+		settled = 4
+		more    = 5
+		state   = 7
+		aborted = 9
+	)
 	var fields [aborted + 1]value
 	c.list(fields[:])
 	hasMore = fields[more].isTrue()
