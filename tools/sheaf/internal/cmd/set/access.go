@@ -1,6 +1,7 @@
 package set
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -10,6 +11,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
+	"sheaf/internal/base/cidr"
 	"sheaf/internal/store/setkeys"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/base/machine"
@@ -36,18 +38,34 @@ func (c *command) writeLostRoutes(earlier setkeys.Access, changes []setkeys.Chan
 // writeWithdrawal names the sites that have lost a destination of their own, and the invitations that still grant it.
 func (c *command) writeWithdrawal() {
 	writeGroup(c.out, "Also changed the reach that a site was created with", c.file.NarrowedSites)
-	store, err := engine.Invitations(c.cfg)
-	if err != nil || c.scope != (setkeys.Scope{}) {
-		return
-	}
-	invitations, _ := store.List() // An unreadable invitation admits no site.
-	for i := range invitations {
-		if e := &invitations[i]; e.State(time.Now()) == "open" && c.file.Withdraws(e.Reach) {
+	for _, e := range c.openInvitations() {
+		if c.file.Withdraws(e.Reach) {
 			fmt.Fprintf(c.out,
 				"Warning: the open invitation for %s keeps its earlier reach. Revoke it, and then invite the site again:\n  %s\n",
 				display.Escape(e.Name), c.sheaf("invite --revoke "+e.ID))
 		}
 	}
+}
+
+// An invitation holds the terms of a token that has the given ID.
+type invitation struct {
+	ID string
+	engine.Invitation
+}
+
+// openInvitations returns the invitations with which sites in the scope can still join.
+func (c *command) openInvitations() (open []invitation) {
+	store, err := engine.Invitations(c.cfg)
+	if err != nil || c.scope != (setkeys.Scope{}) {
+		return nil
+	}
+	all, _ := store.List() // An unreadable invitation admits no site.
+	for i := range all {
+		if e := &all[i]; e.State(time.Now()) == "open" {
+			open = append(open, invitation{e.ID, e.Invitation})
+		}
+	}
+	return open
 }
 
 // remainingSteps holds what else it takes until traffic flows to the destinations that a change has added or adopted.
@@ -132,8 +150,8 @@ func (c *command) writeRemainingSteps(host *hostsetup.Host) {
 	c.remaining.host.Write(c.out)
 	host.WriteRoutes(c.out, g.LANs, g.Remote[:min(len(g.Remote), maxReturnRoutes)])
 	if len(g.LANs) > 0 && len(g.Remote) > maxReturnRoutes {
-		fmt.Fprintf(c.out, "\nDo the same for the other prefixes in \"%s\", or for a range that covers them.\n",
-			c.shell.Here("sheaf route list"))
+		fmt.Fprintf(c.out, "\nDo the same for the other prefixes in \"%s\" and \"%s\", or for a range that covers them.\n",
+			c.shell.Here("sheaf route list"), c.shell.Here("sheaf invite --list"))
 	}
 	c.writeSiteToSite(&c.remaining.sites)
 }
@@ -149,12 +167,27 @@ func (c *command) tunnelPrefixes() (all []netip.Prefix) {
 	return all
 }
 
-// sitePrefixes returns the tunnel's networks, followed by the LANs of the sites in the scope.
+// sitePrefixes returns the tunnel's networks, the prefixes of the sites that may still join, and the LANs of the sites in
+// the scope. It leaves out a prefix that lies in an invitation's.
 func (c *command) sitePrefixes(tunnel []netip.Prefix) []netip.Prefix {
-	all := slices.Clone(tunnel)
+	var invited []netip.Prefix
+	for _, e := range c.openInvitations() {
+		invited = append(invited, e.HubPrefixes()...)
+	}
+	slices.SortFunc(invited, func(a, b netip.Prefix) int { return cmp.Or(a.Bits()-b.Bits(), a.Compare(b)) })
+
+	var ranges []netip.Prefix
+	for _, p := range invited {
+		if !cidr.AnyCovers(ranges, p) {
+			ranges = append(ranges, p)
+		}
+	}
+
+	all := slices.Concat(tunnel, ranges)
+	isInRange := func(lan netip.Prefix) bool { return cidr.AnyCovers(ranges, lan) }
 	for _, m := range c.members() {
 		if c.scope.Site == "" || m.name == c.scope.Site {
-			all = append(all, m.lans...)
+			all = append(all, slices.DeleteFunc(m.lans, isInRange)...)
 		}
 	}
 	return all
