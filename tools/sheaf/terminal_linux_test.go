@@ -91,6 +91,19 @@ func TestSentencesFitTheTerminal(t *testing.T) {
 	}
 }
 
+func TestPurgeFitsTheTerminal(t *testing.T) {
+	const width = 30
+	p, _ := emptyHub(t)
+	out := atTerminal(t, width, "down", "--purge", "--yes", "-c", p.Broker)
+	clitest.WantWords(t, out, "Removed the gateway")
+	for line := range strings.SplitSeq(out, "\n") {
+		canBreak := len(strings.Fields(line)) > 1 && !strings.HasPrefix(line, "    sudo ")
+		if utf8.RuneCountInString(line) > width && canBreak {
+			t.Errorf("got a line that exceeds %d columns: %s", width, line)
+		}
+	}
+}
+
 func TestNoSubcommandIsBroken(t *testing.T) {
 	for _, cmd := range newRoot().Commands() {
 		line := "sheaf " + cmd.Name() + " -c FILE"

@@ -138,9 +138,10 @@ func (p *plan) listFiles() {
 	p.files = newInventory(paths, p.others)
 }
 
-// sayf prints one line.
+// sayf prints a sentence or an indented item of a list, and fits it to the terminal.
 func (p *plan) sayf(format string, args ...any) {
-	fmt.Fprintln(p.cmd.OutOrStdout(), display.Escape(fmt.Sprintf(format, args...)))
+	w := display.Unwrapped(p.cmd.OutOrStdout())
+	fmt.Fprintln(w, display.FitProse(display.Escape(fmt.Sprintf(format, args...)), display.Width(w)))
 }
 
 func (p *plan) warnf(format string, args ...any) {

@@ -183,6 +183,18 @@ func TestSubnetsCanShareARange(t *testing.T) {
 	}
 }
 
+func TestInviteWarnsOfARangeThatTheHostRoutes(t *testing.T) {
+	h := newTestHost(t)
+	h.Network = func() (*machine.Network, error) {
+		return &machine.Network{Routes: []machine.Entry{{Prefix: netip.MustParsePrefix("10.128.0.0/14"), Interface: "ens4"}}}, nil
+	}
+	h.sheaf("init --broker", 0)
+	h.sheaf("invite plant --subnet 192.168.1.0/24 --subnet 192.168.2.0/24 --map 10.128.0.0/16", 0,
+		"Warning: --map 10.128.0.0/17 overlaps this host's route to 10.128.0.0/14 on ens4",
+		"sheaf invite --revoke ", "sheaf route release 10.128.0.0/17", "sheaf route release 10.128.128.0/17")
+	h.sheaf("invite --list", 0, "plant", "open")
+}
+
 func TestInviteListRevoke(t *testing.T) {
 	h := newTestHost(t)
 	h.sheaf("init --subnet 10.2.0.0/24", 0)

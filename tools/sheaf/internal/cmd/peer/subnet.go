@@ -38,6 +38,7 @@ Afterwards, "sheaf join --refresh" on the site sets up its forwarding and firewa
 		Example: `  sudo sheaf peer add-subnet plant-7 10.1.0.0/16
   sudo sheaf peer add-subnet plant-7 192.168.1.0/24 --map 10.77.0.0/16`,
 		ValidArgsFunction: gateway.CompletePeers,
+		PreRun:            cli.WrapProse,
 		RunE: runSubnetEdit(gateway, func(e *subnetEdit) error {
 			switch len(mapRange) {
 			case 0:
@@ -66,6 +67,7 @@ sees it. Packets for it are refused for a day; see "sheaf route refused".`,
 // A subnetEdit changes one LAN in the hub's file for a site.
 type subnetEdit struct {
 	cmd    *cobra.Command
+	config string // config is the path of the configuration file.
 	site   string
 	prefix netip.Prefix
 	cfg    *engine.Config
@@ -88,7 +90,7 @@ func runSubnetEdit(gateway *cli.Gateway, edit func(*subnetEdit) error) func(*cob
 			return err
 		}
 		defer unlock()
-		e := &subnetEdit{cmd: cmd, site: args[0], prefix: prefix.Prefix}
+		e := &subnetEdit{cmd: cmd, config: gateway.ConfigPath(), site: args[0], prefix: prefix.Prefix}
 		if e.cfg, e.client, err = gateway.Open(); err != nil {
 			return err
 		}
@@ -108,6 +110,11 @@ func (e *subnetEdit) add(mapRange netip.Prefix) error {
 	if err != nil {
 		return err
 	}
+	var ranges []netip.Prefix
+	if s.IsMapped() && e.file.IsChanged() {
+		ranges = append(ranges, mapRange)
+	}
+	overlap, hasOverlap := host.FindMapOverlap(e.cfg, ranges...)
 	if err := e.commit(s, true); err != nil {
 		return err
 	}
@@ -118,7 +125,20 @@ func (e *subnetEdit) add(mapRange netip.Prefix) error {
 		host.WriteRoutes(w, host.HubLANs(e.file.Access().Routes(), config.List(enrol.Pool)),
 			[]netip.Prefix{cmp.Or(mapRange, s.AtHub)})
 	}
+	if hasOverlap {
+		overlap.Write(w, e.undoCommands(host, s))
+	}
 	return nil
+}
+
+// undoCommands returns the commands that remove a subnet, and end the block that follows its removal.
+func (e *subnetEdit) undoCommands(host *hostsetup.Host, s setkeys.Subnet) []string {
+	remove := fmt.Sprintf("peer remove-subnet %s %v", display.ShellQuote(e.site), s.AtSite)
+	commands := []string{host.Command(remove, e.config)}
+	if config.Refuses(e.cfg.TUN) {
+		commands = append(commands, host.Command("route release "+s.AtHub.String(), e.config))
+	}
+	return commands
 }
 
 // ensure adds the subnet to the file's text, unless the site already has it on the same terms.
