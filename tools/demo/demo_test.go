@@ -51,6 +51,7 @@ func TestSite(t *testing.T) {
 	}
 	var out strings.Builder
 	printSite(&out, figures)
+	wantNarrow(t, out.String())
 	if want := fmt.Sprintf("%.1f", quotient(figures[0].Plain, figures[0].Delivered)); !regexp.MustCompile(`without sheaf +\d+ +` + want).MatchString(out.String()) {
 		t.Errorf("want %s bytes without sheaf in\n%s", want, &out)
 	}
@@ -61,6 +62,17 @@ func TestOutputEndsWithTheNextStep(t *testing.T) {
 	err := show(t.Context(), Config{Subscribers: 1, Publishers: 1, Interval: time.Second, For: time.Second}, &out)
 	if err != nil || !strings.HasSuffix(out.String(), " sheaf demo --tun\n") {
 		t.Errorf("%v after\n%s", err, &out)
+	}
+	wantNarrow(t, out.String())
+}
+
+// wantNarrow checks that a text fits a terminal of 80 columns.
+func wantNarrow(t *testing.T, text string) {
+	t.Helper()
+	for line := range strings.SplitSeq(text, "\n") {
+		if len(line) > 80 {
+			t.Errorf("got a line of %d columns, want at most 80: %s", len(line), line)
+		}
 	}
 }
 

@@ -44,8 +44,8 @@ func main() {
 
 // nextStep ends the output. After "make demo", the user has no program yet.
 const nextStep = `
-To try your own client through real TUN interfaces on one Linux machine, run this
-(in the source tree, "make build" writes bin/sheaf):
+To try your own client through real TUN interfaces on one Linux machine, run
+this (in the source tree, "make build" writes bin/sheaf):
 
     sheaf demo --tun
 `
@@ -56,8 +56,8 @@ func show(ctx context.Context, cfg Config, stdout io.Writer) error {
 		cfg.Interval < time.Millisecond || cfg.For < time.Second || cfg.For > time.Hour {
 		return errors.New("expected 1 to 5000 subscribers, 1 to 1000 publishers, an interval of at least 1ms and a duration from 1s to 1h")
 	}
-	fmt.Fprintf(stdout, "%d subscribers, %d publishers -- gateway ~~ QUIC on loopback ~~ gateway -- broker\n\n",
-		cfg.Subscribers, cfg.Publishers)
+	fmt.Fprintf(stdout, "%d subscribers and %d publishers use this path:\n\n", cfg.Subscribers, cfg.Publishers)
+	fmt.Fprint(stdout, "  clients -- gateway ~~ QUIC on loopback ~~ gateway -- broker\n\n")
 	fmt.Fprintf(stdout, "  time  published  delivered  wrong  without sheaf  with sheaf   ratio\n")
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)

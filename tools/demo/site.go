@@ -60,7 +60,7 @@ func printSite(w io.Writer, figures siteFigures) {
 		return
 	}
 	fmt.Fprintf(w,
-		"\nMeanwhile, an ordinary site: %d devices, each with one small message every %v at QoS 0, and no fan-out\n\n",
+		"\nMeanwhile, an ordinary site: %d devices, each with one small message every %v\nat QoS 0, and no fan-out\n\n",
 		siteDevices, siteInterval)
 	fmt.Fprintf(w, "  %-22s  messages  bytes each   ratio\n", "")
 	plain := quotient(packet.Plain, packet.Delivered)

@@ -92,14 +92,23 @@ func writeRest(w io.Writer, f *engine.FleetBill) {
 func writeMonthField(w io.Writer, s *engine.Status, peers []engine.PeerStatus, named bool) {
 	switch {
 	case !named && s.Month != nil:
-		writeField(w, "month "+display.Escape(s.Month.Name), Monthly(s.Month.Bytes, s.Month.Tariff))
+		writeMonthCost(w, s.Month.Name, Monthly(s.Month.Bytes, s.Month.Tariff))
 	case !named, len(peers) == 0, peers[0].Bill.Month == "":
 	case len(peers) == 1:
 		if b := &peers[0].Bill; s.Month != nil || !b.Tariff.IsZero() {
-			writeField(w, "month "+display.Escape(b.Month), Monthly(b.Link, b.Tariff))
+			writeMonthCost(w, b.Month, Monthly(b.Link, b.Tariff))
 		}
 	case s.Month != nil:
-		writeField(w, "month "+display.Escape(peers[0].Bill.Month), sumBills(peers))
+		writeMonthCost(w, peers[0].Bill.Month, sumBills(peers))
+	}
+}
+
+// writeMonthCost writes a month's field. With a billing day, the month's name is a date, which is too long for a label.
+func writeMonthCost(w io.Writer, month, cost string) {
+	if label := "month " + display.Escape(month); len(label) <= labelWidth {
+		writeField(w, label, cost)
+	} else {
+		writeField(w, "month", "from "+month+": "+cost)
 	}
 }
 

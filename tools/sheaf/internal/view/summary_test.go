@@ -133,3 +133,14 @@ func TestSummaryShowsAddresses(t *testing.T) {
 	clitest.WantWords(t, summary(engine.PeerStatus{Allowed: strings.Fields("a b c d")}), "subnets a, b, c, d without")
 	clitest.WantWords(t, summary(engine.PeerStatus{Allowed: strings.Fields("a b c d e")}), "subnets a, b, c, d and 1 more")
 }
+
+func TestMonthWithABillingDayIsAligned(t *testing.T) {
+	s := &engine.Status{Month: &engine.MonthStatus{MonthCost: engine.MonthCost{Name: "2026-03-15", Cost: bill.Cost{Bytes: 8e9}}}}
+	var out strings.Builder
+	WriteStatus(&out, s, nil, &Options{Sort: "in"})
+	for _, want := range []string{"\n  with sheaf     0 B\n", "\n  month          from 2026-03-15: 8.0 GB\n"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("want %q in:\n%s", want, &out)
+		}
+	}
+}
