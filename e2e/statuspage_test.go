@@ -72,6 +72,7 @@ func TestPageInBrowser(t *testing.T) {
 		_, site := pageNumbers(broker)
 		return b.lacks(site...)
 	})
+	pageStacks(b, "link", "billing")
 	pageLooks(b, "site")
 	pageKeepsWordsWhole(b)
 	pageIsRead(b, "RootWebArea:sheaf: gw1 is up", "link:All peers", "region:Link", "term:Last heard", "progressbar:Budget used",
@@ -100,6 +101,7 @@ func TestPageInBrowser(t *testing.T) {
 	b.shows("The token is incorrect.")
 	b.press(pageToken + keyEnter)
 	b.shows("Pause Warning: 10.1.0.10 could not reach", "subnets. Bandwidth", "B/s with sheaf", "gw2 is up", "Not using the preferred transport: quic: no answer")
+	pageStacks(b, "link", "billing", "bandwidth")
 	b.press(keyTab + keyTab + keyEnter + keyTab + keyEnter) // This unfolds the technical details, and the list within them.
 	b.shows("Why epochs ended", strings.Join(strings.Fields(clients.MustStatus().Peers[0].Lanes[0].Ends[0].Why), " "), "messages lane")
 	b.shoot("epochs")
@@ -298,6 +300,18 @@ func pageLooks(b *browser, view string) {
 			}
 			b.shoot(fmt.Sprint(view, "-", scheme, width))
 		}
+	}
+}
+
+// pageStacks checks that the sections with the given IDs are drawn from the top down, as far as they are shown.
+func pageStacks(b *browser, ids ...string) {
+	b.t.Helper()
+	var got []string
+	b.eval(`[...document.querySelectorAll("#`+strings.Join(ids, ", #")+`")].filter(e => e.offsetHeight)
+		.sort((a, b) => a.offsetTop - b.offsetTop).map(e => e.id)`, &got)
+	want := slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return !slices.Contains(got, id) })
+	if len(got) < 2 || !slices.Equal(got, want) {
+		b.t.Errorf("the page's sections are %q from the top, want %q", got, ids)
 	}
 }
 
