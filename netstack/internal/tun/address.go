@@ -33,8 +33,8 @@ func (t *Interface) checkAddresses() error {
 
 		for i := range have {
 			if ip, ok := netip.AddrFromSlice(have[i].IP); ok && ip.Unmap() == a.Addr() && have[i].LinkIndex != t.index {
-				return fmt.Errorf("TUN interface: address %s: %w by interface %s: choose an unused address",
-					a, ErrInUse, t.deviceName(have[i].LinkIndex))
+				return fmt.Errorf("TUN interface: address %s: %w by interface %s: %s",
+					a, ErrInUse, t.deviceName(have[i].LinkIndex), t.fixForAddressOn(have[i].LinkIndex))
 			}
 		}
 
@@ -49,6 +49,16 @@ func (t *Interface) checkAddresses() error {
 		}
 	}
 	return nil
+}
+
+// fixForAddressOn says what to do if another interface has one of the addresses. A TUN interface has a carrier only while
+// a program has it open, so one without is probably a network manager's copy of the gateway's own.
+func (t *Interface) fixForAddressOn(index int) string {
+	link, err := t.handle.LinkByIndex(index)
+	if err == nil && link.Type() == "tuntap" && link.Attrs().RawFlags&unix.IFF_LOWER_UP == 0 {
+		return "choose an unused address, or remove that interface, which a network manager may have created"
+	}
+	return "choose an unused address"
 }
 
 const enableIPv6 = "set the sysctl net.ipv6.conf.all.disable_ipv6 to 0, or use only IPv4 addresses"
@@ -99,6 +109,19 @@ func (t *Interface) addLocalAddress(a netip.Addr) error {
 		address.PreferedLft = 0
 	}
 	return t.putAddress(p, address)
+}
+
+// addAddresses assigns the configured addresses of one IP version.
+func (t *Interface) addAddresses(hasVersion func(netip.Addr) bool) error {
+	for _, a := range t.addresses {
+		if !hasVersion(a.Addr()) {
+			continue
+		}
+		if err := t.addAddress(a); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (t *Interface) addAddress(a netip.Prefix) error { return t.putAddress(a, netlinkAddress(a)) }

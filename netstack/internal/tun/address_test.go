@@ -3,9 +3,13 @@
 package tun
 
 import (
+	"errors"
 	"net"
 	"net/netip"
+	"strings"
 	"testing"
+
+	"golang.org/x/sys/unix"
 
 	"sheaf/netstack/internal/nettest"
 )
@@ -35,4 +39,49 @@ func TestLocalAddressIsNoSourceForOtherSockets(t *testing.T) {
 	if faults, err := d.Faults(); len(faults) > 0 || err != nil {
 		t.Errorf("the faults are %v: %v", faults, err)
 	}
+}
+
+// A program that adds an address when the interface comes up must not come first, because the first one is the source.
+func TestIPv4AddressPrecedesTheLinksStart(t *testing.T) {
+	nettest.EnterNamespace(t)
+	events, err := subscribe(unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR)
+	must(t, err)
+	defer events.Close()
+	d := openTestTUN(t, Config{Addresses: nettest.Prefixes("10.99.0.2/24")})
+	wantRoutes(t, map[string]string{"10.99.0.1": "src 10.99.0.2"})
+
+	for {
+		messages, _, err := events.Receive()
+		must(t, err)
+		for _, m := range messages {
+			switch {
+			case int(uint32Of(m.Data[4:])) != d.index:
+			case m.Header.Type == unix.RTM_NEWADDR:
+				return
+			case m.Header.Type == unix.RTM_NEWLINK && uint32Of(m.Data[8:])&unix.IFF_UP != 0:
+				t.Fatal("the interface came up without an address, want the address first")
+			}
+		}
+	}
+}
+
+func TestAddressOnAnAbandonedInterface(t *testing.T) {
+	nettest.EnterNamespace(t)
+	cfg := Config{Addresses: nettest.Prefixes("10.99.0.2/32")}
+	wantAdviceToRemove := func(want bool) {
+		t.Helper()
+		_, err := Open(cfg)
+		if !errors.Is(err, ErrInUse) || strings.Contains(err.Error(), "network manager") != want {
+			t.Errorf("got %v, want ErrInUse, which names a network manager: %v", err, want)
+		}
+	}
+
+	running := openTestTUN(t, cfg)
+	wantAdviceToRemove(false)
+	must(t, running.Close())
+
+	ipCommand(t, "tuntap add sheaf0 mode tun")
+	ipCommand(t, "address add 10.99.0.2/32 dev sheaf0")
+	ipCommand(t, "link set sheaf0 up")
+	wantAdviceToRemove(true)
 }
