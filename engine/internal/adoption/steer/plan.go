@@ -39,6 +39,8 @@ type Survey struct {
 	// Addresses lists the addresses of the host, and LANs the networks that it reaches without its default routers.
 	Addresses []netip.Addr
 	LANs      []netip.Prefix
+	// Routers lists the next hops of the host's routes.
+	Routers []netip.Addr
 	// Containers lists the networks of the host's own containers.
 	Containers []netip.Prefix
 	// Endpoints lists the addresses and ports at which the gateway reaches its peers.

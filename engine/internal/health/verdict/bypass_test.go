@@ -24,6 +24,7 @@ func TestBypassVerdicts(t *testing.T) {
 	fix := func(pattern string) []string { return []string{"no " + seen + ` \| ` + pattern} }
 	one, public := found(Bypassing{}), netip.MustParseAddrPort("8.8.8.8:1883")
 	direct := &status.Paths{Direct: 3, DirectWhy: "a ban"}
+	moved := &status.Paths{Direct: 1, DirectWhy: "the site has no address or route in 2001:db8:1::/64, and its network 2001:db8:2::/64 is unknown to the hub"}
 	for name, c := range map[string]struct {
 		evidence *Bypass
 		want     []string
@@ -41,6 +42,7 @@ func TestBypassVerdicts(t *testing.T) {
 		"further servers":    {&Bypass{Found: one, More: true}, []string{"no " + seen, "no connections to further servers"}},
 
 		"direct devices":             {&Bypass{Site: "pump", Adopts: true, Paths: direct}, []string{`no 3 devices on the direct path: a ban \| .* \| sudo sheaf set --site pump --reconnect$`}},
+		"a new prefix":               {&Bypass{Site: "pump", Adopts: true, Paths: moved}, []string{`no 1 device .* remove-subnet pump 2001:db8:1::/64 && sudo sheaf peer add-subnet pump 2001:db8:2::/64 --map fd73:6865::/32 \| $`}},
 		"the hub sees them too":      {&Bypass{Site: "pump", Adopts: true, Paths: direct, Found: found(Bypassing{Cause: NotSteered})}, []string{"no 3 devices"}},
 		"direct devices at a site":   {&Bypass{Adopts: true, Paths: direct}, []string{"unknown 3 devices on the direct path: a ban"}},
 		"no direct devices":          {&Bypass{Site: "pump", Adopts: true, Paths: new(status.Paths)}, []string{"yes .* reports no device"}},

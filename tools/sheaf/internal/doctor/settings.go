@@ -5,6 +5,7 @@ import (
 
 	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
+	"sheaf/internal/waycount"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/view"
 )
@@ -26,22 +27,32 @@ func (d *doctor) checkSettings() {
 		d.ok(subjectHubSettings, "the last ones received are in use")
 	}
 	var failed, declining []string
+	var fix remedy // It is for the last of the failed sites, which the finding names.
 	for i := range d.running.Peers {
 		p := &d.running.Peers[i]
 		if view.DeclinesRoute(p.Settings) {
 			declining = append(declining, p.Name+" "+p.Settings.Why)
 		} else if trouble := view.SettingsTrouble(p.Settings); trouble != "" && !isTurnedAway(p) {
 			failed = append(failed, p.Name+" "+trouble)
+			fix = fixForSettings(p.Name, trouble)
 		}
 	}
 	if n := len(failed); n > 0 {
-		d.warn(subjectSiteSettings, fixf(`"%s" shows the state of each site`, advice.Here("sheaf peer list")),
+		d.warn(subjectSiteSettings, fix,
 			"they are not in use at %s: %s", display.Count(uint64(n), "site"), failed[n-1])
 	}
 	if n := len(declining); n > 0 {
 		d.warn(subjectSiteSettings, plain(declinedFix),
 			"the routes differ at %s: %s", display.Count(uint64(n), "site"), declining[n-1])
 	}
+}
+
+// fixForSettings returns the hub's fix for a site that does not use all of its settings.
+func fixForSettings(site, trouble string) remedy {
+	if lan, ok := waycount.FindAbsentLAN(trouble); ok {
+		return remedy{Text: lan.Fix(site)}
+	}
+	return fixf(`"%s" shows the state of each site`, advice.Here("sheaf peer list"))
 }
 
 // isTurnedAway reports whether a site has its settings, and uses the direct path because of what a verdict reports.
