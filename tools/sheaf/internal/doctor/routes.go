@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"iter"
 	"maps"
@@ -22,7 +23,7 @@ import (
 
 // checkRunningInterface checks the running gateway's interface, addresses and routes. The gateway
 // restores them within a second, unless another program keeps removing them.
-func (d *doctor) checkRunningInterface() {
+func (d *doctor) checkRunningInterface(ctx context.Context) {
 	if !d.isRunning() || d.runningInterface() == "" {
 		return
 	}
@@ -44,6 +45,8 @@ func (d *doctor) checkRunningInterface() {
 			d.fail(subjectAddress, fix, "%v is missing on interface %s", a.Prefix, d.runningInterface())
 		}
 	}
+	d.checkForeignAddresses()
+	d.checkSavedProfile(ctx)
 	n := 0
 	configured := d.configured()
 	for _, p := range d.running.Peers {

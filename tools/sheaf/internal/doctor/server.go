@@ -68,6 +68,9 @@ func (d *doctor) checkServer(ctx context.Context) {
 				"%v was not tested: %v", to, err)
 		default:
 			d.reportTrial(to, &t)
+			if t.Outcome != engine.OutcomeConnected {
+				d.failedTrials = append(d.failedTrials, to)
+			}
 		}
 	}
 }

@@ -43,6 +43,7 @@ var (
 	subjectPeer         = subject{"peer", layerTunnel, listed}
 	subjectLAN          = subject{"LAN", layerLAN, folded}
 	subjectRoutes       = subject{"routes", layerPath, folded}
+	subjectSource       = subject{"address", layerPath, listed}
 	subjectIPRules      = subject{"ip rules", layerPath, folded}
 	subjectForwarding   = subject{"forwarding", layerPath, folded}
 	subjectReversePath  = subject{"rp_filter", layerPath, folded}

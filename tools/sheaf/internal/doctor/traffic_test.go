@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
 	"sheaf/engine/status"
 	"sheaf/tools/sheaf/internal/base/machine"
 )
@@ -17,6 +18,30 @@ func TestNoRouteIsAdvisedForTheHostItself(t *testing.T) {
 	d.checkReturnPath(&status.Peer{Symptoms: status.Symptoms{SilentHere: []status.SilentHost{{Host: own.Addr(), From: own.Addr().Next(), Tries: 3}}}}, nil)
 	if got := out.String(); !strings.Contains(got, "firewall") || strings.Contains(got, "route") {
 		t.Error(got)
+	}
+}
+
+func TestSilentHostAtAHubMayBeInACloud(t *testing.T) {
+	const check = "check of source addresses"
+	broker := netip.MustParseAddrPort("10.0.0.6:1883")
+	hub := &engine.Config{Listen: ":4747", Sites: new(config.Sites)}
+	for name, c := range map[string]struct {
+		cfg          *engine.Config
+		servers      []netip.AddrPort
+		want, absent string
+	}{
+		"a known server":         {hub, []netip.AddrPort{broker}, `sheaf set adopt+=10.0.0.6:1883" needs no change in the cloud`, "PORT"},
+		"an unknown port":        {hub, nil, "adopt+=10.0.0.6:PORT", "1883"},
+		"a hub without settings": {&engine.Config{Listen: ":4747"}, nil, check, "adopt"},
+		"a site":                 {new(engine.Config), nil, "route", check},
+	} {
+		var out strings.Builder
+		d := &doctor{out: &out, cfg: c.cfg, net: new(machine.Network)}
+		silent := status.SilentHost{Host: broker.Addr(), From: netip.MustParseAddr("10.77.0.10")}
+		d.checkReturnPath(&status.Peer{Name: "plant", Servers: c.servers, Symptoms: status.Symptoms{SilentHere: []status.SilentHost{silent}}}, nil)
+		if got := out.String(); !strings.Contains(got, c.want) || strings.Contains(got, c.absent) {
+			t.Errorf("%s: got %q, want %q and not %q", name, got, c.want, c.absent)
+		}
 	}
 }
 

@@ -12,7 +12,7 @@ const (
 	subcommands = `bridge|bugreport|completion|demo|doctor|down|drain|help|identity|init|inspect|invite|join|keygen|` +
 		`man|peer|ping|port|reload|replay|rotate|route|set|status|up|version`
 	programs = `sudo|apk|apt-get|chgrp|chmod|chown|cp|docker|echo|ethtool|firewall-cmd|ip|ip6?tables[\w-]*|` +
-		`journalctl|logread|mkdir|modprobe|mosquitto_\w+|mv|nft|openssl|opkg|ping|printf|rm|sed|setcap|setfacl|` +
+		`journalctl|logread|mkdir|modprobe|mosquitto_\w+|mv|nft|nmcli|openssl|opkg|ping|printf|rm|sed|setcap|setfacl|` +
 		`ss|ssh|sysctl|systemctl|timedatectl|uci|ufw|/etc/init\.d/\S+`
 	commandStart = `(?:sheaf (?:` + subcommands + `)\b|(?:` + programs + `) )`
 )
