@@ -45,6 +45,11 @@ uninstall)
 	rm -rf "$root"/bin/sheaf{,-demo} "$root"/share/doc/sheaf "$root"/share/man/man8/sheaf{,-*}.8.gz \
 		"$root"/share/{bash-completion/completions/sheaf,fish/vendor_completions.d/sheaf.fish,zsh/{vendor-completions,site-functions}/_sheaf} \
 		"$root"/lib/{systemd/{system/sheaf{{,-refuse,-shutdown,-certificates}.service,-certificates.path},networkd.conf.d/50-sheaf.conf},sysusers.d/sheaf.conf}
+	rm -f "$root/lib/NetworkManager/conf.d/50-sheaf.conf"
+	drop_in=$destdir/etc/NetworkManager/conf.d/50-sheaf.conf
+	if [[ $(readlink "$drop_in") == "$prefix/lib/NetworkManager/conf.d/50-sheaf.conf" ]]; then
+		rm "$drop_in"
+	fi
 	if is_system_wide; then
 		script postremove remove
 	fi

@@ -13,6 +13,12 @@ for unit in packaging/systemd/*.{service,path}; do
 	printf '%s\n' "${text//=\/usr\/bin\//"=$prefix/bin/"}" >"$lib/systemd/system/${unit##*/}"
 done
 install -Dm644 packaging/systemd/networkd.conf "$lib/systemd/networkd.conf.d/50-sheaf.conf"
+install -Dm644 packaging/networkmanager.conf "$lib/NetworkManager/conf.d/50-sheaf.conf"
+# Unlike systemd, NetworkManager does not look below /usr/local. A file that is already there stays.
+drop_in=$1/etc/NetworkManager/conf.d/50-sheaf.conf
+if [[ $prefix == /usr/local && -w ${drop_in%/*} && ! -e $drop_in && ! -L $drop_in ]]; then
+	ln -s "$prefix/lib/NetworkManager/conf.d/50-sheaf.conf" "$drop_in"
+fi
 install -Dm644 packaging/systemd/sysusers.conf "$lib/sysusers.d/sheaf.conf"
 install -Dm644 -t "$share/doc/sheaf" LICENSE THIRD_PARTY_NOTICES
 [ -n "$sheaf" ] || exit 0
