@@ -42,6 +42,10 @@ type Health struct {
 	failures int               // failures counts consecutive failed handshakes.
 	ended    error             // ended is why the last epoch or handshake ended.
 	ends     []status.EpochEnd // ends is newest first. It is replaced and never modified.
+
+	// heartbeat is that of the peer's last offer of split mode, and shortAtOffer is the value that short had then.
+	heartbeat    time.Duration
+	shortAtOffer int
 }
 
 // Begin records the start of an epoch, which counts as healthy once it has lasted for steady.
@@ -73,8 +77,27 @@ func (h *Health) SetSilent(now time.Duration, silent bool) (recovered bool) {
 func (h *Health) PeerRestarted() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	h.forgetShortEpochs()
+}
+
+// forgetShortEpochs begins the counts again. The caller holds mu.
+func (h *Health) forgetShortEpochs() {
 	h.short = 0
+	h.shortAtOffer = 0
 	h.closes = 0
+}
+
+// PeerOffered records the heartbeat that the peer offers in the running epoch, or zero if it offers no split mode.
+// A peer can change its offer only by ending an epoch, and TCP carries no reason for that end. A changed offer
+// therefore discounts the epochs that have ended since the previous offer.
+func (h *Health) PeerOffered(heartbeat time.Duration) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if heartbeat != h.heartbeat {
+		h.short = h.shortAtOffer
+	}
+	h.heartbeat = heartbeat
+	h.shortAtOffer = h.short
 }
 
 // End records why an epoch or handshake ended, and returns how many have failed in a row. An epoch that either
@@ -90,8 +113,7 @@ func (h *Health) End(now time.Duration, cause error) (repeats int) {
 		return h.failures
 	}
 	if now-h.began >= h.steady {
-		h.short = 0
-		h.closes = 0
+		h.forgetShortEpochs()
 	}
 	switch {
 	case errors.Is(cause, tunnel.ReasonClosed):

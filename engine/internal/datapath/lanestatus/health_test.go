@@ -86,6 +86,53 @@ func TestOnlyRepeatedClosesAreFlaps(t *testing.T) {
 	}
 }
 
+// Over TCP, the end of an epoch for new settings arrives as a reset without a reason.
+func TestChangedOffersAreNoFlaps(t *testing.T) {
+	const none = -1 // The epoch ends before the offer has arrived.
+	for name, test := range map[string]struct {
+		heartbeats []time.Duration
+		isUnstable bool
+	}{
+		"many changes":             {heartbeats: []time.Duration{60, 30, 60, 30, 60, 0, 60, 0, 60, 30, 60, 30}},
+		"changes in quick order":   {heartbeats: []time.Duration{60, none, none, none, 30}},
+		"two failures":             {heartbeats: []time.Duration{60, 60, 30, 30, 60}},
+		"three failures":           {heartbeats: []time.Duration{60, 60, 60, 60}, isUnstable: true},
+		"failures between changes": {heartbeats: []time.Duration{60, 60, 30, 30, 60, 60, 30}, isUnstable: true},
+		"failures in packet mode":  {heartbeats: []time.Duration{0, 0, 0, 0}, isUnstable: true},
+		"failures before an offer": {heartbeats: []time.Duration{60, none, none, 60}, isUnstable: true},
+	} {
+		var h Health
+		for i, heartbeat := range test.heartbeats {
+			if i > 0 {
+				h.End(0, &tunnel.ResetError{Remote: true})
+			}
+			h.Begin(0, steady)
+			if heartbeat != none {
+				h.PeerOffered(heartbeat * time.Second)
+			}
+		}
+		if err := h.Fault(1); (err != nil) != test.isUnstable {
+			t.Errorf("%s: the fault is %v, want an unstable lane: %t", name, err, test.isUnstable)
+		}
+	}
+}
+
+func TestChangedOfferRevivesNoOldFailures(t *testing.T) {
+	var h Health
+	for range Flaps {
+		h.Begin(0, steady)
+		h.End(0, &tunnel.ResetError{Remote: true})
+	}
+	h.Begin(0, steady)
+	h.PeerOffered(0)
+	h.End(steady, &tunnel.ResetError{Remote: true})
+	h.Begin(steady, steady)
+	h.PeerOffered(time.Minute)
+	if err := h.Fault(steady); err != nil {
+		t.Errorf("after an epoch that has lasted, the fault is %v, want none", err)
+	}
+}
+
 func TestEpochEnds(t *testing.T) {
 	var h Health
 	for i := range maxEnds + 2 {
