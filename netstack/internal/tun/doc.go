@@ -6,6 +6,7 @@
 // [Interface.Exempt] keeps the tunnel's own packets out of its routes (bypass.go).
 // [Interface.Steer] sends the connections to single servers into it (steering.go), except those of
 // [Interface.DialDirect] (direct.go) and [Interface.DialDirectFor] (exit.go).
+// reset.go ends a client's earlier connection at such a server.
 // [Interface.WatchPolicy] reports other programs' rules that override those routes (policy.go),
 // and [Interface.Overridden] those that override the steering (override.go).
 //

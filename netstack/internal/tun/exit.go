@@ -93,11 +93,8 @@ func (t *Interface) findExit(client netip.Addr, server netip.AddrPort) (exit, er
 		return exit{}, err
 	}
 
-	if direct := t.steered[server].direct; !direct.sparesLookUps {
-		direct.sparesLookUps = true
-		if err := t.setDirectRules(server, direct); err != nil {
-			return exit{}, err
-		}
+	if err := t.spareLookUps(server); err != nil {
+		return exit{}, err
 	}
 
 	wanted, err := t.unsteeredRoute(client, back.link, server)
@@ -109,6 +106,16 @@ func (t *Interface) findExit(client netip.Addr, server netip.AddrPort) (exit, er
 		return exit{}, unix.EADDRNOTAVAIL
 	}
 	return exit{source: back.source(), table: wanted.table}, nil
+}
+
+// spareLookUps adds the rule that [Interface.unsteeredRoute] needs, unless a server has it.
+func (t *Interface) spareLookUps(server netip.AddrPort) error {
+	direct := t.steered[server].direct
+	if direct.sparesLookUps {
+		return nil
+	}
+	direct.sparesLookUps = true
+	return t.setDirectRules(server, direct)
 }
 
 // unsteeredRoute returns the route that a packet from an interface would take without steering.
@@ -141,7 +148,7 @@ func (t *Interface) addExit(server netip.AddrPort, e exit) (index int, err error
 		return index, nil
 	}
 
-	index = slices.IndexFunc(direct.exits[:], func(old exit) bool { return old == exit{} || !t.isLocal(old.source) })
+	index = slices.IndexFunc(direct.exits[:], t.isUnused)
 	if index < 0 {
 		return 0, errTooManyExits
 	}
@@ -149,6 +156,9 @@ func (t *Interface) addExit(server netip.AddrPort, e exit) (index int, err error
 	direct.exits[index] = e
 	return index, t.setDirectRules(server, direct)
 }
+
+// isUnused reports whether an exit is empty, or the host has lost its address.
+func (t *Interface) isUnused(e exit) bool { return e == exit{} || !t.isLocal(e.source) }
 
 func (t *Interface) isLocal(a netip.Addr) bool {
 	r, err := t.kernel.lookUp(a, flow{proto: unix.IPPROTO_TCP})

@@ -125,7 +125,7 @@ func TestDialDirect(t *testing.T) {
 }
 
 // listenBehindUplink replaces the uplink by one that leads to a listener for adopted4 in a namespace of its own.
-func listenBehindUplink(t *testing.T) {
+func listenBehindUplink(t *testing.T) (l net.Listener) {
 	ready, linked := make(chan int), make(chan struct{})
 	listening := make(chan error)
 	go func() {
@@ -140,7 +140,7 @@ func listenBehindUplink(t *testing.T) {
 			listening <- err
 			return
 		}
-		l, err := net.Listen("tcp", adopted4.String())
+		l, err = net.Listen("tcp", adopted4.String())
 		if err == nil {
 			t.Cleanup(func() { l.Close() })
 		}
@@ -150,6 +150,7 @@ func listenBehindUplink(t *testing.T) {
 		"addr del 203.0.113.2/24 dev vpn", "addr add 203.0.113.2/24 dev uplink", "route replace default dev uplink")
 	close(linked)
 	must(t, <-listening)
+	return l
 }
 
 func TestSteeringIsRestored(t *testing.T) {
