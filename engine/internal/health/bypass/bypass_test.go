@@ -18,7 +18,7 @@ import (
 var addr, addrPort, prefix = netip.MustParseAddr, netip.MustParseAddrPort, netip.MustParsePrefix
 
 // hostWith returns a host with its addresses, and with connections that are separated by semicolons. Each is a
-// client's address and a server, followed by any of "to=TARGET", "idle=DURATION" and "closed".
+// client's address and a server, followed by any of "to=TARGET", "idle=DURATION", "unanswered" and "closed".
 func hostWith(own, connections string) *Host {
 	h := &Host{
 		IsOwn:    func(a netip.Addr) bool { return a.IsLoopback() || slices.Contains(strings.Fields(own), a.String()) },
@@ -35,6 +35,8 @@ func hostWith(own, connections string) *Host {
 				c.Target = addrPort(value)
 			case "idle":
 				c.Idle, _ = time.ParseDuration(value)
+			case "unanswered":
+				c.Handshake = hostconns.Unanswered
 			default:
 				c.Closed = true
 			}
@@ -111,6 +113,7 @@ func TestSite(t *testing.T) {
 		"through the tunnel":        {connections: "10.1.0.10 10.99.0.1:1883;10.99.0.1 203.0.113.1:1883;" + device + " to=10.99.0.1:1883", want: "yes"},
 		"to the site's own broker":  {connections: "10.1.0.10 10.1.0.1:1883;10.1.0.1 10.1.0.9:1883;10.1.0.10 10.7.0.1:1883;2001:db8:9::1 [2001:db8:1::5]:1883;" + device + " to=10.1.0.1:1883", want: "yes"},
 		"other traffic":             {connections: "10.1.0.10 192.0.2.2:22;10.1.0.10 203.0.113.1:5223", want: "yes"},
+		"unanswered attempts":       {connections: device + " unanswered;198.51.100.2 192.0.2.2:1883 unanswered", want: "yes"},
 		"a private link":            {connections: "10.1.0.10 10.7.0.1:1883", change: func(s *Site) { s.Hubs[0] = addrPort("10.7.0.2:4747") }, want: "no|!cloud"},
 		"adopted":                   {connections: device, change: adopt(status.Steering{Tunnel: true}), want: "yes"},
 		"after an outage":           {connections: device, change: adopt(status.Steering{Why: "it was down"}), want: "unknown|direct path: it was down"},

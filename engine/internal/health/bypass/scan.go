@@ -26,9 +26,11 @@ type Host struct {
 type Gaps struct{ Own, Forwarded error }
 
 // Scan passes each recent connection to a broker's port to the given functions, once.
+// An attempt to connect carries no traffic, and is left out.
 func Scan(h *Host, finders ...func(hostconns.Conn)) Gaps {
 	pass := func(c hostconns.Conn) {
-		if c.Idle < maxIdle && (!c.Closed || c.Idle < h.Uptime) {
+		isRecent := c.Idle < maxIdle && (!c.Closed || c.Idle < h.Uptime)
+		if isRecent && c.Handshake == hostconns.Complete {
 			for _, find := range finders {
 				find(c)
 			}

@@ -12,7 +12,19 @@ import (
 	"time"
 )
 
-// A Conn is a TCP connection that has completed its handshake.
+// A Handshake says how far a connection's TCP handshake has got.
+type Handshake uint8
+
+const (
+	// Complete means that the connection has been established.
+	Complete Handshake = iota
+	// Unanswered means that the client has sent only SYNs. The kernel remembers such an attempt for two minutes.
+	Unanswered
+	// Answered means that the server's SYN-ACK has passed, and the client has not acknowledged it yet.
+	Answered
+)
+
+// A Conn is a TCP connection, or an attempt to open one.
 type Conn struct {
 	// Client and Server are the addresses that the client uses. IPv4 addresses are not mapped.
 	Client, Server netip.AddrPort
@@ -21,9 +33,11 @@ type Conn struct {
 	// Translated is the client as the server sees it, if a NAT rule changes its address or port, and otherwise zero.
 	Translated netip.AddrPort
 	// Idle is the time since the last data of a socket, the last packet of a tracked connection, or the close.
+	// For an attempt, it is roughly the time since its handshake last made progress.
 	Idle time.Duration
 	// Closed means that the connection has ended. The kernel remembers it for a minute or two.
-	Closed bool
+	Closed    bool
+	Handshake Handshake
 }
 
 // ErrNotTracking means that the host's firewall does not track connections.

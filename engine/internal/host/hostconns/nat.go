@@ -7,7 +7,7 @@ func NATTargets(server netip.AddrPort) map[netip.AddrPort]netip.AddrPort {
 	const maxClients = 1 << 16
 	targets := map[netip.AddrPort]netip.AddrPort{}
 	_ = Tracked(func(c Conn) { // A kernel that tracks nothing has no NAT rule either.
-		if c.Server == server && c.Target != server && len(targets) < maxClients {
+		if c.Server == server && c.Target != server && c.Handshake == Complete && len(targets) < maxClients {
 			targets[c.Client] = c.Target
 		}
 	})

@@ -29,8 +29,9 @@ func Sockets(yield func(Conn)) error {
 	if err != nil {
 		return err
 	}
-	return dumpSockets(unix.IPPROTO_TCP, 1<<unix.BPF_TCP_ESTABLISHED|1<<unix.BPF_TCP_TIME_WAIT, func(c Conn) {
-		if listening[c.Client.Port()] {
+	const states = 1<<unix.BPF_TCP_SYN_SENT | 1<<unix.BPF_TCP_ESTABLISHED | 1<<unix.BPF_TCP_TIME_WAIT
+	return dumpSockets(unix.IPPROTO_TCP, states, func(c Conn) {
+		if listening[c.Client.Port()] && c.Handshake == Complete {
 			c.Client, c.Server = c.Server, c.Client
 		}
 		c.Target = c.Server
@@ -85,6 +86,11 @@ func parseSocket(b []byte) (c Conn, ok bool) {
 		size = 4
 	}
 	c.Client, c.Server = addrPort(b[8:8+size], b[4:6]), addrPort(b[24:24+size], b[6:8])
+	if b[1] == unix.BPF_TCP_SYN_SENT { // The kernel repeats a SYN at most once a second.
+		c.Handshake = Unanswered
+		c.Idle = time.Duration(b[3]) * time.Second
+		return c, true
+	}
 	milliseconds := func(b []byte) time.Duration {
 		return time.Duration(binary.NativeEndian.Uint32(b)) * time.Millisecond
 	}

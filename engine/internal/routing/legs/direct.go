@@ -1,6 +1,7 @@
 package legs
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"net/netip"
@@ -49,5 +50,5 @@ func (d Direct) connect(ctx context.Context, client, server netip.AddrPort) (net
 	}
 	// The host routes a packet before NAT changes its source address. A container's packets are masqueraded,
 	// so the route is looked up for the original address.
-	return d.TUN.DialDirectFor(ctx, hostconns.Origin(client, server), server)
+	return d.TUN.DialDirectFor(ctx, cmp.Or(hostconns.Origin(client, server), client), server)
 }
