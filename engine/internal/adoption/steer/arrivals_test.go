@@ -13,6 +13,9 @@ import (
 
 const notForwarded = "packets from 10.1.0.0/24 do not reach the gateway"
 
+// router is a program that uses the host's address in the devices' subnet.
+var router = endpoint("10.1.0.1:4000")
+
 // A testKernel keeps the watches of one server.
 type testKernel struct {
 	mu        sync.Mutex
@@ -24,7 +27,7 @@ type testKernel struct {
 func (s *testSite) watchPackets(isFirewallUnread bool, err error) *testKernel {
 	k := &testKernel{forwarded: map[netip.Prefix]int64{}, err: err}
 	s.Site.mu.Lock()
-	s.cfg.IsOwn = func(a netip.Addr) bool { return a.String() == "10.99.0.2" }
+	s.cfg.IsOwn = func(a netip.Addr) bool { return a == masqueraded.Addr() || a == router.Addr() }
 	s.cfg.Forwards, s.cfg.IsFirewallUnread = k, func() bool { return isFirewallUnread }
 	s.Site.mu.Unlock()
 	s.Configure(newSurvey(broker))

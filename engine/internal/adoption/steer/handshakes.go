@@ -27,9 +27,14 @@ func (s *server) countRepeat(client netip.Addr) {
 	}
 }
 
-// noteDelivery records that a client has received a packet from the gateway. The caller holds mu.
+// noteDelivery records that a client has received a packet from the gateway. A packet for this host is not forwarded,
+// so it proves nothing about the devices in the same subnet. The caller holds mu.
 func (s *server) noteDelivery(client netip.Addr) {
 	if len(s.repeats) == 0 || s.guests.Has(client) {
+		return
+	}
+	if s.isOwn(client) {
+		delete(s.repeats, client)
 		return
 	}
 	s.clearRepeats(s.sourceOf(client))

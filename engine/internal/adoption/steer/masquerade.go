@@ -1,6 +1,7 @@
 package steer
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 
@@ -11,15 +12,35 @@ import (
 // gateway's own address, so a watch would count them as drops. Only connection tracking knows the real client, and it
 // must be asked early, because a short connection is gone by the time that its packets count as lost.
 
-// traceSYN ends the watches of the client behind a SYN from the gateway's own address. It looks up a single connection,
-// so its cost does not depend on the size of the host's table.
-func (s *Site) traceSYN(v *server, translated netip.AddrPort) {
+// traceSYN ends the watches of the client behind a SYN from the gateway's own address, and reports whether it has found
+// that client. It looks up a single connection, and reads the host's whole table only if that fails while packets
+// seem to be dropped.
+func (s *Site) traceSYN(v *server, translated netip.AddrPort) bool {
 	isWatching := slices.ContainsFunc(v.watches, func(w *watch) bool { return w.state != watchPassed })
 	if s.cfg.Conns == nil || !isWatching {
-		return
+		return false
 	}
 	v.hasNewOwnSYN = true
-	s.endWatchesOf(v, s.cfg.Conns.Origin(translated, v.address).Addr())
+
+	origin := s.cfg.Conns.Origin(translated, v.address)
+	hasDrops := slices.ContainsFunc(v.watches, func(w *watch) bool { return w.state != watchPassed && w.drops > 0 })
+	if !origin.IsValid() && hasDrops {
+		origin = s.searchOrigin(translated, v.address)
+	}
+	if origin.IsValid() {
+		s.endWatchesOf(v, origin.Addr())
+	}
+	return origin.IsValid()
+}
+
+// searchOrigin is like [ConnTable.Origin], but also works on a kernel without ctnetlink, as OpenWrt's is by default.
+func (s *Site) searchOrigin(translated, server netip.AddrPort) (origin netip.AddrPort) {
+	s.cfg.Conns.List(func(c hostconns.Conn) {
+		if c.Server == server && cmp.Or(c.Translated, c.Client) == translated {
+			origin = cmp.Or(origin, c.Client)
+		}
+	})
+	return origin
 }
 
 // findMasqueraded ends the watches of all clients whose connections have come through with the gateway's tunnel

@@ -52,20 +52,53 @@ func TestShortMasqueradedConnectionIsNoDrop(t *testing.T) {
 }
 
 func TestBlockedSubnetIsGivenBackBesideAMasqueradedClient(t *testing.T) {
-	router := endpoint("10.1.0.1:4000")
 	for _, client := range []netip.AddrPort{container, router} {
 		runSite(t, nil, func(s *testSite) {
 			k := s.watchPackets(true, nil)
-			s.Site.mu.Lock()
-			s.cfg.IsOwn = func(a netip.Addr) bool { return a == masqueraded.Addr() || a == router.Addr() }
-			s.Site.mu.Unlock()
-
 			s.track(tracked(client, masqueraded.String()))
 			s.connect(masqueraded)
 			k.forward(device, 4, sec)
 			s.wantProblem(notForwarded)
 		})
 	}
+}
+
+// A script on the router connects twice a second, while the firewall drops the devices' packets.
+func TestOwnProgramKeepsNoSubnetLockedOut(t *testing.T) {
+	for name, test := range map[string]struct {
+		source         netip.Addr
+		lacksCtnetlink bool
+	}{
+		"tunnel address":    {source: masqueraded.Addr()},
+		"LAN address":       {source: router.Addr()},
+		"without ctnetlink": {source: masqueraded.Addr(), lacksCtnetlink: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runSite(t, nil, func(s *testSite) {
+				s.lacksCtnetlink = test.lacksCtnetlink
+				k := s.watchPackets(true, nil)
+				for port := uint16(1); port < 20 && s.Problem() == ""; port++ {
+					script := netip.AddrPortFrom(test.source, port)
+					s.track(tracked(script, ""))
+					s.connect(script)
+					k.forward(device, 1, sec/2)
+				}
+				s.wantProblem(notForwarded)
+			})
+		})
+	}
+}
+
+// The kernel forgets an attempt that the gateway refuses, so nothing shows whose SYN it was.
+func TestUntraceableSYNsAreNoDrops(t *testing.T) {
+	runSite(t, nil, func(s *testSite) {
+		k := s.watchPackets(true, nil)
+		for port := range uint16(20) {
+			s.send(netip.AddrPortFrom(masqueraded.Addr(), port), syn, 100, 0, ToHub)
+			k.forward(device, 1, sec)
+		}
+		s.wantProblem("")
+	})
 }
 
 func TestSearchesForMasqueradedClientsAreBounded(t *testing.T) {

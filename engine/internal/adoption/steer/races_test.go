@@ -264,6 +264,18 @@ func TestOneDeafDeviceCostsTheOthersNothing(t *testing.T) {
 	})
 }
 
+func TestOwnProgramIsNoWitnessForItsSubnet(t *testing.T) {
+	runSite(t, nil, func(s *testSite) {
+		s.cfg.IsOwn = func(a netip.Addr) bool { return a == router.Addr() }
+		s.enablePaths()
+		s.send(router, syn, 1, 0, ToStack)
+		s.repeatSYN(stuckRepeats, ToStack)
+		s.send(router, ack, 2, 2, ToStack)
+		time.Sleep(keepaliveTimeout + sec)
+		s.wantProblem("handshakes from 10.1.0.0/24 do not complete")
+	})
+}
+
 func TestStuckClientsAreBounded(t *testing.T) {
 	var v server
 	for i := range byte(maxStuck + 1) {
