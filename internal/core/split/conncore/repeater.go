@@ -13,6 +13,18 @@ import (
 // probeTime plus two reply times is how long a gateway goes on repeating beats while its probe is unanswered.
 const probeTime = time.Second
 
+// A BeatStream is what a [Repeater] needs of a [stream.Stream]. Replay has its own, for connections that a capture shows
+// only while they are idle.
+type BeatStream interface {
+	Hint() uint16
+	SetHint(hint uint16)
+	Hasten(now time.Duration, d stream.Delivery)
+	PeerClosed() bool
+	Written() int64
+	Acknowledged() int64
+	Unsent() int
+}
+
 // A Repeater connects a connection's beats to the link, as a [Pinger] does for MQTT over TCP. Only one of the two ever
 // follows a connection, so they share the stream's hint.
 //
@@ -20,7 +32,7 @@ const probeTime = time.Second
 type Repeater struct {
 	conn   *beat.Conn // conn is nil once the connection is known to have no further beats.
 	link   *Link
-	stream *stream.Stream
+	stream BeatStream
 	side   keepalive.Host
 
 	isStopped bool                // isStopped is set once the gateway may not speak for the other host any more.
@@ -34,11 +46,14 @@ type Repeater struct {
 }
 
 // NewRepeater returns the Repeater of a stream whose host at this end is side.
-func NewRepeater(now time.Duration, link *Link, s *stream.Stream, side keepalive.Host) *Repeater {
+func NewRepeater(now time.Duration, link *Link, s BeatStream, side keepalive.Host) *Repeater {
 	r := &Repeater{link: link, stream: s, side: side}
 	r.conn = beat.New(now, side == keepalive.Client, r, &link.beatLoad)
 	return r
 }
+
+// Conn returns what follows the connection's beats, or nil once there can be no further ones.
+func (r *Repeater) Conn() *beat.Conn { return r.conn }
 
 // IsActive reports whether either gateway repeats beats.
 func (r *Repeater) IsActive() bool { return r.conn != nil && r.conn.IsActive() }

@@ -3,9 +3,11 @@ package splitmodel
 import (
 	"bytes"
 	"net/netip"
+	"time"
 
 	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
 
+	"sheaf/internal/core/split/beat"
 	"sheaf/internal/core/split/stream"
 	"sheaf/parsers"
 	"sheaf/parsers/mqtt"
@@ -29,6 +31,7 @@ type Capture struct {
 	guesser       *guesser
 	plaintext     []byte
 	hasTerminated bool
+	assumesLogin  bool
 	large         int64 // large is the result of LargeBytes.
 	// isBridged is set by StoreAndForward. bridge is nil until an MQTT client appears.
 	isBridged bool
@@ -43,6 +46,7 @@ type captured struct {
 	resumed bool
 	isn     uint32
 	isMQTT  bool
+	search  loginSearch
 	standIn *standIn // standIn is nil unless the site terminates the connection's TLS.
 }
 
@@ -54,6 +58,7 @@ type capturedWay struct {
 	written  int64 // written counts the bytes that would cross the link.
 	missing  int64 // missing counts the bytes of gaps in the capture.
 	messages bool  // messages is set once the host has sent one.
+	confirms bool  // confirms is set once the host has acknowledged a message.
 }
 
 // A Write is something that a host has done with its connection.
@@ -67,6 +72,19 @@ type Write struct {
 	// after is how many bytes the host had received when it acted. It does not act before they arrive.
 	after    int64
 	fin, rst bool
+
+	// isOutOfStep is set if the data does not follow the host's earlier bytes.
+	isOutOfStep bool
+	// login, if it is not nil, is assumed to precede the data.
+	login *login
+	// isConfirmed is set if the other host has acknowledged an earlier message.
+	isConfirmed bool
+
+	// A Model sets these fields for its own copy. They say what the host's Repeater has made of the data.
+	outcome beat.Outcome
+	maxWait time.Duration
+	// mayBeAnswered is set if only the real login could show that nothing answers the data.
+	mayBeAnswered bool
 }
 
 // Clone returns a copy of the write that owns its data.
@@ -96,6 +114,10 @@ func (c *Capture) TerminateTLS(guess Guess) { c.guesser = newGuesser(guess) }
 
 // HasTerminated reports whether a TLS connection has had data after its handshake.
 func (c *Capture) HasTerminated() bool { return c.hasTerminated }
+
+// AssumesLogin reports whether a connection has begun before the capture, and has been given a made-up login.
+// That leaves out MQTT over TCP.
+func (c *Capture) AssumesLogin() bool { return c.assumesLogin }
 
 // smallMessage is the size up to which a message is small. A window gains little for a larger one.
 const smallMessage = 2 << 10
@@ -128,6 +150,9 @@ func (c *Capture) Add(from End, seg *parsers.Segment) (Write, bool) {
 			return Write{}, false
 		}
 		conn = &captured{key: key, resumed: !syn, isn: seg.Seq}
+		if conn.resumed {
+			conn.search.left = maxGuesses
+		}
 		c.conns[key] = conn
 	}
 	way := &conn.ways[from]
@@ -152,8 +177,10 @@ func (c *Capture) Add(from End, seg *parsers.Segment) (Write, bool) {
 	} else if n := int64(len(payload)); n > 0 && n <= way.missing && !way.ended {
 		// The retransmission probably fills a gap. Its bytes cost about the same out of order.
 		way.missing -= n
+		w.isOutOfStep = true
 		c.scan(&w, &seg.Key, payload)
 	}
+	c.findLogin(&w)
 	w.fin = seg.Flags&parsers.FlagFIN != 0 && !way.ended
 	w.rst = seg.Flags&parsers.FlagRST != 0
 	if closes := w.fin || w.rst; closes && len(w.data) == 0 {
@@ -173,6 +200,25 @@ func (c *Capture) Add(from End, seg *parsers.Segment) (Write, bool) {
 	return w, true
 }
 
+// findLogin gives a write the login that its data continues, if the gateways could not follow the connection otherwise.
+// They do not need one for MQTT over TCP, and could not read one inside TLS.
+func (c *Capture) findLogin(w *Write) {
+	conn := w.conn
+	if w.isOutOfStep {
+		conn.search = loginSearch{left: maxGuesses}
+	}
+	if len(w.data) == 0 || conn.isMQTT || conn.standIn != nil {
+		return
+	}
+
+	var parser string
+	if id := c.spans[0].Protocol; id != parsers.Opaque {
+		parser = c.registry.Name(id)
+	}
+	w.login = conn.search.next(w.from, parser, w.data)
+	c.assumesLogin = c.assumesLogin || (w.login != nil && conn.resumed)
+}
+
 // mqttPort replaces the server's port of a terminated connection, so that scanners recognise its messages even if the
 // CONNECT is not in the capture.
 const mqttPort = 1883
@@ -187,6 +233,7 @@ func (c *Capture) addNext(w *Write, key parsers.FlowKey, gap int, payload []byte
 		if gap > 0 {
 			conn.ways[w.from].scanner.Lost()
 			conn.ways[w.from].missing += int64(gap)
+			w.isOutOfStep = true
 		}
 		c.scan(w, &key, payload)
 		return
@@ -249,9 +296,11 @@ func (c *Capture) scan(w *Write, key *parsers.FlowKey, payload []byte) {
 		}
 		c.data = append(c.data, b...)
 		way.messages = way.messages || message
+		way.confirms = way.confirms || span.Class == parsers.ClassAck
 		if !span.Encrypted {
 			c.large += int64(min(max(span.At+span.Len-smallMessage, 0), span.Len))
 		}
 	}
 	w.data = c.data
+	w.isConfirmed = w.conn.ways[1-w.from].confirms
 }

@@ -52,7 +52,11 @@ func (s drainable) Heard(now time.Duration, frames uint64, rtt time.Duration) {
 		return
 	}
 	for _, c := range s.model.conns {
-		c.hosts[s.end].pinger.Revive()
+		h := &c.hosts[s.end]
+		h.pinger.Revive()
+		if h.beater != nil {
+			h.beater.Revive()
+		}
 	}
 }
 

@@ -12,14 +12,14 @@ import (
 func (m *Model) begin() {
 	if m.begunAt == lanecore.Never {
 		m.begunAt = m.now
-		m.firstHeartbeat = m.gateways[Site].HeartbeatInterval()
+		m.firstHeartbeat = m.heartbeat
 	}
 }
 
 // HasOnlyHeartbeats reports whether the capture repeats, and the gateways have so far had nothing to send but
 // heartbeats. The Link has not been given those.
 func (m *Model) HasOnlyHeartbeats() bool {
-	return m.cfg.Repeats && m.begunAt == lanecore.Never && m.gateways[Site].HeartbeatInterval() > 0
+	return m.cfg.Repeats && m.begunAt == lanecore.Never && m.heartbeat > 0
 }
 
 // RepeatsAt returns when the first message would come again, if the capture repeats with the given period. The Link
@@ -36,7 +36,7 @@ func (m *Model) Finish(at time.Duration) error {
 	site := &m.gateways[Site]
 	m.runHosts()
 	if m.cfg.Repeats { // The connections of the capture's beginning may have closed since.
-		site.Session.SetHeartbeat(cmp.Or(site.HeartbeatInterval(), m.firstHeartbeat))
+		site.Session.SetHeartbeat(cmp.Or(m.heartbeat, m.firstHeartbeat))
 	}
 	if err := m.Advance(at); err != nil {
 		return err

@@ -47,7 +47,7 @@ type Capture struct {
 	attempts                      attemptMeter
 	packets, crossing, unassigned uint64
 	replayed                      uint64 // replayed counts the packets that Finish has read from the spool.
-	isSplit                       bool
+	split                         splitUse
 	err                           error
 }
 
@@ -218,7 +218,7 @@ func (c *Capture) Finish(length time.Duration) (*Fleet, error) {
 		return nil, err
 	}
 	fleet.Unassigned = c.unassigned
-	fleet.IsSplit = c.isSplit
+	c.split.describe(fleet)
 	return fleet, nil
 }
 
@@ -273,14 +273,15 @@ func (c *Capture) missingGap(length time.Duration) time.Duration {
 
 // finishLink ends the replay of a single link, and returns its forecast.
 func (c *Capture) finishLink(link *replay.Replay, length time.Duration) (*Fleet, error) {
-	usage, isSplit, err := finish(link, length)
+	var split splitUse
+	usage, err := split.finish(link, length)
 	if err != nil {
 		return nil, err
 	}
 	period := c.period(&c.crossed, length)
 	fleet := newFleet([]Site{{Records: c.crossing, Usage: c.cfg.toMonth(usage, period)}})
 	fleet.Interval = max(period-length, 0)
-	fleet.IsSplit = isSplit
+	split.describe(fleet)
 	return fleet, nil
 }
 
@@ -303,8 +304,7 @@ func (c *Capture) measure(site string, length time.Duration) (Usage, error) {
 		c.replayed++
 		c.cfg.report(c.replayed, c.spool.records)
 	}
-	usage, isSplit, err := finish(r, length)
-	c.isSplit = c.isSplit || isSplit
+	usage, err := c.split.finish(r, length)
 	return c.cfg.toMonth(usage, c.period(&meter, length)), err
 }
 

@@ -132,6 +132,8 @@ type Fleet struct {
 	Unassigned uint64 `json:"unassigned"`
 	// IsSplit is set if some of the traffic would use split mode.
 	IsSplit bool `json:"-"`
+	// AssumesLogin is set if a connection in split mode began before the capture, and was given a made-up login.
+	AssumesLogin bool `json:"-"`
 	// Interval is the time that the month has between two repetitions of the recording.
 	Interval time.Duration `json:"-"`
 }
@@ -203,18 +205,29 @@ func checkLength(length time.Duration) error {
 	return nil
 }
 
-// finish ends a replay at the given time. It returns the usage, and whether split mode has carried some of it.
-func finish(r *replay.Replay, end time.Duration) (u Usage, isSplit bool, err error) {
+// A splitUse says what split mode has done in one or more replays.
+type splitUse struct{ isSplit, assumesLogin bool }
+
+// describe adds the use to a fleet.
+func (s splitUse) describe(f *Fleet) {
+	f.IsSplit = s.isSplit
+	f.AssumesLogin = s.assumesLogin
+}
+
+// finish ends a replay at the given time, adds it to the use, and returns its usage.
+func (s *splitUse) finish(r *replay.Replay, end time.Duration) (u Usage, err error) {
 	if err := r.FinishAt(end); err != nil {
-		return u, false, err
+		return u, err
 	}
 	p := r.Report("", nil)
 	if !p.Exact() {
-		return u, false, fmt.Errorf("a packet was rebuilt incorrectly: %s", p.Difference)
+		return u, fmt.Errorf("a packet was rebuilt incorrectly: %s", p.Difference)
 	}
 	u = Usage{Without: p.BytesIn, With: p.BytesWire, WithCertificate: p.Terminated}
 	if len(p.Split) > 0 {
 		u.With = p.Split[0].BytesWire
 	}
-	return u, len(p.Split) > 0, nil
+	s.isSplit = s.isSplit || len(p.Split) > 0
+	s.assumesLogin = s.assumesLogin || p.AssumesLogin
+	return u, nil
 }

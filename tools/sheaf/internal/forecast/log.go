@@ -23,7 +23,7 @@ type Log struct {
 	gaps       gapMeter
 	unassigned uint64
 	replayed   uint64 // replayed counts the messages that Finish has read.
-	isSplit    bool
+	split      splitUse
 	err        error
 }
 
@@ -63,7 +63,7 @@ func (l *Log) Finish(span time.Duration) (*Fleet, error) {
 		return nil, err
 	}
 	fleet.Unassigned = l.unassigned
-	fleet.IsSplit = l.isSplit
+	l.split.describe(fleet)
 	fleet.Interval = length - span
 	return fleet, nil
 }
@@ -80,7 +80,7 @@ func (l *Log) Repeat(span time.Duration, split replay.SplitConfig, progress Prog
 	again.cfg.Replay.Split = &split
 	again.cfg.Progress = progress
 	again.replayed = 0
-	again.isSplit = false
+	again.split = splitUse{}
 	return again.Finish(span)
 }
 
@@ -199,9 +199,7 @@ func (l *Log) replay(clients []client, records *cursor, length time.Duration, si
 	for {
 		p, err := packets.Next()
 		if err == io.EOF {
-			usage, isSplit, err := finish(r, packets.End.Sub(origin))
-			l.isSplit = l.isSplit || isSplit
-			return usage, err
+			return l.split.finish(r, packets.End.Sub(origin))
 		}
 		if err != nil {
 			return Usage{}, err

@@ -120,6 +120,8 @@ func assumptions(fleet *forecast.Fleet, res result, cfg *forecast.Config) (all [
 		"Its usual pause of %s also follows its last %s.", display.Duration(fleet.Interval.Round(time.Second)), record)
 	add(fleet.Median().Records < fewRecords,
 		"The compression stays as it is after so few messages. It usually improves.")
+	add(fleet.AssumesLogin,
+		"Connections that began before the capture have regular keepalives, and confirm only what it shows.")
 	add(isLog && p.Synthesised.Clients == 1,
 		"Each site has one client, because the log names no others. Further clients add pings, mostly without sheaf.")
 	add(isLog && cfg.ClientKeepalive > 0,
