@@ -260,6 +260,9 @@ func (r *Replay) merge(at time.Duration, c captured) error {
 	if !f.of.recognised {
 		f.of.recognised = e.codec.Merger.Protocol(&f.key) != parsers.Opaque
 	}
+	if r.split != nil {
+		r.split.merged(e, f, len(packet))
+	}
 	return nil
 }
 

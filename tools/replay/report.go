@@ -65,6 +65,8 @@ type Report struct {
 	Terminated Range `json:"-"`
 	// Unsplit is the busiest TCP port that split mode would leave to packet mode, or zero.
 	Unsplit OddPort `json:"-"`
+	// UnsplitPorts lists such ports if their traffic shows a known protocol, with the most bytes first.
+	UnsplitPorts []UnsplitPort `json:"-"`
 
 	// Period is the result of Config.Period, or 0.
 	Period time.Duration `json:"-"`
@@ -143,6 +145,12 @@ type OddPort struct {
 	Proto uint8 // Proto is the IP protocol number.
 	Port  uint16
 	Bytes uint64 // Bytes is the size of the unrecognised conversations' IP packets.
+}
+
+// An UnsplitPort is a server's port with traffic of a known protocol, which is not bound to that port.
+type UnsplitPort struct {
+	OddPort
+	Protocol string
 }
 
 // NewReport returns an empty Report for a capture.

@@ -22,15 +22,6 @@ type Broker struct {
 	IsLocal bool
 }
 
-// An OddBroker is a broker on a port that has no protocol, so that split mode does not cover it.
-type OddBroker struct {
-	Port uint16
-	// Protocol is the name of the protocol that its traffic shows. It can be empty if the user has named the broker.
-	Protocol string
-	// Share is its part of the capture's bytes.
-	Share float64
-}
-
 // Server returns the HOST:PORT that the clients dial.
 func (b *Broker) Server() string {
 	return net.JoinHostPort(cmp.Or(b.Name, b.Address.Addr().String()), strconv.Itoa(int(b.Address.Port())))

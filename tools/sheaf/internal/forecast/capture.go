@@ -311,9 +311,6 @@ func (c *Capture) measure(site string, length time.Duration) (Usage, error) {
 // Broker returns the busiest broker across the link, or nil. It must be called after Finish.
 func (c *Capture) Broker() *Broker { return c.network.broker() }
 
-// OddBroker returns the busiest TCP broker whose port has no protocol, or nil.
-func (c *Capture) OddBroker() *OddBroker { return c.network.oddBroker() }
-
 // Local returns the traffic that stays within the site. It must be called after Finish.
 func (c *Capture) Local() LocalTraffic { return c.network.local }
 

@@ -7,7 +7,6 @@ import (
 
 	"sheaf/parsers"
 	"sheaf/parsers/ip"
-	"sheaf/parsers/tls"
 	"sheaf/tools/replay"
 )
 
@@ -35,8 +34,6 @@ type network struct {
 	local     LocalTraffic
 	// other counts the bytes that cross the link, but belong to no TCP broker.
 	other uint64
-	// all counts the bytes of all packets.
-	all uint64
 }
 
 func newNetwork(registry *parsers.Registry, named replay.Endpoint) *network {
@@ -46,7 +43,6 @@ func newNetwork(registry *parsers.Registry, named replay.Endpoint) *network {
 
 // add takes the next packet.
 func (n *network) add(at time.Duration, p packet) {
-	n.all += uint64(p.size)
 	n.hops.add(p.sender(), p.ttl)
 	s := n.servers.add(at, p)
 	if s != nil && p.client != s.client && n.hops.between(p.client, s.Addr()) > n.distanceOf(s) {
@@ -173,22 +169,6 @@ func (n *network) broker() *Broker {
 		FitsMQTT: n.servers.fitsMQTT(s),
 		IsLocal:  n.distanceOf(s) <= sameSubnet,
 	}
-}
-
-// oddBroker returns the busiest TCP broker across the link whose port has no protocol, or nil.
-func (n *network) oddBroker() *OddBroker {
-	n.locateLink()
-	s := n.busiest(func(s service) bool {
-		return s.proto == ip.TCP && !n.servers.registry.IsServerPort(s.Port()) && n.isBroker(s)
-	})
-	if s == nil {
-		return nil
-	}
-	b := &OddBroker{Port: s.Port(), Protocol: s.protocol, Share: float64(s.all) / float64(n.all)}
-	if s.usesTLS {
-		b.Protocol = tls.Protocol().Name
-	}
-	return b
 }
 
 // busiest returns the eligible server across the link that has the most bytes, or nil.

@@ -2,7 +2,6 @@ package forecast
 
 import (
 	"encoding/binary"
-	"fmt"
 	"net/netip"
 	"slices"
 	"testing"
@@ -173,31 +172,4 @@ func FuzzNetwork(f *testing.F) {
 			t.Error("the only packet is left out")
 		}
 	})
-}
-
-func TestOnlyBrokersAreOddBrokers(t *testing.T) {
-	const page = "GET /api/stats HTTP/1.1\r\nHost: broker.example.net\r\nAccept: */*\r\n\r\n"
-	for _, c := range []struct {
-		data []string // Each is sent to a port of its own, from 7000 on.
-		want string
-	}{
-		{[]string{page}, "none"},
-		{[]string{"SSH-2.0-OpenSSH_9.2\r\n"}, "none"},
-		{[]string{tlsRecord}, "none"},
-		{[]string{mqttConnect}, "mqtt@7000"},
-		{[]string{page, "AMQP\x00\x00\x09\x01"}, "amqp@7001"},
-	} {
-		n := emptyNetwork()
-		n.send(cloudBroker, mqttConnect)
-		for i, data := range c.data {
-			n.send(netip.AddrPortFrom(cloudBroker.Addr(), uint16(7000+i)), data)
-		}
-		got := "none"
-		if b := n.oddBroker(); b != nil {
-			got = fmt.Sprintf("%s@%d", b.Protocol, b.Port)
-		}
-		if got != c.want {
-			t.Errorf("the odd broker for %q: got %s, want %s", c.data, got, c.want)
-		}
-	}
 }

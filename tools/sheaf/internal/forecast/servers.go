@@ -33,11 +33,8 @@ type server struct {
 	client netip.Addr
 	// bytes counts its packets with data, and leftOut those of all its packets that cross no link.
 	bytes, leftOut uint64
-	// all counts the bytes of all its packets since the first one with data.
-	all uint64
 	// recognised counts the probed payloads that belong to an unencrypted pub-sub protocol.
 	probed, recognised int
-	protocol           string // protocol is the name of the first of them.
 	usesTLS            bool
 	records            tlsshape.Evidence
 }
@@ -69,7 +66,6 @@ func (t *serverTable) add(at time.Duration, p packet) *server {
 		s = &server{service: p.server, client: p.client}
 		t.all[p.server] = s
 	}
-	s.all += uint64(p.size)
 	if p.hasData() {
 		s.bytes += uint64(p.size)
 	}
@@ -95,7 +91,6 @@ func (t *serverTable) probe(s *server, data []byte) {
 		hasBrokers := len(protocol.Ports) > 0 && !protocol.UDP
 		if hasBrokers && protocol.Probe(data) == parsers.Strong {
 			s.recognised++
-			s.protocol = cmp.Or(s.protocol, protocol.Name)
 			return
 		}
 	}

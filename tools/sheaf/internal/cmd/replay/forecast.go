@@ -31,8 +31,8 @@ type result struct {
 	undecided *openQuestion
 	// partial replaces the Verdict if a capture lacks much of the usual traffic.
 	partial *partialMonth
-	// oddBroker is nil unless a capture has a broker that split mode would cover with --protocol.
-	oddBroker *forecast.OddBroker
+	// broker is nil unless the forecast has found one in a capture.
+	broker *forecast.Broker
 	// doubts has the cause and the remedy for each ambiguity of the input. Any of them rules out a Verdict.
 	doubts []string
 	// isLogInDoubt is set if a doubt is about the records themselves, and not only about their times.
@@ -207,16 +207,13 @@ func (r *runner) conclude(res result, month forecaster, bar *progress) (result, 
 	if p.Error != "" || !p.Exact() || p.BytesIn == 0 {
 		return res, nil
 	}
-	capture, isCapture := month.(*forecast.Capture)
-	if isCapture {
-		res.oddBroker = capture.OddBroker()
-	}
 	if len(res.doubts) > 0 {
 		res.NoVerdict = strings.Join(res.doubts, "; also, ")
 		return res, nil
 	}
 	length := time.Duration(p.Seconds * float64(time.Second))
 	fleet, err := month.Finish(length)
+	capture, isCapture := month.(*forecast.Capture)
 	if isCapture && (err == nil || capture.Coverage().Whole == 0) { // Without whole packets, no site can be found.
 		res.partial = partialMonthOf(capture, fleet, length)
 	}

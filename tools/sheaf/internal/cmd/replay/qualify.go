@@ -30,6 +30,7 @@ func pilotStep(lineBreak string) step {
 func (r *runner) qualify(res *result, capture *forecast.Capture) {
 	v := res.Verdict
 	b := capture.Broker()
+	res.broker = b
 	scope := scopeOf(b, capture.Local(), res.BytesIn)
 	v.Assumptions = append(v.Assumptions, scope...)
 	crossing := res.BytesIn - capture.Local().Bytes

@@ -3,7 +3,9 @@ package replay
 import (
 	"bytes"
 	"encoding/binary"
+	"math/rand/v2"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -133,5 +135,37 @@ func TestVerdictNamesTrafficThatNoRouterForwards(t *testing.T) {
 		"192.0.2.2:4840": {"sheaf would help. ", "(--keepalive). Next"},
 	} {
 		clitest.WantWords(t, replayText(t, readings(t, server, steadyTimes(100))), wants...)
+	}
+}
+
+func TestOnlyABrokersPortIsAdvised(t *testing.T) {
+	publish := []byte(clitest.MQTTPublish("plant/7"))
+	noise := make([]byte, 1400)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(noise) // It never fails.
+	request := []byte("GET /api/stats HTTP/1.1\r\nHost: broker.example.net\r\n\r\n")
+	page := exchange{"192.0.2.2:18083", request, []byte("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}")}
+	for name, c := range map[string]struct {
+		others []exchange
+		want   string
+	}{
+		"a web page":       {[]exchange{page}, ""},
+		"a download":       {[]exchange{{page.server, request, noise}}, ""},
+		"HTTPS":            {[]exchange{tlsExchange("192.0.2.2:18084", 200, 900)}, ""},
+		"a second broker":  {[]exchange{{"192.0.2.2:1999", publish, nil}}, "mqtt@1999"},
+		"another protocol": {[]exchange{page, {"192.0.2.2:1999", []byte("SEND\ndestination:/a\n\nb\x00"), nil}}, "stomp@1999"},
+	} {
+		report := replayText(t, exchangeCapture(t, append(c.others, exchange{"192.0.2.2:1883", publish, nil})...))
+		if got := regexp.MustCompile(`[\w-]+@\d+`).FindString(report); got != c.want {
+			t.Errorf("the advice beside %s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestVerdictStatesTheAssumedLogin(t *testing.T) {
+	for server, want := range map[string]bool{"192.0.2.2:4222": true, "192.0.2.2:6379": false} {
+		v := verdictOf(t, exchangeCapture(t, exchange{server, []byte("PING\r\n"), []byte("+OK\r\n")}))
+		if got := strings.Contains(strings.Join(v.Assumptions, " "), "began before the capture"); got != want {
+			t.Errorf("%s: got the assumption: %v, want %v in %q", server, got, want, v.Assumptions)
+		}
 	}
 }

@@ -1,7 +1,6 @@
 package replay
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -114,8 +113,8 @@ func splitNote(p result, o *options) string {
 		return "Split mode is not predicted, because no connection goes to a server that the [split] table lists."
 	}
 	const note = "Split mode is not predicted, because no TCP connection goes to the port of a known protocol."
-	if advice := portAdvice(p, o); advice != "" {
-		return note + "\n  " + advice
+	if port, ok := uncoveredBroker(p, o); ok {
+		return note + "\n  " + portAdvice(port)
 	}
 	return note
 }
@@ -125,25 +124,34 @@ func (o *options) listsServers() bool {
 	return o.gateway.Split != nil && len(o.gateway.Split.Servers) > 0
 }
 
-// portNote names a busy port that split mode does not cover, followed by the result of portAdvice. It may be empty.
+// portNote names a busy broker's port that split mode does not cover, followed by the result of portAdvice. It may be
+// empty.
 func portNote(p result, o *options) string {
-	advice := portAdvice(p, o)
-	if advice == "" {
+	port, ok := uncoveredBroker(p, o)
+	if !ok {
 		return ""
 	}
-	return fmt.Sprintf("Split mode leaves the traffic of port %d to packet mode.\n  %s", p.oddBroker.Port, advice)
+	return fmt.Sprintf("Split mode leaves the traffic of port %d to packet mode.\n  %s", port.Port, portAdvice(port))
 }
 
-// portAdvice says how to make split mode cover a busy broker. It may be empty. Other servers get no advice, because
-// split mode can raise the bill of their traffic.
-func portAdvice(p result, o *options) string {
-	b := p.oddBroker
-	if o.listsServers() || b == nil || b.Share < minUncovered {
-		return ""
-	}
+// portAdvice says how to make split mode cover a port.
+func portAdvice(port replay.UnsplitPort) string {
 	return fmt.Sprintf(
 		"If a broker listens on port %d, add --protocol %s@%[1]d, and the same to the gateways' protocols.",
-		b.Port, cmp.Or(b.Protocol, "NAME"))
+		port.Port, port.Protocol)
+}
+
+// uncoveredBroker returns the busiest port that split mode does not cover, although it carries a broker's protocol.
+// Other ports get no advice, because split mode can raise the bill of their traffic.
+func uncoveredBroker(p result, o *options) (replay.UnsplitPort, bool) {
+	for _, port := range p.UnsplitPorts {
+		isBusy := float64(port.Bytes) >= minUncovered*float64(p.BytesIn)
+		mayBeHTTPS := port.Protocol == "tls" && (p.broker == nil || p.broker.Address.Port() != port.Port)
+		if isBusy && !mayBeHTTPS && !o.listsServers() {
+			return port, true
+		}
+	}
+	return replay.UnsplitPort{}, false
 }
 
 // writeModes writes packet mode beside split mode and the verdict, followed by the result of modesNote.
