@@ -14,7 +14,7 @@ func TestDeclinedRouteIsNotBlockedAtBoot(t *testing.T) {
 	l := newSettingsLab(t)
 	site := l.pump
 	site.IP("addr add " + ownAddress)
-	l.hub.Sh("sheaf set --site pump routes+=" + accepted + "," + declined)
+	l.hub.WantOutput("sheaf set --site pump routes+="+accepted+","+declined, "declines a route: "+declined)
 	l.awaitState(l.hub, "pump", "routes)")
 	wantBlocked := func(when string) {
 		t.Helper()

@@ -58,7 +58,7 @@ func rebootWithHeldMessages(t *testing.T, hub, site machine, topic string) machi
 
 	// The client stays connected, because its pipe has a writer until it ends.
 	dir := t.TempDir()
-	background(t, append(site.network(), fmt.Sprintf(`cd %s; mkfifo lines; exec 3<>lines; seq %d >&3
+	client := background(t, append(site.network(), fmt.Sprintf(`cd %s; mkfifo lines; exec 3<>lines; seq %d >&3
 		exec stdbuf -oL mosquitto_pub -d -h 10.99.0.1 -k 900 -t %s -l <&3 >log`, dir, count, topic))...)
 	await(t, "sh", "-c", fmt.Sprintf("test $(grep -c 'sending PUBLISH' %s/log) = %d", dir, count))
 	site.network().await(t, "! ss -Htn dport = 1883 | awk '$3 > 0' | grep .")
@@ -70,6 +70,7 @@ func rebootWithHeldMessages(t *testing.T, hub, site machine, topic string) machi
 	if got := received(); got != count {
 		t.Errorf("%s: the broker got %d held messages at the shutdown, want %d", topic, got, count)
 	}
+	run(t, "kill", "-KILL", client) // Its next login would flush the next client's messages.
 	site.await(t, "! busybox ip link show wan")
 	linkPair(t, hub, site)
 	return hub

@@ -76,6 +76,7 @@ func TestUpgrade(t *testing.T) {
 				m.run(t, format.install+"/srv/new."+format.name)
 				contains(t, m.run(t, format.list), version.Number)
 				contains(t, m.run(t, "systemctl is-enabled sheaf; /proc/$(systemctl show -P MainPID sheaf)/exe version"), version.Number+", commit")
+				m.await(t, "systemctl is-active sheaf-shutdown")
 				if after := m.run(t, files); after != before {
 					t.Errorf("the files were:\n%s\nand are:\n%s", before, after)
 				}
