@@ -48,7 +48,7 @@ func TestPageInBrowser(t *testing.T) {
 		resp, err := b.client.Get(url)
 		l.OrFatal(err)
 		if resp.Body.Close() != nil || resp.StatusCode != 200 {
-			t.Errorf("%s: %s", url, resp.Status)
+			t.Errorf("GET %s: the status is %s, want 200", url, resp.Status)
 		}
 	}
 

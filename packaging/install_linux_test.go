@@ -21,7 +21,7 @@ func checkLinks(t *testing.T, dir string) {
 		}
 		for _, m := range link.FindAllStringSubmatch(read(t, path), -1) {
 			if _, err := os.Stat(filepath.Join(filepath.Dir(path), m[1])); err != nil {
-				t.Errorf("%s: %v", path, err)
+				t.Errorf("%s links to a file that is not installed: %v", path, err)
 			}
 			links++
 		}

@@ -56,7 +56,7 @@ func TestDoctorAsks(t *testing.T) {
 		d.checkPeers(t.Context())
 		text := strings.Join(strings.Fields(out.String()), " ")
 		if !strings.HasPrefix(text, test.line) || !strings.Contains(text, test.fix) || (test.fix != "") != strings.Contains(text, "fix: ") {
-			t.Errorf("%+v:\n%s", test.peer, &out)
+			t.Errorf("%+v: want the line %q and the fix %q in:\n%s", test.peer, test.line, test.fix, &out)
 		}
 	}
 }
@@ -108,7 +108,7 @@ func TestHubThatAnswersGetsNoAdviceOnFirewalls(t *testing.T) {
 	} {
 		fix := d.fixForOutage(t.Context(), "127.0.0.1:9", engine.CauseOf(&tunnel.Deferral{Reason: reason}))
 		if !strings.HasSuffix(fix.Words, want) {
-			t.Errorf("%v: %s", reason, fix)
+			t.Errorf("%v: the fix is %s, want it to end in %q", reason, fix, want)
 		}
 	}
 }

@@ -28,7 +28,7 @@ func replayHTML(t *testing.T, args ...string) (string, object) {
 	reports, got := replayJSON(t, append(args, "--html", path)...)
 	page, err := os.ReadFile(path)
 	if err != nil || got.Code != cli.ExitOK || got.Stderr != "" {
-		t.Fatalf("%v, %+v", err, got)
+		t.Fatalf("reading the page gives %v and replay gives %+v, want success without errors", err, got)
 	}
 	if bad := regexp.MustCompile(`<script|<img|<link|href=|src=|url\(|@import|NaN|Inf|%[sp]|-0\.0%|[\x1b\x{202e}]`).Find(page); bad != nil {
 		t.Errorf("the page has %q", bad)
