@@ -82,14 +82,14 @@ func joinKeys(t *testing.T, keys ...Key) Key {
 		b, err := os.ReadFile(path)
 		text = append(text, b...)
 		if err != nil {
-			t.Fatal(saveErr, err)
+			t.Fatalf("saving a key gives %v, and reading it %v", saveErr, err)
 		}
 	}
 	path := filepath.Join(t.TempDir(), "key")
 	writeErr := os.WriteFile(path, text, 0o600)
 	joined, err := LoadKey(path)
 	if err != nil {
-		t.Fatal(writeErr, err)
+		t.Fatalf("writing the joined keys gives %v, and loading them %v", writeErr, err)
 	}
 	return joined
 }

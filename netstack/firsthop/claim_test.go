@@ -69,7 +69,7 @@ func TestAutoconfiguredAddressIsKept(t *testing.T) {
 		l.plug("a", PortConfig{MAC: macA[:]})
 		w := l.plug("b", PortConfig{})
 		if d := l.changed("b", func() { w.send(ipFrame(macB, udp(a, far6, 0)), ipFrame(macB, udp(b, far6, 0))) }); d != "passed=1 spoofed.ipv6=1" {
-			t.Error(d)
+			t.Errorf("the counters of b have changed by %s, want one packet passed and one spoofed", d)
 		}
 		if got := l.addresses("b"); got != b.String() {
 			t.Errorf("b has %s", got)

@@ -85,7 +85,7 @@ func TestFragmentsToGuest(t *testing.T) {
 		p := packet4(far4, a4, 17, 0, nil, make([]byte, 1481)...)
 		want := fragments(t, p, 1500)
 		if d := l.changed("a", func() { _ = l.Write([][]byte{p}) }); d != "sent=2" {
-			t.Error(d)
+			t.Errorf("the counters of a have changed by %s, want 2 fragments sent", d)
 		}
 		got := a.take()
 		if len(got) != 2 || !bytes.Equal(got[0], frameOf(routerMAC, macA, etherIPv4, want[0])) || !bytes.Equal(got[1], frameOf(routerMAC, macA, etherIPv4, want[1])) {
@@ -93,7 +93,7 @@ func TestFragmentsToGuest(t *testing.T) {
 		}
 		p[6] = dontFragment >> 8
 		if d := l.changed("a", func() { _ = l.Write([][]byte{p}) }); d != "too_big=1" {
-			t.Error(d)
+			t.Errorf("the counters of a have changed by %s, want one packet too big", d)
 		}
 	})
 }

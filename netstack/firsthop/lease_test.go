@@ -21,7 +21,7 @@ func TestLease(t *testing.T) {
 	inLab(t, Config{}, func(l *lab) {
 		a, b := l.plug("a", PortConfig{MAC: macA[:]}), l.plug("b", PortConfig{MAC: macB[:]})
 		if got := l.dhcp("a", discover(macA, "10.1.0.11")); got != "OFFER 10.1.0.11 to 10.1.0.11" {
-			t.Fatal(got)
+			t.Fatalf("the answer is %q, want an offer of 10.1.0.11 to that address", got)
 		}
 		if d := l.changed("a", func() { a.send(ipFrame(macA, udp(a4, far4, 0)), ipFrame(macA, udp(b4, far4, 0))) }); d != "passed=1 spoofed.ipv4=1" {
 			t.Errorf("the counters of a have changed by %s, want one packet passed and one spoofed", d)
@@ -190,7 +190,7 @@ func TestConfigurationTakesALease(t *testing.T) {
 		a.send(ipFrame(macA, udp(claimed, far6, 0)))
 		synctest.Wait()
 		if got := l.addresses("a"); got != "10.1.0.11 fd01::5054:ff:fe12:340a fd01::77" {
-			t.Fatal(got)
+			t.Fatalf("the guest's addresses are %q, want 10.1.0.11, fd01::5054:ff:fe12:340a and fd01::77", got)
 		}
 		l.plug("b", PortConfig{MAC: macB[:], Addresses: []netip.Addr{a4, derived, claimed}})
 		if got := l.addresses("a"); got != "" {

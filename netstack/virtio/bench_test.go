@@ -64,14 +64,14 @@ func send(t testing.TB, d *virtiotest.Driver, q *virtio.Queue, n int) {
 	d.Kick()
 	for range n {
 		if size, ok, err := q.Take(header[:], got[:]); err != nil || !ok || size != len(header)+len(got) {
-			t.Fatal(size, ok, err)
+			t.Fatalf("Take = %v, %v, %v, want a header and a whole frame", size, ok, err)
 		}
 	}
 	q.Publish()
 	q.Arm()
 	for range n {
 		if _, ok, err := d.Reap(); !ok || err != nil {
-			t.Fatal(ok, err)
+			t.Fatalf("Reap gives %v, %v, want a buffer", ok, err)
 		}
 	}
 }
@@ -88,14 +88,14 @@ func receive(t testing.TB, d *virtiotest.Driver, q *virtio.Queue, n int) {
 	d.Kick()
 	for range n {
 		if ok, err := q.GiveMerged(&header, frame[:]); err != nil || !ok {
-			t.Fatal(ok, err)
+			t.Fatalf("GiveMerged = %v, %v, want true, nil", ok, err)
 		}
 	}
 	q.Publish()
 	q.Arm()
 	for range n {
 		if p, ok, err := d.ReapFrame(); !ok || err != nil || len(p) != benchFrame {
-			t.Fatal(len(p), ok, err)
+			t.Fatalf("ReapFrame gives %v bytes, %v, %v, want a frame of %v bytes", len(p), ok, err, benchFrame)
 		}
 	}
 }

@@ -47,7 +47,7 @@ func TestTakeChecksWhatItLeavesOut(t *testing.T) {
 		r, _ := newRing(t, 4, 0)
 		give(r, chainOf(0, r.Memory.Regions()[1].Guest, n))
 		if got, ok, err := newQueue(t, r).Take(nil, make([]byte, 10)); ok != fine || (err == nil) != fine {
-			t.Error(got, ok, err)
+			t.Errorf("Take = %v, %v, %v, want a buffer and no error: %v", got, ok, err, fine)
 		}
 	}
 }
@@ -77,7 +77,7 @@ func TestGiveFits(t *testing.T) {
 			t.Error("too long:", ok, err)
 		}
 		if ok, err := q.Give(message[:6], message[6:]); !ok || err != nil {
-			t.Error(parts, ok, err)
+			t.Errorf("with the buffers %v, Give = %v, %v, want true, nil", parts, ok, err)
 		}
 		q.Publish()
 		if id, n := r.Used(0); id != 0 || n != uint32(len(message)) {
@@ -96,7 +96,7 @@ func TestGiveNothing(t *testing.T) {
 	q := newQueue(t, r)
 	give(r, chainOf(write, data, 5))
 	if ok, err := q.Give(nil, nil); !ok || err != nil {
-		t.Error(ok, err)
+		t.Errorf("Give of nothing = %v, %v, want true, nil", ok, err)
 	}
 	if q.Base() != 1 {
 		t.Error("no chain taken")
@@ -174,16 +174,16 @@ func TestGiveMergedWaitsForWhatIsNotPublished(t *testing.T) {
 	}
 	var header [virtio.NetHeaderLen]byte
 	if ok, err := q.GiveMerged(&header, nil); !ok || err != nil {
-		t.Fatal(ok, err)
+		t.Fatalf("GiveMerged of an empty frame = %v, %v, want true, nil", ok, err)
 	}
 	frame := make([]byte, 60)
 	if ok, err := q.GiveMerged(&header, frame); ok || err != nil {
-		t.Error(ok, err)
+		t.Errorf("GiveMerged = %v, %v, want it to wait without an error", ok, err)
 	}
 	q.Publish()
 	offer(r, 0)
 	if ok, err := q.GiveMerged(&header, frame); !ok || err != nil {
-		t.Error(ok, err)
+		t.Errorf("GiveMerged = %v, %v, want true, nil", ok, err)
 	}
 }
 
@@ -198,13 +198,13 @@ func TestGiveMergedSmallest(t *testing.T) {
 	var header [virtio.NetHeaderLen]byte
 	frame := make([]byte, virtio.MaxSize-len(header))
 	if ok, err := q.GiveMerged(&header, append(frame, 0)); ok || err != virtio.ErrRoom {
-		t.Error(ok, err)
+		t.Errorf("GiveMerged of one byte too many = %v, %v, want false, ErrRoom", ok, err)
 	}
 	if ok, err := q.GiveMerged(&header, frame); !ok || err != nil {
-		t.Error(ok, err)
+		t.Errorf("GiveMerged = %v, %v, want true, nil", ok, err)
 	}
 	if q.Base() != virtio.MaxSize {
-		t.Error(q.Base())
+		t.Errorf("Base = %v, want %v", q.Base(), virtio.MaxSize)
 	}
 }
 
@@ -218,7 +218,7 @@ func TestGiveMergedIntoItsOwnDescriptors(t *testing.T) {
 	offer(r, 0, 1)
 	frame := make([]byte, 28)
 	if ok, err := q.GiveMerged(new([virtio.NetHeaderLen]byte), frame); ok || err == nil || err == virtio.ErrRoom {
-		t.Error(ok, err)
+		t.Errorf("GiveMerged = %v, %v, want a fault other than ErrRoom", ok, err)
 	}
 	if _, _, err := q.Room(); err == nil {
 		t.Error("goes on")

@@ -105,7 +105,7 @@ func (h *hostile) take(nHeader, nPayload int) {
 	h.confined(nil)
 	h.result(err, wantFault)
 	if n < 0 || n > math.MaxInt32 || ok && err != nil {
-		h.t.Fatal(n, ok, err)
+		h.t.Fatalf("taking a buffer gives %v, %v, %v, want a length within 31 bits, and no error with a buffer", n, ok, err)
 	}
 	if h.blind() {
 		return
@@ -141,7 +141,7 @@ func (h *hostile) room() {
 	h.confined(nil)
 	h.result(err, wantFault)
 	if n < 0 || n > math.MaxInt32 || ok && err != nil {
-		h.t.Fatal(n, ok, err)
+		h.t.Fatalf("asking for room gives %v, %v, %v, want a length within 31 bits, and no error with a buffer", n, ok, err)
 	}
 	if !h.blind() && (ok != wantOK || n != length(segments)) {
 		h.t.Fatalf("%d, %v instead of %d, %v", n, ok, length(segments), wantOK)

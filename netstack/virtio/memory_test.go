@@ -73,7 +73,7 @@ func TestRegionsAreCopied(t *testing.T) {
 	}
 	regions[0] = virtio.Region{}
 	if guest, err := m.UserToGuest(64, 32); guest != 32 || err != nil {
-		t.Error(guest, err)
+		t.Errorf("UserToGuest = %v, %v, want 32, nil", guest, err)
 	}
 }
 

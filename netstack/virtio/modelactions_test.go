@@ -76,7 +76,7 @@ func (m *model) take(t *rapid.T) {
 	n, ok, err := m.q.Take(header[:], payload)
 	m.confined(t, nil)
 	if err != nil || ok != (len(m.shown) > 0) {
-		t.Fatal(n, ok, err)
+		t.Fatalf("Take = %v, %v, %v, want a buffer exactly if one was shown, and no error", n, ok, err)
 	}
 	m.looked(ok)
 	if !ok {
@@ -169,7 +169,7 @@ const numBuffers = virtio.NetHeaderLen - 2
 func (m *model) reap(t *rapid.T) {
 	p, ok, err := m.d.Reap()
 	if err != nil || ok != (m.used > 0) || len(p) > 0 {
-		t.Fatal(p, ok, err)
+		t.Fatalf("Reap = %v, %v, %v, want an empty buffer exactly if one was used, and no error", p, ok, err)
 	}
 	if ok {
 		m.used--
@@ -179,7 +179,7 @@ func (m *model) reap(t *rapid.T) {
 func (m *model) reapFrame(t *rapid.T) {
 	p, ok, err := m.d.ReapFrame()
 	if err != nil || ok != (m.used > 0) {
-		t.Fatal(ok, err)
+		t.Fatalf("ReapFrame gives %v, %v, want a frame exactly if a buffer was used, and no error", ok, err)
 	}
 	if !ok {
 		return

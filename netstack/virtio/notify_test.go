@@ -47,7 +47,7 @@ func TestInterrupts(t *testing.T) {
 			}
 			for range n {
 				if _, ok, err := q.Take(nil, nil); !ok || err != nil {
-					t.Fatal(ok, err)
+					t.Fatalf("Take gives %v, %v, want a buffer", ok, err)
 				}
 			}
 		}
@@ -82,7 +82,7 @@ func TestArm(t *testing.T) {
 		take := func(want bool) {
 			t.Helper()
 			if _, ok, err := q.Take(nil, nil); ok != want || err != nil {
-				t.Fatal(ok, err)
+				t.Fatalf("Take gives %v, %v, want %v, nil", ok, err, want)
 			}
 		}
 		q.Disarm()
@@ -121,7 +121,7 @@ func TestArmDoesNotPublish(t *testing.T) {
 		q := newQueue(t, r)
 		give(r, chainOf(0, data, 1))
 		if _, ok, err := q.Take(nil, nil); !ok || err != nil {
-			t.Fatal(ok, err)
+			t.Fatalf("Take gives %v, %v, want a buffer", ok, err)
 		}
 		q.Disarm()
 		q.Arm()
@@ -139,7 +139,7 @@ func TestArmAfterTooFew(t *testing.T) {
 	frame := make([]byte, 20)
 	var header [virtio.NetHeaderLen]byte
 	if ok, err := q.GiveMerged(&header, frame); ok || err != nil {
-		t.Fatal(ok, err)
+		t.Fatalf("GiveMerged with too few buffers = %v, %v, want false, nil", ok, err)
 	}
 	if q.Arm() {
 		t.Error("does not wait for a second buffer")
@@ -149,7 +149,7 @@ func TestArmAfterTooFew(t *testing.T) {
 		t.Error("waits though a second is there")
 	}
 	if ok, err := q.GiveMerged(&header, frame); !ok || err != nil {
-		t.Fatal(ok, err)
+		t.Fatalf("GiveMerged = %v, %v, want true, nil", ok, err)
 	}
 }
 
@@ -159,7 +159,7 @@ func TestArmAfterRestart(t *testing.T) {
 	newQueue(t, r).Disarm()
 	q := newQueue(t, r)
 	if _, ok, err := q.Take(nil, nil); ok || err != nil {
-		t.Fatal(ok, err)
+		t.Fatalf("Take gives %v, %v, want no buffer and no error", ok, err)
 	}
 	if q.Arm() || r.NoNotify() {
 		t.Error("the driver may not kick")
@@ -175,7 +175,7 @@ func TestArmKeepsItsNeighbour(t *testing.T) {
 	r.SetAvailIndex(7)
 	q := newQueue(t, r)
 	if _, ok, err := q.Take(nil, nil); ok || err != nil {
-		t.Fatal(ok, err)
+		t.Fatalf("Take gives %v, %v, want no buffer and no error", ok, err)
 	}
 	q.Arm()
 	if r.AvailEvent() != 7 || string(behind) != "hi" {

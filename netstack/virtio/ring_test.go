@@ -123,7 +123,7 @@ func TestLargestRing(t *testing.T) {
 	}
 	for i := range virtio.MaxSize {
 		if n, ok, err := q.Take(nil, nil); n != 7 || !ok || err != nil {
-			t.Fatal(i, n, ok, err)
+			t.Fatalf("buffer %v: Take = %v, %v, %v, want 7 bytes", i, n, ok, err)
 		}
 	}
 	q.Publish()
@@ -168,7 +168,7 @@ func TestAvailableIndexIsBounded(t *testing.T) {
 		}
 		for i := range test.take {
 			if _, ok, err := q.Take(nil, nil); !ok || err != nil {
-				t.Fatal(test.name, ok, err)
+				t.Fatalf("%s: Take gives %v, %v, want a buffer", test.name, ok, err)
 			}
 			if i < test.publish {
 				q.Publish()
@@ -202,7 +202,7 @@ func TestNewQueueResumesAtTheUsedIndex(t *testing.T) {
 		}
 		for _, want := range []int{3, 1} {
 			if n, ok, err := q.Take(nil, nil); n != want || !ok || err != nil {
-				t.Fatal(n, ok, err)
+				t.Fatalf("Take = %v, %v, %v, want %v bytes", n, ok, err, want)
 			}
 		}
 		if !q.Publish() {
@@ -210,7 +210,7 @@ func TestNewQueueResumesAtTheUsedIndex(t *testing.T) {
 		}
 		// This device stops after taking the third chain, without publishing it.
 		if _, ok, err := q.Take(nil, nil); !ok || err != nil {
-			t.Fatal(ok, err)
+			t.Fatalf("Take gives %v, %v, want a buffer", ok, err)
 		}
 		if q.Base() != 2 || r.UsedIndex() != 1 {
 			t.Error("at", q.Base(), "and", r.UsedIndex())
@@ -218,7 +218,7 @@ func TestNewQueueResumesAtTheUsedIndex(t *testing.T) {
 
 		q = newQueue(t, r)
 		if n, ok, err := q.Take(nil, nil); n != 4 || !ok || err != nil {
-			t.Fatal(n, ok, err)
+			t.Fatalf("Take = %v, %v, %v, want 4 bytes", n, ok, err)
 		}
 		if !q.Publish() {
 			t.Error("no interrupt for the first after the restart")
@@ -239,7 +239,7 @@ func TestPublishShowsABatch(t *testing.T) {
 	offer(r, 0, 0, 0)
 	for range 3 {
 		if _, ok, err := q.Take(nil, nil); !ok || err != nil {
-			t.Fatal(ok, err)
+			t.Fatalf("Take gives %v, %v, want a buffer", ok, err)
 		}
 		if r.UsedIndex() != 0 {
 			t.Fatal("shown before Publish")
@@ -261,7 +261,7 @@ func TestFaultStays(t *testing.T) {
 	offer(r, 9)
 	_, _, fault := q.Take(nil, nil)
 	if !errors.Is(fault, virtio.ErrDescriptor) {
-		t.Fatal(fault)
+		t.Fatalf("Take's error is %v, want ErrDescriptor", fault)
 	}
 	r.SetAvail(0, 0) // The guest repairs the ring.
 	_, ok1, err1 := q.Take(nil, nil)
@@ -269,7 +269,7 @@ func TestFaultStays(t *testing.T) {
 	ok3, err3 := q.Give(nil, nil)
 	ok4, err4 := q.GiveMerged(new([virtio.NetHeaderLen]byte), nil)
 	if ok1 || ok2 || ok3 || ok4 || err1 != fault || err2 != fault || err3 != fault || err4 != fault {
-		t.Error(ok1, ok2, ok3, ok4, err1, err2, err3, err4)
+		t.Errorf("later calls give %v, %v, %v, %v with the errors %v, %v, %v, %v, want false and the first fault from each", ok1, ok2, ok3, ok4, err1, err2, err3, err4)
 	}
 	if !q.Arm() {
 		t.Error("waits for a guest at fault")

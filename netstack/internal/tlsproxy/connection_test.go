@@ -43,7 +43,7 @@ func TestUpstreamHandshakeTimesOut(t *testing.T) {
 		c, _ := connect(t, &Upstream{TLS: anyServer, Report: func(err error) { outcome = err }}, func(net.Conn, int) {})
 		c.Establish(t.Context(), nil)
 		if !errors.Is(outcome, context.DeadlineExceeded) {
-			t.Error(outcome)
+			t.Errorf("the reported outcome is %v, want context.DeadlineExceeded", outcome)
 		}
 	})
 }

@@ -195,7 +195,7 @@ func TestTUNAllocations(t *testing.T) {
 			}
 		})
 		if failed != nil {
-			t.Fatal(failed)
+			t.Fatalf("moving the packets: %v", failed)
 		}
 		if got != 0 {
 			t.Errorf("%v allocations for 21 packets written and one read", got)

@@ -80,7 +80,7 @@ func TestDetourFixKeepsExemptions(t *testing.T) {
 	d.Exempt(Exemption{Proto: 17, Remote: netip.MustParseAddrPort("192.0.2.2:4747")})
 	found, _, err := FindDetours(d.Name(), []netip.Prefix{all})
 	if len(found) != 1 {
-		t.Fatal(found, err)
+		t.Fatalf("FindDetours gives %v, %v, want one detour", found, err)
 	}
 	ipCommand(t, strings.Split(strings.ReplaceAll(found[0].Fix, "ip ", ""), "&&")...)
 	if got := routeOf("192.0.2.2 ipproto udp dport 4747"); !strings.Contains(got, "vpn") {

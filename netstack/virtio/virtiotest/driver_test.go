@@ -162,10 +162,10 @@ func TestMemoryBounds(t *testing.T) {
 	}
 	defer m.Close()
 	if at, err := m.Alloc(1, 1); at != Origin || err != nil {
-		t.Error(at, err)
+		t.Errorf("the first Alloc = %v, %v, want Origin", at, err)
 	}
 	if at, err := m.Alloc(16, 16); at != Origin+16 || err != nil {
-		t.Error(at, err)
+		t.Errorf("the aligned Alloc = %v, %v, want Origin+16", at, err)
 	}
 	if _, err := m.Alloc(os.Getpagesize()-31, 1); err == nil {
 		t.Error("allocated more than there is")

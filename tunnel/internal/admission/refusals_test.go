@@ -31,7 +31,7 @@ func TestRefusalLogIsRateLimited(t *testing.T) {
 		}
 		note(1, identity.ErrUnknownPeer, 1000) // Lines are logged at 0 s and 10 s.
 		if !strings.Contains(out.String(), "more_since_last=399") {
-			t.Error(out.String())
+			t.Errorf("want a line with more_since_last=399 in the log:\n%s", out.String())
 		}
 		lines(2)
 		note(2, identity.ErrUnknownPeer, 2000) // Lines are logged at 30 s and 70 s.
