@@ -94,7 +94,7 @@ func TestDecode(t *testing.T) {
 			}
 			tt.want.Packet = tt.packet
 			if diff := cmp.Diff(tt.want, seg); diff != "" {
-				t.Error(diff)
+				t.Errorf("the decoded segment (-want +got):\n%s", diff)
 			}
 			// Every packet becomes invalid if it is truncated or has an extra byte.
 			for n := range tt.packet {
@@ -165,7 +165,7 @@ func TestDecodeAfterAnything(t *testing.T) {
 		for _, tt := range good {
 			var seg parsers.Segment
 			if d.Decode(before.packet, &seg) == nil {
-				t.Fatal(before.name)
+				t.Fatalf("%s: the packet is decoded, want an error", before.name)
 			}
 			if err := d.Decode(tt.packet, &seg); err != nil {
 				t.Fatalf("%s after %s: %v", tt.name, before.name, err)

@@ -128,7 +128,7 @@ func TestStreamInnerGivesUp(t *testing.T) {
 		f.scan("\xffgarbage")
 	}
 	if got := f.scan(publishA); got != "PUBLISH 0+12" {
-		t.Error(got)
+		t.Errorf("the spans are %q, want \"PUBLISH 0+12\"", got)
 	}
 }
 

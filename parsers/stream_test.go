@@ -224,7 +224,7 @@ func TestStream(t *testing.T) {
 				got = append(got, f.segment(s.seq, s.flags, s.payload))
 			}
 			if diff := cmp.Diff(want, got); diff != "" {
-				t.Error(diff)
+				t.Errorf("the spans (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -243,23 +243,23 @@ func TestStreamDatagrams(t *testing.T) {
 	// TCP protocols are not probed in UDP flows, and vice versa.
 	f = newFlow(t, 1883)
 	if got := datagram(1883, publishA); got != "opaque 12" {
-		t.Error(got)
+		t.Errorf("a datagram to MQTT's port has the spans %q, want \"opaque 12\"", got)
 	}
 	if got := newFlow(t, 5683).segment(1, 16, "DATAGRAM"); got != "opaque 8" {
-		t.Error(got)
+		t.Errorf("a TCP segment on a datagram protocol's port has the spans %q, want \"opaque 8\"", got)
 	}
 }
 
 func TestStreamWithoutTransport(t *testing.T) {
 	f := newFlow(t, 1883)
 	if got := f.packet(ipv4(1, nil, []byte("echo"))); got != "opaque 4" {
-		t.Error(got)
+		t.Errorf("an ICMP packet has the spans %q, want \"opaque 4\"", got)
 	}
 	if got := f.packet(ipv4(1, nil, nil)); got != "" {
-		t.Error(got)
+		t.Errorf("an empty ICMP packet has the spans %q, want none", got)
 	}
 	if got := f.packet(set(ipv4(6, nil, tcp(1, 1883, 1, 16, nil, []byte(connect))), 6, 0x20)); got != "opaque 42" {
-		t.Error(got)
+		t.Errorf("a fragment has the spans %q, want \"opaque 42\"", got)
 	}
 }
 
@@ -284,7 +284,7 @@ func TestStreamGivesUp(t *testing.T) {
 					t.Fatal("the scanner is never given up")
 				}
 				if got := next("\xffgarbage"); got != "opaque 8" {
-					t.Fatal(got)
+					t.Fatalf("garbage has the spans %q, want \"opaque 8\"", got)
 				}
 			}
 			segments := 0

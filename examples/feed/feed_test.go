@@ -43,7 +43,7 @@ ACK 0+7 body 7 +#0=` + serial(1) + `
 PING 0+3 body 3
 `
 	if diff := cmp.Diff(want, suite.ShowSpans(suite.ScanAll(t, newScanner(), stream), stream)); diff != "" {
-		t.Error(diff)
+		t.Errorf("the spans (-want +got):\n%s", diff)
 	}
 }
 

@@ -63,7 +63,7 @@ func TestCapturesReassembled(t *testing.T) {
 		t.Run(file, func(t *testing.T) {
 			got := count(t, parsertest.Reassemble(parsertest.Segments(t, parsertest.Capture(t, file))))
 			if diff := cmp.Diff(want, got.events); diff != "" {
-				t.Error(diff)
+				t.Errorf("the topics (-want +got):\n%s", diff)
 			}
 		})
 	}

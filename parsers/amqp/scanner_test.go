@@ -180,7 +180,7 @@ func TestHoleKinds(t *testing.T) {
 		{Off: 64, Len: 2, Kind: parsers.HoleBig, Counter: 3},
 	}
 	if diff := cmp.Diff(want, sp.Holes); diff != "" || sp.NumHoles != 6 {
-		t.Error(diff)
+		t.Errorf("want 6 holes (-want +got):\n%s", diff)
 	}
 }
 

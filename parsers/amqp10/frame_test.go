@@ -118,7 +118,7 @@ func TestQuick(t *testing.T) {
 	for _, tt := range frames {
 		var hdr, slow header
 		if bad := parseHeader(tt.bytes, &hdr); bad != ok {
-			t.Fatal(bad)
+			t.Fatalf("parseHeader gives the fault %v, want none", bad)
 		}
 		if hdr.fields.code == 0 {
 			continue
@@ -126,7 +126,7 @@ func TestQuick(t *testing.T) {
 		slow = header{name: hdr.name, preamble: hdr.preamble, sasl: hdr.sasl, channel: hdr.channel, size: hdr.size, body: hdr.body, fields: hdr.fields}
 		fast := slow
 		if bad := slow.readFieldsSlow(tt.bytes); bad != ok {
-			t.Fatal(bad)
+			t.Fatalf("readFieldsSlow gives the fault %v, want none", bad)
 		}
 		if fast.readFieldsFast(tt.bytes[:hdr.fields.end]) {
 			found++

@@ -74,7 +74,7 @@ func TestRecorded(t *testing.T) {
 				}
 			})
 			if diff := cmp.Diff(want, found); diff != "" {
-				t.Error(diff)
+				t.Errorf("the counts of messages (-want +got):\n%s", diff)
 			}
 			if !slices.Contains(withOpaqueBytes, name) && opaque > 0 {
 				t.Errorf("%d bytes are opaque", opaque)

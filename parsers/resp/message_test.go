@@ -142,7 +142,7 @@ func TestDepth(t *testing.T) {
 		got = append(got, f.Depth)
 	}
 	if diff := cmp.Diff([]int{0, 1, 2, 3, 3, 2, 1}, got); diff != "" {
-		t.Error(diff)
+		t.Errorf("the depths (-want +got):\n%s", diff)
 	}
 	if _, found := m.Field(FieldEvent); found {
 		t.Error("an array with a channel")

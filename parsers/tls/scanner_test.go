@@ -48,7 +48,7 @@ alert encrypted
 alert encrypted
 `
 	if diff := cmp.Diff(want, got.String()); diff != "" {
-		t.Error(diff)
+		t.Errorf("the records, and which are encrypted (-want +got):\n%s", diff)
 	}
 }
 

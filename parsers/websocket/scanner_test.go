@@ -141,10 +141,10 @@ func TestRescan(t *testing.T) {
 	}
 	rest := s.Scan(nil, m[10:])
 	if got := showSpans(rescanned); got != "PUBLISH 0+17 body 13 \"x/y\" mask 2+4 phase 0\n" {
-		t.Error(got)
+		t.Errorf("the rescanned spans are %q, want the whole PUBLISH on x/y with its mask", got)
 	}
 	if got := showSpans(rest); got != "PUBLISH 10+7 body 3 \"x/y\" mask 0+0 phase 0\n" {
-		t.Error(got)
+		t.Errorf("the remaining spans are %q, want the last 7 bytes of the PUBLISH on x/y", got)
 	}
 }
 

@@ -121,7 +121,7 @@ func TestSubscriber(t *testing.T) {
 		}
 	}
 	if diff := cmp.Diff([]string{"SUBSCRIBE", "MESSAGE", "SUBSCRIBE", "MESSAGE"}, got); diff != "" {
-		t.Error(diff)
+		t.Errorf("the message types (-want +got):\n%s", diff)
 	}
 }
 

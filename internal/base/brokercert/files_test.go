@@ -32,7 +32,7 @@ func TestReadPrefersTheOriginals(t *testing.T) {
 	}
 	for _, want := range []bool{true, false} {
 		if changed, err := f.WriteCopy(first); changed != want || err != nil {
-			t.Fatal(changed, err)
+			t.Fatalf("WriteCopy = %v, %v, want %v, nil", changed, err, want)
 		}
 	}
 	if info, err := os.Stat(f.Copy); err != nil || info.Mode().Perm()&0o037 != 0 {

@@ -62,6 +62,6 @@ func TestFamiliesAlternate(t *testing.T) {
 		addrs = append(addrs, netip.MustParseAddr(a))
 	}
 	if got := fmt.Sprint(alternateFamilies(addrs)); got != "[2001:db8::1 192.0.2.1 2001:db8::2 2001:db8::3]" {
-		t.Error(got)
+		t.Errorf("the order is %s, want [2001:db8::1 192.0.2.1 2001:db8::2 2001:db8::3]", got)
 	}
 }

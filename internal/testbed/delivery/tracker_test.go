@@ -33,7 +33,7 @@ func TestEachKeyHasItsOwnDelivery(t *testing.T) {
 			tracker.Arrived([]byte("a"), key)
 		}
 		if !tracker.Complete() {
-			t.Error(tracker.Missing())
+			t.Errorf("the delivery is incomplete, and still misses %v", tracker.Missing())
 		}
 		if got, want := tracker.Latencies(), []time.Duration{time.Second, 2 * time.Second}; !slices.Equal(got, want) {
 			t.Errorf("the latencies are %v, want %v", got, want)

@@ -161,7 +161,7 @@ func TestFilters(t *testing.T) {
 	} {
 		f, err := parseFilter(text)
 		if err != nil {
-			t.Fatal(text, err)
+			t.Fatalf("parsing the filter %q: %v", text, err)
 		}
 		for i, list := range topics {
 			for topic := range strings.FieldsSeq(list) {

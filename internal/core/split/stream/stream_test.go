@@ -241,7 +241,7 @@ func TestNumberOfStreamsIsBounded(t *testing.T) {
 	p := newPair(t)
 	for port := range uint16(MaxStreams) {
 		if _, err := p.site.Open(p.now, keyOf(port), prompt); err != nil {
-			t.Fatal(port, err)
+			t.Fatalf("opening a stream from port %v: %v", port, err)
 		}
 	}
 	if _, err := p.site.Open(p.now, keyOf(MaxStreams), prompt); err != ErrFull {
@@ -408,7 +408,7 @@ func TestEveryByteArrivesOnce(t *testing.T) {
 				opened++
 				s, err := p.site.Open(p.now, keyOf(opened), prompt)
 				if err != nil {
-					t.Fatal(seed, err)
+					t.Fatalf("seed %v: opening a stream: %v", seed, err)
 				}
 				halves = append(halves, &half{stream: s, unsent: content(opened, true)})
 			case r < 40 && (e.Deadline() <= p.now || e.asked):
