@@ -239,7 +239,7 @@ func TestInvalidFramesAreReportedAtBothEnds(t *testing.T) {
 			waitUp(t, sites[:]...)
 			// The peer's reset can arrive before Write has returned.
 			if n, err := (<-streams[0]).Write(test.frame); err != nil && !errors.As(err, new(*tunnel.ResetError)) {
-				t.Fatal(n, err)
+				t.Fatalf("writing the frame gives %v, %v, want success or a reset", n, err)
 			}
 			for i, want := range []string{"reset by the peer: " + test.want.String(), "invalid data from the peer: " + test.want.String()} {
 				for deadline := time.Now().Add(hangGuard); logs[i].Count(want) == 0; time.Sleep(5 * time.Millisecond) {

@@ -53,7 +53,7 @@ func TestQuantumIsSmallWhileShared(t *testing.T) {
 	a, b := &peers.Peer{}, &peers.Peer{}
 	got := [...]int{at.quantum(0, a), at.quantum(1, a), at.quantum(2, b), at.quantum(time.Second+1, b), at.quantum(time.Second+2, b)}
 	if got != [...]int{fullQuantum, fullQuantum, sharedQuantum, sharedQuantum, fullQuantum} {
-		t.Error(got)
+		t.Errorf("the quanta are %v, want two full ones, two shared ones and a full one", got)
 	}
 }
 

@@ -77,7 +77,7 @@ func TestRestart(t *testing.T) {
 	june := may.AddDate(0, 1, 0).In(time.FixedZone("west", -3600))
 	b.Count(june.Add(-1), 5)
 	if is, was := b.Count(june, 12); is != (Month{"2030-06", 7}) || was != (Month{"2030-05", 1006}) {
-		t.Error(is, was)
+		t.Errorf("the current and previous months are %v and %v, want 7 bytes in June and 1006 in May", is, was)
 	}
 }
 

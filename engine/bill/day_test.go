@@ -74,6 +74,6 @@ func TestMonthEndsOnTheBillingDay(t *testing.T) {
 	b.SetDay(31, may)
 	b.Count(date("2030-05-31").Add(-1), 1005)
 	if is, was := b.Count(date("2030-05-31"), 1012); is != (Month{"2030-05-31", 7}) || was != (Month{"2030-04-30", 1005}) {
-		t.Error(is, was)
+		t.Errorf("the current and previous months are %v and %v, want 7 bytes since May 31 and 1005 since April 30", is, was)
 	}
 }

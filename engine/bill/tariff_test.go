@@ -25,7 +25,7 @@ func TestTariff(t *testing.T) {
 		}
 	}
 	if got := NewTariff(Price{"EUR", 4}, Budget{}).Of(500e6); got != (Cost{500e6, 2}) {
-		t.Error(got)
+		t.Errorf("the cost of 500 MB at 4 EUR for each GB is %v, want 2", got)
 	}
 }
 

@@ -32,7 +32,7 @@ prefixes = "10.1.0.0/24"
 `
 	want, err := Parse([]byte(current))
 	if err != nil || want.Warnings() != nil {
-		t.Fatal(want, err)
+		t.Fatalf("parsing the current forms gives %v, %v, want no error and no warning", want, err)
 	}
 	for _, tt := range []struct{ current, deprecated, warning string }{
 		{"[[peer]]", "[peer]", "line 7: [peer] is deprecated: write [[peer]]"},

@@ -81,14 +81,14 @@ func TestHundredThousandPeers(t *testing.T) {
 func TestRandomListenPortWarns(t *testing.T) {
 	c, err := Load(writeFile(t, strings.Replace(good(t), `":4747"`, `":0"`, 1)))
 	if err != nil || len(c.Warnings()) != 1 || !strings.HasPrefix(c.Warnings()[0], "line 2: listen") {
-		t.Error(c, err)
+		t.Errorf("Load = %v, %v, want one warning about listen on line 2", c, err)
 	}
 }
 
 func TestPeerNameKeepsControlCharacters(t *testing.T) {
 	c, err := Parse([]byte(strings.Replace(good(t), "plant-7", `\u001b[2J`, 1)))
 	if err != nil || c.Peers[0].Name != "\x1b[2J" {
-		t.Error(c, err)
+		t.Errorf("Parse = %v, %v, want the peer's name with its escape character", c, err)
 	}
 }
 

@@ -215,7 +215,7 @@ func TestExpiry(t *testing.T) {
 	}
 	b.c.poll(b.c.Until())
 	if b.c.Fault() != "" {
-		t.Error(b.c.Fault())
+		t.Errorf("at the last moment of validity, the fault is %q, want none", b.c.Fault())
 	}
 }
 

@@ -15,7 +15,7 @@ func (p *codecPair) part(rule func(x *codec)) (bits float64) {
 	p.r.coder.Read(p.w.coder.Finish())
 	rule(&p.r)
 	if d := codectest.Differ(&p.w, &p.r, true); d != "" {
-		p.t.Fatal(d)
+		p.t.Fatalf("the states of the writer and the reader differ at %s", d)
 	}
 	return bits
 }

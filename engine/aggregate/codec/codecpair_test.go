@@ -92,7 +92,7 @@ func (p *codecPair) codeShared(fill, share func(g *Group), rule func(*codec, *Gr
 		p.t.Fatal("the reader did not read all that was written")
 	}
 	if d := codectest.Differ(&p.w, &p.r, true); d != "" {
-		p.t.Fatal(d)
+		p.t.Fatalf("the states of the writer and the reader differ at %s", d)
 	}
 	return written, read, bits
 }

@@ -26,7 +26,7 @@ func warm(t *testing.T) (*Encoder, *Decoder) {
 func TestDriftIsSeen(t *testing.T) {
 	e, d := warm(t)
 	if d := codectest.Differ(e, d, true); d != "" {
-		t.Fatal(d)
+		t.Fatalf("the states of the encoder and the decoder differ at %s", d)
 	}
 	for name, change := range map[string]func(s *state){
 		"limits.Flows":                 func(s *state) { s.limits.Flows++ },

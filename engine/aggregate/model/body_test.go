@@ -367,7 +367,7 @@ func BenchmarkBody(b *testing.B) {
 			}
 			c.Read(controls[i%n])
 			if got, err := r.Code(&c, dst, &Edit{Base: old, Elapsed: 500, Limit: cap(dst)}); err != nil || len(got) != len(new) {
-				b.Fatal(len(got), err)
+				b.Fatalf("decoding gives %d bytes and %v, want %v bytes", len(got), err, len(new))
 			}
 		}
 	})

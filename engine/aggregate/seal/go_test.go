@@ -150,7 +150,7 @@ func streamKeys(t *testing.T, fromClient, fromServer []byte, keyLog string) (up,
 	stage := func(list *[]*Keys, material []byte) {
 		k, bad := NewKeys(s, material)
 		if bad != nil {
-			t.Fatal(bad)
+			t.Fatalf("deriving the keys: %v", bad)
 		}
 		*list = append(*list, k)
 	}

@@ -89,7 +89,7 @@ func TestSummaryKeepsOnlyTheStateOfEachPeer(t *testing.T) {
 		{Name: "a", Up: true, Connected: true, Lanes: lanes}, {Name: "b", Up: true, Lanes: lanes}, {Name: "c", State: "standby", Lanes: lanes},
 	}}}, true))
 	if !strings.Contains(text, `sheaf_epochs_total{lane="messages",peer=""} 7`) || strings.Contains(text, "sheaf_lane_up") {
-		t.Error(text)
+		t.Errorf("want the epochs of all peers summed to 7, and no sheaf_lane_up, in:\n%s", text)
 	}
 	got := regexp.MustCompile(`(?m)^(.*peer="[abc]"|sheaf_peers.*"up").*`).FindAllString(text, -1)
 	want := []string{

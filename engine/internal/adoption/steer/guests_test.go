@@ -43,7 +43,7 @@ func TestGuestIsSteered(t *testing.T) {
 				t.Error("a known connection is orphaned, or an unknown one is not")
 			}
 			if problem := s.Problem(); problem != "" {
-				t.Error(problem)
+				t.Errorf("the problem is %q, want none", problem)
 			}
 		})
 	}

@@ -33,6 +33,6 @@ func TestReasonsAreBounded(t *testing.T) {
 		o.add(&Device{Site: new(Site)}, ways.AtHub, errors.New(strconv.Itoa(i)))
 	}
 	if len(o.atHub) != maxReasons+1 || o.atHub[otherReason] != 2 {
-		t.Error(o.atHub)
+		t.Errorf("the reasons are %v, want maxReasons of them, and the other 2 counted together", o.atHub)
 	}
 }

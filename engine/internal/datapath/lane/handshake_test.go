@@ -219,7 +219,7 @@ func TestAgreementAfterAll(t *testing.T) {
 			t.Errorf("arrived: %s; log\n%s", got, &log)
 		}
 		if fault := b.ends[0].health.Fault(time.Since(b.begin)); fault != nil {
-			t.Error(fault)
+			t.Errorf("the lane's fault is %v, want none", fault)
 		}
 	})
 }

@@ -140,7 +140,7 @@ func TestEpochEnds(t *testing.T) {
 		h.End(3, fmt.Errorf("%-400d", i))
 		h.End(4, errNoEpoch) // none began
 		if e := h.history(); len(e) != min(i+1, maxEnds) || e[0].Lasted != 2 || e[0].Why != fmt.Sprint(i, strings.Repeat(" ", 299)) {
-			t.Fatal(e)
+			t.Fatalf("the history is %v, want at most maxEnds ends, the newest first and with its reason cut short", e)
 		}
 	}
 }

@@ -122,7 +122,7 @@ func TestRemovedSubnetIsRefusedForADay(t *testing.T) {
 		g.Remove(prefix("10.1.0.0/24"))
 		g.want("10.1.0.0/24")
 		if got := fmt.Sprint(g.List()[0].Reason, " ", g.List()[0].Peer, " ", time.Until(g.List()[0].Until)); got != "removed a 24h0m0s" {
-			t.Error(got)
+			t.Errorf("the refusal's reason, peer and time are %q, want \"removed a 24h0m0s\"", got)
 		}
 		time.Sleep(time.Hour)
 		g.stop()

@@ -45,6 +45,6 @@ func TestKindIgnoresNamesAndNumbers(t *testing.T) {
 	}
 	kinds := []string{kind("north", device.Addr(), monitor.NotAllowed), kind("south", device.Addr().Next(), monitor.NotAllowed), kind("south", device.Addr(), monitor.Refused)}
 	if len(slices.Compact(slices.Clone(kinds))) != 2 || kinds[0] != kinds[1] {
-		t.Error(kinds)
+		t.Errorf("the kinds are %q, want the first two equal, and two different kinds in all", kinds)
 	}
 }

@@ -20,7 +20,7 @@ func TestLANsAreWhatNoDefaultRouteOrTunnelLeadsTo(t *testing.T) {
 		balanced, route("fd00::/64", "", ethernet), route("fd07::/64", "fd00::2", ethernet),
 	}, func(link int) bool { return link == tunnel })
 	if got := fmt.Sprint(lans, routers); got != "[192.0.2.0/24 10.5.0.0/16 fd00::/64] [192.0.2.1 192.0.2.5 fd00::1 fd00::2]" {
-		t.Error(got)
+		t.Errorf("the LANs and routers are %s, want [192.0.2.0/24 10.5.0.0/16 fd00::/64] [192.0.2.1 192.0.2.5 fd00::1 fd00::2]", got)
 	}
 }
 
@@ -31,7 +31,7 @@ func TestAttachedNetworksLeaveOutRoutedAndLinkLocalOnes(t *testing.T) {
 		route("10.5.0.0/16", "172.18.0.5", bridge), route("", "", bridge), route("192.0.2.0/24", "", ethernet),
 	}, []net.Interface{{Index: bridge}})
 	if got := fmt.Sprint(networks); got != "[172.18.0.0/16 fd00:18::/64]" {
-		t.Error(got)
+		t.Errorf("the attached networks are %s, want [172.18.0.0/16 fd00:18::/64]", got)
 	}
 }
 

@@ -22,6 +22,6 @@ func TestNameServersBehindAStub(t *testing.T) {
 		}
 	}
 	if got := fmt.Sprint(nameServers(files)); got != "[192.0.2.0 192.0.2.1 192.0.2.2 192.0.2.3 192.0.2.4 192.0.2.5]" {
-		t.Error(got)
+		t.Errorf("the name servers are %s, want 192.0.2.0 to 192.0.2.5 in order", got)
 	}
 }

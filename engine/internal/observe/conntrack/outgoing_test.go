@@ -114,7 +114,7 @@ func TestLaterFragmentFollowsAReply(t *testing.T) {
 	c.send(0, 1, 0)
 	got := [...]bool{fragment(2, first), fragment(1, later), fragment(1, first), fragment(1, later)}
 	if got != [...]bool{false, false, true, true} {
-		t.Error(got)
+		t.Errorf("the results for the four fragments are %v, want only the last two true", got)
 	}
 }
 
