@@ -197,6 +197,6 @@ func dissectLive(t *testing.T, carrier string, programs ...string) {
 		}
 	}
 	if !slices.Contains(got["echo.mtu"], "9000") || !long || frames < least || frames > most && !resent || got["malformed"] != nil {
-		t.Error(report)
+		t.Errorf("want an echo with the MTU 9000, a long frame, %v to %v frames and nothing malformed: %s", least, most, report)
 	}
 }

@@ -95,7 +95,7 @@ func TestFallback(t *testing.T) {
 			g := gateways[0]
 			refused := a.Router.Run(lab.Sheaf(t), "up", "--refuse", "-c", g.Config) // as at boot
 			if want := map[string]string{"refuse": "4 subnets", "route": "0 subnets"}[fallback]; !strings.Contains(refused, "for "+want) {
-				t.Error(refused)
+				t.Errorf("the output is %q, want it to say that it is for %s", refused, want)
 			}
 			a.LAN.Ping(false, b.Host4.String())
 			gateways[1].Start()
@@ -124,12 +124,12 @@ func TestFallback(t *testing.T) {
 			down := func() string { return a.Router.Run(lab.Sheaf(t), "down", "-c", g.Config) }
 			switch out := down(); {
 			case fallback == "route" && out != "no routes to remove\n":
-				t.Error(out)
+				t.Errorf("down prints %q, want no routes to remove", out)
 			case fallback == "refuse" && strings.Count(out, "removed the unreachable route") != 4:
-				t.Error(out)
+				t.Errorf("down prints %q, want 4 unreachable routes removed", out)
 			}
 			if out := down(); out != "no routes to remove\n" {
-				t.Error(out)
+				t.Errorf("the second down prints %q, want no routes to remove", out)
 			}
 			if fallback == "route" {
 				return

@@ -107,7 +107,7 @@ func TestDefaultRoutesInAllowed(t *testing.T) {
 				roundTrip(a.LAN, b.Host6)
 				wantOutput(site, true, "accepts connections through peer gw2", "doctor", l.BrokerAddress().String())
 				if faults := append(site.MustStatus().Faults, hub.MustStatus().Faults...); len(faults) > 0 {
-					t.Error(faults)
+					t.Errorf("the gateways have the faults %v, want none", faults)
 				}
 				stop()
 				if out, err := a.Router.Try("ip", "route", "get", outer); err == nil {

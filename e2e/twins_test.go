@@ -162,7 +162,7 @@ func TestTwinsPayAlikeWithEitherBuild(t *testing.T) {
 func (l twinLab) startInTunnel() {
 	l.T.Helper()
 	if out := l.Adopt(); !strings.Contains(out, "In effect") {
-		l.T.Fatal(out)
+		l.T.Fatalf("the adoption prints %q, want it in effect", out)
 	}
 	l.StartDevices()
 	l.wantTunnel()

@@ -200,7 +200,7 @@ func TestManPagesAndCompletions(t *testing.T) {
 	a := built(t, runtime.GOARCH)
 	t.Chdir(a.root + "/usr/share")
 	if warnings := run(t, "sh", "-ec", "for page in man/man8/*; do zcat $page | groff -k -man -Tutf8 -ww -z 2>&1; done"); warnings != "" {
-		t.Error(warnings)
+		t.Errorf("groff warns about the man pages:\n%s", warnings)
 	}
 	contains(t, run(t, "sh", "-c", "zcat man/man8/sheaf-up.8.gz | groff -man -Tascii -P-cbu"), "sheaf-up - Run a gateway", "-c, --config FILE", "sheaf(8)")
 	contains(t, run(t, "bash", "-ec", ". bash-completion/completions/sheaf; complete -p sheaf"), "__start_sheaf")

@@ -187,7 +187,7 @@ func (c cell) run(t *testing.T) *cost {
 	var p playResult
 	clients.Finish(&p)
 	if len(p.Faults) > 0 {
-		t.Error(lab.Tail(strings.Join(p.Faults, "\n"), 5))
+		t.Errorf("the clients report faults, want none:\n%s", lab.Tail(strings.Join(p.Faults, "\n"), 5))
 	}
 	m.P50, m.P99 = lab.Milliseconds(p.Latency.P50), lab.Milliseconds(p.Latency.P99)
 	m.Delivered += p.Latency.N

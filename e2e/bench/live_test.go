@@ -120,7 +120,7 @@ func TestRivals(t *testing.T) {
 		}
 		const body = 110 // bytes at least
 		if once := m.Each < body; m.Delivered != c.delivered || m.BytesDown < 20*body || once != (wayNamed(c.way).only != "") || m.Memory == 0 {
-			t.Error(m)
+			t.Errorf("the measurement is %+v, want %v messages delivered, some memory, at least 20 bodies on the link, and less than a body for each delivery only with a bridge or a leaf node", m, c.delivered)
 		}
 	}
 }

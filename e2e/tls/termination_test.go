@@ -169,7 +169,7 @@ func TestTLSTerminationRestart(t *testing.T) {
 	l.Broker().LAN.Run("mosquitto_pub", "-h", plain.Addr().String(), "-t", "news", "-m", "after the restart")
 	<-sub.Done
 	if !strings.Contains(sub.Log.String(), "after the restart") {
-		t.Error(sub.Log.String())
+		t.Errorf("the subscriber prints %q, want the message from after the restart", sub.Log.String())
 	}
 }
 

@@ -30,7 +30,7 @@ func TestGuests(t *testing.T) {
 		}
 	}
 	if hard, _ := missedGuests(all); len(hard) > 0 {
-		t.Error(hard)
+		t.Errorf("the guests miss these targets: %v", hard)
 	}
 }
 
@@ -61,6 +61,6 @@ func TestMissedGuests(t *testing.T) {
 		}
 	}
 	if hard, soft := missedGuests(nil); len(hard)+len(soft) > 0 {
-		t.Error(hard, soft)
+		t.Errorf("without results, the missed targets are %v and %v, want none", hard, soft)
 	}
 }

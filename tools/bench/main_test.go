@@ -64,7 +64,7 @@ func TestSpeed(t *testing.T) {
 		t.Errorf("the result is %+v, want packets, positive times, and a median of at least the minimum", s)
 	}
 	if hard, _ := s.missed(); len(hard) > 0 {
-		t.Error(hard)
+		t.Errorf("the speed misses these targets: %v", hard)
 	}
 	var b strings.Builder
 	s.table().write(&b)
@@ -211,7 +211,7 @@ func runOnce(t *testing.T) *commandRun {
 	var out, errs strings.Builder
 	err = run([]string{"-short", "-only", "sizes,speed,sealing", "-recorded", recorded, "-json", "out.json", "-cpuprofile", "cpu.prof", "-memprofile", "mem.prof"}, &out, &errs)
 	if err != nil {
-		t.Fatal(err, errs.String())
+		t.Fatalf("running the benchmarks: %v\n%s", err, errs.String())
 	}
 	r := &commandRun{text: out.String(), files: map[string][]byte{}}
 	for _, name := range []string{"out.json", "cpu.prof", "mem.prof"} {

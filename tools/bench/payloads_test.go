@@ -19,7 +19,7 @@ func TestPayloads(t *testing.T) {
 		}
 	}
 	if missed := missedPayloads(all); len(missed) > 0 {
-		t.Error(missed)
+		t.Errorf("the payloads miss these targets: %v", missed)
 	}
 }
 

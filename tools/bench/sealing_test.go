@@ -197,7 +197,7 @@ func TestSealing(t *testing.T) {
 			t.Errorf("the result is %+v, want records but no more than packets, positive times, and 130 to 170 bytes", r.Sealing)
 		}
 		if hard, _ := missedSealing([]Sealing{r.Sealing}); len(hard) > 0 {
-			t.Error(hard)
+			t.Errorf("the sealing misses these targets: %v", hard)
 		}
 		all = append(all, r.Sealing)
 	}

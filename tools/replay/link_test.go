@@ -89,7 +89,7 @@ func TestAnswerWaitsForQuestion(t *testing.T) {
 			err = r.Add(time.Duration(i), [][]byte{question, answer}[i%2])
 		}
 		if err != nil || r.Finish() != nil {
-			t.Fatal(err, r.fault)
+			t.Fatalf("adding the packets gives %v and the replay has the fault %v, want neither", err, r.fault)
 		}
 		if c := r.Total(); int(c.Frames) != want || int(c.Identical) != packets {
 			t.Errorf("%d packets: %+v, want %d frames", packets, c, want)

@@ -54,7 +54,7 @@ func TestDoctorPeers(t *testing.T) {
 	doctorOn(t, clitest.Edited(t, p.Clients, p.Listen, "no-such-host..invalid:4747"), cli.ExitFailing, "FAIL peer broker: lookup", "resolv.conf")
 	doctorOn(t, clitest.Edited(t, p.Clients, p.Control, "off"), cli.ExitOK, "warn peer not tested: a gateway may be running")
 	if strings.Contains(stderr.String(), "panic") {
-		t.Error(stderr.String())
+		t.Errorf("want no panic in the errors:\n%s", stderr.String())
 	}
 
 	started(t, p.Clients)
@@ -129,7 +129,7 @@ func TestDoctorVersions(t *testing.T) {
 			})
 			doctorOn(t, p.Clients, cli.ExitFailing, "FAIL peer broker is connected, but: no common version: ", versions, test.fix)
 			if got := sheaf(t, nil, "status", "--control", p.Control); !strings.Contains(got.Stdout, versions) {
-				t.Error(got.Stdout)
+				t.Errorf("want %q in the status:\n%s", versions, got.Stdout)
 			}
 			if n := strings.Count(stderr.String(), "level=WARN"); n != 1 {
 				t.Errorf("%d warnings\n%s", n, stderr)

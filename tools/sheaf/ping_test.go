@@ -44,7 +44,7 @@ func TestLogInJSON(t *testing.T) {
 	eventually(t, "a line", func() bool { return strings.Contains(log.String(), `"msg":"peer connected","peer":"broker"`) })
 	for line := range strings.Lines(log.String()) {
 		if !json.Valid([]byte(line)) {
-			t.Error(line)
+			t.Errorf("the log's line %q is not JSON", line)
 		}
 	}
 }

@@ -78,7 +78,7 @@ func TestMixes(t *testing.T) {
 			own[f.kind], all[f.kind] = true, true
 		}
 		if len(own) < 3 || slices.ContainsFunc(p.sessions, func(s session) bool { return s.due(s.messages-1) < shortest }) {
-			t.Fatal(p)
+			t.Fatalf("the plan is %+v, want at least 3 kinds of fault, and no session that ends before %v", p, shortest)
 		}
 		if seed == fixedSeeds && len(all) < len(kinds) {
 			t.Errorf("%d kinds of %d", len(all), len(kinds))

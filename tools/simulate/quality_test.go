@@ -62,7 +62,7 @@ func TestQuality(t *testing.T) {
 	table := newQualityTable(stored, now)
 	fmt.Print(table)
 	for _, failure := range table.failures() {
-		t.Error(failure)
+		t.Errorf("the comparison with the last release fails: %s", failure)
 	}
 }
 

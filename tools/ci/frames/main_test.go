@@ -103,7 +103,7 @@ func TestLines(t *testing.T) {
 		t.Fatalf("%d lines, want %d:\n%s", len(got), all, strings.Join(got, "\n"))
 	}
 	if diff := cmp.Diff(want, got[:len(want)]); diff != "" {
-		t.Error(diff)
+		t.Errorf("the first lines (-want +got):\n%s", diff)
 	}
 	if quick := lines(t, "-quick", dir); len(quick) != len(want) {
 		t.Errorf("%d lines with -quick, want %d", len(quick), len(want))
@@ -224,7 +224,7 @@ func TestVectors(t *testing.T) {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff("vector\tone\t0a0b\nvector\tsame\t\nvector\tsame\t01 02\n", out.String()); diff != "" {
-		t.Error(diff)
+		t.Errorf("the lines of the vectors (-want +got):\n%s", diff)
 	}
 }
 

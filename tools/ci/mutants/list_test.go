@@ -19,7 +19,7 @@ func TestParse(t *testing.T) {
 		{line: 11, rule: "c", file: "z.go", was: []string{"four"}},
 	}
 	if diff := cmp.Diff(want, got, cmp.AllowUnexported(mutant{})); diff != "" {
-		t.Error(diff)
+		t.Errorf("the parsed mutants (-want +got):\n%s", diff)
 	}
 	if s := want[0].String(); s != "x: a b" {
 		t.Errorf("it is called %q", s)

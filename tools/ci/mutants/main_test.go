@@ -124,7 +124,7 @@ func TestRun(t *testing.T) {
 		"MISSED  p: none sees it\n" +
 		"2 of 3 caught\n"
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Error(diff)
+		t.Errorf("the report (-want +got):\n%s", diff)
 	}
 	if after, err := os.ReadFile("p/p.go"); err != nil || string(after) != string(before) {
 		t.Errorf("the source was changed: %v", err)

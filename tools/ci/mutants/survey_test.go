@@ -55,7 +55,7 @@ q: 7 of 13 survive
 13 mutants, 13 tested, 7 survive
 `, "'", "`")
 	if diff := cmp.Diff(want, out.String()); diff != "" {
-		t.Error(diff)
+		t.Errorf("the survey's report (-want +got):\n%s", diff)
 	}
 
 	out.Reset()

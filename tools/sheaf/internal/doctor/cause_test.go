@@ -86,6 +86,6 @@ func TestOnlyPassedChecksOfTheHostAreFolded(t *testing.T) {
 	d.reportOmitted()
 	want := "ok peer is up skip MTU is unknown warn firewall may drop ok host 2 checks passed (use --verbose to list them)"
 	if got := strings.Join(strings.Fields(out.String()), " "); got != want {
-		t.Error(got)
+		t.Errorf("doctor prints %q, want %q", got, want)
 	}
 }

@@ -24,7 +24,7 @@ func TestDoctorGuests(t *testing.T) {
 		d := &doctor{host: localHost(), path: config, out: &out, running: running}
 		d.checkConfig(t.Context())
 		if d.cfg == nil {
-			t.Fatal(out.String())
+			t.Fatalf("doctor has loaded no configuration:\n%s", out.String())
 		}
 		out.Reset()
 		d.checkGuests()

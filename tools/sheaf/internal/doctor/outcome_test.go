@@ -57,7 +57,7 @@ func TestSiteWhoseClientsAreAllRefusedFails(t *testing.T) {
 	d := &doctor{out: &out, running: &status.Gateway{Peers: []status.Peer{{Verdicts: []status.Verdict{refused}}}}}
 	d.reportVerdicts(status.QuestionReachability, subjectReachability)
 	if d.failures != 1 || !strings.Contains(out.String(), "no client gets in") {
-		t.Error(&out)
+		t.Errorf("want one failure, which says that no client gets in:\n%s", &out)
 	}
 }
 

@@ -41,7 +41,7 @@ func TestOwnInterfaceIsNoConflict(t *testing.T) {
 			out := x.report()
 			clitest.WantWords(t, out, c.want...)
 			if regexp.MustCompile(`(FAIL|warn) +(address|routes|interface)`).MatchString(out) {
-				t.Error(out)
+				t.Errorf("want no failure or warning about addresses, routes or the interface in:\n%s", out)
 			}
 		})
 	}

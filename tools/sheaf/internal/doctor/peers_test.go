@@ -20,7 +20,7 @@ func TestDoctorLoop(t *testing.T) {
 	var out bytes.Buffer
 	d.out = &out
 	if !d.resolve(&d.cfg.Peers[0], d.lookUp(t.Context())[0]) || !strings.Contains(out.String(), "is inside allowed 10.2.0.0/24") {
-		t.Error(out.String())
+		t.Errorf("want the endpoint resolved, and reported as inside allowed 10.2.0.0/24:\n%s", out.String())
 	}
 }
 
@@ -120,7 +120,7 @@ func TestFixesForUnansweredQUICNameTheListenAddress(t *testing.T) {
 	d := &doctor{out: &out, running: &status.Gateway{Peers: []status.Peer{hub}}}
 	d.checkWarnings()
 	if !strings.Contains(out.String(), listen) {
-		t.Error(&out)
+		t.Errorf("want the fix to name %s:\n%s", listen, &out)
 	}
 
 	for carriers, want := range map[string]bool{`["quic"]`: true, `["quic", "tls"]`: false} {

@@ -29,6 +29,6 @@ func TestFindingsAreGroupedByKind(t *testing.T) {
 	d.warn(subjectPeer, plain("wait"), "%s is down", "another")
 	d.reportOmitted()
 	if got := out.String(); strings.Count(got, "peer remove") != maxSimilar || !strings.Contains(got, "fix: wait") || !strings.Contains(got, "and 1 more") {
-		t.Error(got)
+		t.Errorf("want maxSimilar fixes with peer remove, one more counted, and the fix to wait, in:\n%s", got)
 	}
 }

@@ -158,7 +158,7 @@ func TestLocalNetworkInsideARouteOfTheHub(t *testing.T) {
 			out := strings.Join(x.findings("routes"), "\n")
 			clitest.WantWords(t, out, c.want)
 			if strings.Contains(out, "nothing on this host overlaps") {
-				t.Error(out)
+				t.Errorf("want no claim that nothing overlaps in:\n%s", out)
 			}
 		})
 	}
@@ -176,6 +176,6 @@ func TestRemovedSiteNeedsAnInvitation(t *testing.T) {
 	hub.running.RefusedCall.Fingerprint = "unknown"
 	hub.checkRejectedConnections()
 	if !strings.Contains(out.String(), "sheaf invite NAME") || strings.Contains(out.String(), "[[peer]]") {
-		t.Error(&out)
+		t.Errorf("want the advice to invite the site, and none to write a [[peer]] table, in:\n%s", &out)
 	}
 }

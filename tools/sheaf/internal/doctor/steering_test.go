@@ -84,7 +84,7 @@ func TestUnreadFirewallIsNotPassed(t *testing.T) {
 	d.checkAdoption(t.Context())
 	got := strings.Join(strings.Fields(out.String()), " ")
 	if d.warnings != 1 || d.skipped != 1 || !strings.Contains(got, "nft is not installed") || !strings.Contains(got, "pump is not checked (legacy)") {
-		t.Error(got)
+		t.Errorf("doctor prints %q, want one warning that nft is missing, and one check skipped for pump", got)
 	}
 }
 
@@ -98,7 +98,7 @@ func TestPublicSubnetWithoutAMapHasNoDirectPath(t *testing.T) {
 	d := &doctor{host: newFakeHost(t).host, cfg: cfg, out: &out, running: running}
 	d.checkAdoption(t.Context())
 	if got := out.String(); d.warnings != 1 || !strings.Contains(got, "add-subnet pump 2001:db8:1::/64 --map fd73:6865::/32") {
-		t.Error(got)
+		t.Errorf("doctor prints %q, want one warning that suggests add-subnet with --map", got)
 	}
 	if got := out.String(); !strings.Contains(got, "DDS and OPC UA") {
 		t.Errorf("the map is offered without its caution: %s", got)

@@ -17,7 +17,7 @@ func TestNoRouteIsAdvisedForTheHostItself(t *testing.T) {
 	d := &doctor{out: &out, net: &machine.Network{Addresses: []machine.Entry{{Prefix: own, Interface: "sheaf0"}}}}
 	d.checkReturnPath(&status.Peer{Symptoms: status.Symptoms{SilentHere: []status.SilentHost{{Host: own.Addr(), From: own.Addr().Next(), Tries: 3}}}}, nil)
 	if got := out.String(); !strings.Contains(got, "firewall") || strings.Contains(got, "route") {
-		t.Error(got)
+		t.Errorf("doctor prints %q, want advice on the firewall and none on routes", got)
 	}
 }
 

@@ -42,7 +42,7 @@ func TestForwardThatCannotListenFails(t *testing.T) {
 	d.checkUserspace(t.Context())
 	d.checkWarnings()
 	if got := strings.Join(strings.Fields(out.String()), " "); !strings.HasPrefix(got, "FAIL forward cannot listen") || strings.Contains(got, "warn") {
-		t.Error(got)
+		t.Errorf("doctor prints %q, want a failure that the forward cannot listen, and no warning", got)
 	}
 }
 
@@ -51,7 +51,7 @@ func TestFixForTheTransportHasQUICsPathMTU(t *testing.T) {
 	d := &doctor{out: &out, running: &status.Gateway{Peers: []status.Peer{{Name: "hub", Up: true, NotPreferred: "quic: no answer"}}}}
 	d.checkWarnings()
 	if got := out.String(); !strings.Contains(got, "packets of 1228 bytes (1248 over IPv6)") {
-		t.Error(got)
+		t.Errorf("doctor prints %q, want packets of 1228 bytes (1248 over IPv6)", got)
 	}
 }
 

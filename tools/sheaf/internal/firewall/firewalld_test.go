@@ -60,6 +60,6 @@ func TestFirewalldCreatesNothingTwice(t *testing.T) {
 	h := newFirewalldHost(t)
 	h.outputs[changeFirewalld+" --get-zones"], h.outputs[changeFirewalld+" --get-policies"] = "public sheaf\n", "sheaf-in\n"
 	if got := h.missing(t, Needs{LANs: []netip.Prefix{deviceLAN}}); strings.Count(got, "--new-") != 1 || !strings.Contains(got, "--new-policy=sheaf-out") {
-		t.Error(got)
+		t.Errorf("the commands are %q, want them to create only the policy sheaf-out", got)
 	}
 }

@@ -47,7 +47,7 @@ func TestNamesStayText(t *testing.T) {
 			}
 		}
 		if !strings.ContainsAny(got, "(`") || strings.ContainsAny(unquoted, "(`") {
-			t.Error(got)
+			t.Errorf("the commands are %q, want the name's shell characters kept, but only inside quotes", got)
 		}
 	}
 }

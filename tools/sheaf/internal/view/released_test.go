@@ -27,6 +27,6 @@ func TestLocalCommandsNameTheConfiguration(t *testing.T) {
 	writeWays(&out, s.Peers, v.Shell)
 	writeWarnings(&out, s, s.Peers, v)
 	if got := out.String(); strings.Count(got, "sheaf ") != 8 || strings.Count(got, " -c f") != 8 {
-		t.Error(got)
+		t.Errorf("want 8 commands, each with -c f, in:\n%s", got)
 	}
 }

@@ -27,7 +27,7 @@ func TestOnlyANoIsAWarning(t *testing.T) {
 	}})
 	clitest.WantWords(t, text, "warning: hub: it fails fix: run: sheaf set")
 	if strings.Count(text, "warning") != 1 {
-		t.Error(text)
+		t.Errorf("want exactly one warning in:\n%s", text)
 	}
 }
 
@@ -42,7 +42,7 @@ func TestSummaryCountsTheDevicesOnEachWay(t *testing.T) {
 	var fleet []engine.PeerStatus
 	for i := range maxWays {
 		if text := summary(append(fleet, site(""))...); i < maxWays-1 && strings.Contains(text, "further") {
-			t.Error(text)
+			t.Errorf("want no further ways mentioned below maxWays in:\n%s", text)
 		}
 		fleet = append(fleet, site(strings.Repeat("x", i+1)))
 	}

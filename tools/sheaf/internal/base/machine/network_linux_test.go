@@ -24,6 +24,6 @@ func TestRoutesKeepTheirFamilyAndHops(t *testing.T) {
 		got += fmt.Sprintf("%v %q %v; ", r.Prefix, r.Interface, r.Hops)
 	}
 	if got != `0.0.0.0/0 "" [wan0 wan1]; ::ffff:0.0.0.0/96 "" [wan0 wan1]; ` {
-		t.Error(got)
+		t.Errorf("the routes are %s, want 0.0.0.0/0 and ::ffff:0.0.0.0/96, each over wan0 and wan1", got)
 	}
 }

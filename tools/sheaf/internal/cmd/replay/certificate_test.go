@@ -145,7 +145,7 @@ func TestVerdictShowsTheRange(t *testing.T) {
 	}
 	unencrypted := clitest.ReadText(t, captured("fanout-10-ipv6.pcap.gz"))
 	if report := replayText(t, unencrypted, "--json"); strings.Contains(report, "with_certificate") {
-		t.Error(report)
+		t.Errorf("want no with_certificate in the report of an unencrypted capture:\n%s", report)
 	}
 }
 

@@ -61,7 +61,7 @@ func TestReplayBill(t *testing.T) {
 	}
 	text := sheaf(t, nil, append([]string{"replay"}, args...)...).Stdout
 	if !strings.Contains(text, "30 days, extrapolated from only ") || !strings.Contains(text, "month so far: 250.0 MB, 1.00 EUR, 25% of the budget of 1.0 GB") {
-		t.Error(text)
+		t.Errorf("want an extrapolated month, and 250 MB so far for 1 EUR and a quarter of the budget, in:\n%s", text)
 	}
 }
 

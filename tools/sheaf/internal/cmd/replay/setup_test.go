@@ -73,6 +73,6 @@ func TestVerdictSaysThatTLSStaysEncrypted(t *testing.T) {
 	clitest.WantWords(t, encrypted, "unless it decrypts TLS", assumption, "--certificate")
 	decrypted := replayText(t, clitest.ReadText(t, securedFile("mqtt-tls13-reconnect-5")))
 	if strings.Contains(decrypted, assumption) || !strings.Contains(decrypted, "--certificate") {
-		t.Error(decrypted)
+		t.Errorf("want --certificate, but not the assumption %q, in:\n%s", assumption, decrypted)
 	}
 }

@@ -129,7 +129,7 @@ func TestVerdictBeginsTheReport(t *testing.T) {
 	}
 	costly := replayText(t, sensorLog(1, 3, 3600), "--client-keepalive", "2h")
 	if !strings.Contains(costly, "sheaf would not help.") || strings.Contains(costly, "sudo sheaf init") {
-		t.Error(costly)
+		t.Errorf("want the verdict that sheaf would not help, and no init command, in:\n%s", costly)
 	}
 }
 

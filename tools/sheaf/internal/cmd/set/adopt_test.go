@@ -139,7 +139,7 @@ func TestCertificateLastsAsLongAsASiteAdoptsItsServer(t *testing.T) {
 		t.Errorf("one check has made the connections %q", h.accepted)
 	}
 	if out := h.set("--site b "+adopt, 0); strings.Contains(out, "saves little") {
-		t.Error(out)
+		t.Errorf("want no warning that the adoption saves little in:\n%s", out)
 	}
 	h.set("--site a adopt-=mqtt.example.net:8883", 0)
 	clitest.WantWords(t, h.files(), "[[adoption]]", `private_key = "`+h.dir+`/own.key"`, "mqtt.example.net_8883.pem")
@@ -171,7 +171,7 @@ func TestBroadCertificateKeepsTerminationAtTheHub(t *testing.T) {
 	clitest.WantWords(t, h.files(), "sign = false")
 	h.set(adopt+" --unset sign", 0, atSites)
 	if files := h.files(); strings.Contains(files, "sign =") {
-		t.Error(files)
+		t.Errorf("want no key sign in the files:\n%s", files)
 	}
 }
 
@@ -207,7 +207,7 @@ func TestListenerThatShowsNoCertificateGetsNoAdviceOfOne(t *testing.T) {
 	h := newTestHub(t)
 	flags := h.listen(&tls.Config{MaxVersion: tls.VersionTLS12, CipherSuites: []uint16{tls.TLS_RSA_WITH_AES_128_GCM_SHA256}})
 	if out := h.set(adoptTLS, 0, "saves little", "pre-shared keys", "key log"); strings.Contains(out, "--certificate") {
-		t.Error(out)
+		t.Errorf("want no advice of --certificate in:\n%s", out)
 	}
 	h.set(flags+adoptTLS, 2, "pre-shared keys", "without --certificate")
 	h.listeners["192.0.2.3:8883"] = &tls.Config{} // This one does not know the server name.
