@@ -15,7 +15,8 @@ const statementVersion = 8
 type statementExchange struct {
 	tally       *estimate.Tally
 	isSupported bool   // isSupported is set if the epoch's wire version has statements.
-	frame       uint64 // frame is the number of the last frame that has taken a segment.
+	frame       uint64 // frame is the number of the last frame that is known to leave.
+	flushedAt   time.Duration
 }
 
 // begin starts an epoch of the given wire version.
@@ -24,8 +25,22 @@ func (e *statementExchange) begin(version uint8) {
 	e.frame = 0
 }
 
+// leavesAnyway records that the lane asks for segments although none is due, which it does only for a frame that it
+// must send. If it has just sent a full frame, it asks once more without that need.
+func (e *statementExchange) leavesAnyway(now time.Duration, frame uint64) {
+	if now != e.flushedAt {
+		e.frame = frame
+	}
+}
+
+// flushed records that a frame of some size has been sent.
+func (e *statementExchange) flushed(now time.Duration, size int) {
+	e.flushedAt = now
+	e.tally.Flushed(size)
+}
+
 // append appends a segment with this end's statement, if one is due.
-// A statement is only added to a frame that already has another segment, so it never costs a datagram.
+// A statement is only added to a frame that leaves anyway, so it never costs a datagram.
 func (e *statementExchange) append(dst []byte, frame uint64) []byte {
 	if frame != e.frame || !e.isSupported {
 		return dst
