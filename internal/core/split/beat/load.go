@@ -5,6 +5,10 @@ import "time"
 // exchangeCost is what a frame and its acknowledgement cost, in units of a beat that only joins such a frame.
 const exchangeCost = 32
 
+// Beats must cost startMargin times as much as the heartbeat to get a pace, and keepMargin times to keep it. The margins
+// pay for the hints, and for a heartbeat over TCP, which takes a third packet. They differ so that a pace does not flap.
+const startMargin, keepMargin = 1.5, 1.25
+
 // A Load counts what the beats of all hosts at one end of a link would cost if they crossed it. Beats stay off the link
 // only if that exceeds the cost of the gateways' own heartbeat. The zero value is ready for use.
 type Load struct {
@@ -23,7 +27,7 @@ func (l *Load) Add(now, wait time.Duration) {
 	l.leavesAt = now + wait
 }
 
-// pays reports whether beats of the given cost in a period are as expensive as a heartbeat at the given interval.
-func pays(cost int64, period, heartbeat time.Duration) bool {
-	return float64(cost)*float64(heartbeat) >= exchangeCost*float64(period)
+// pays reports whether beats of the given cost in a period are margin times as expensive as a heartbeat at an interval.
+func pays(cost int64, period, heartbeat time.Duration, margin float64) bool {
+	return float64(cost)*float64(heartbeat) >= margin*exchangeCost*float64(period)
 }

@@ -53,9 +53,13 @@ func (s *source) isSignOfLife(now time.Duration, d *dialect) bool {
 	return !d.isBarrier || (!s.hasSent && isPunctual)
 }
 
-// isWorthIt reports whether all beats on the link since the host's last one have cost as much as the heartbeat would.
+// isWorthIt reports whether all beats on the link since the host's last one have cost clearly more than the heartbeat would.
 func (s *source) isWorthIt(now time.Duration, load *Load, heartbeat time.Duration) bool {
-	return s.size > 0 && heartbeat > 0 && pays(load.cost-s.load, now-s.beatAt, heartbeat)
+	margin := startMargin
+	if s.pace != 0 {
+		margin = keepMargin
+	}
+	return s.size > 0 && heartbeat > 0 && pays(load.cost-s.load, now-s.beatAt, heartbeat, margin)
 }
 
 // record notes a beat, and returns the longest silence since the previous one.

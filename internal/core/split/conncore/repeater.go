@@ -65,8 +65,8 @@ func (r *Repeater) Heartbeat() time.Duration {
 		return 0
 	case l.pingHeartbeat() != 0:
 		return beat.Never
-	default: // The gateways ask a little later than that, which leaves a margin for beats at the heartbeat's own interval.
-		return l.Heartbeat + l.Heartbeat/32
+	default:
+		return l.Heartbeat
 	}
 }
 
@@ -79,9 +79,11 @@ func (r *Repeater) mayStandIn(now time.Duration) bool {
 	return !r.isStopped && !r.stream.PeerClosed() && r.link.isAlive(now)
 }
 
+// isLinkInDoubt takes the interval between beats. A message asks for an acknowledgement within that time, so the doubt
+// begins a reply time later. The result of Traffic is for three quarters of its argument.
 func (r *Repeater) isLinkInDoubt(now, interval time.Duration) bool {
-	interval = max(interval, 2*r.link.ReplyTime())
-	return r.traffic.InDoubt(now, interval, r.link.Session.LastHeard(), r.stream.Acknowledged())
+	timeout := interval + r.link.ReplyTime()
+	return r.traffic.InDoubt(now, timeout*4/3, r.link.Session.LastHeard(), r.stream.Acknowledged())
 }
 
 // MaxWait returns how long the host's next bytes may wait for a frame, or [stream.Never]. It is called before FromHost.
@@ -108,8 +110,8 @@ func (r *Repeater) FromHost(now time.Duration, b []byte) beat.Result {
 }
 
 // Sending records that so many of the host's bytes, with the outcome that FromHost has given them, are about to enter
-// the stream.
-func (r *Repeater) Sending(now time.Duration, bytes int, d stream.Delivery, outcome beat.Outcome) {
+// the stream. It returns their delivery.
+func (r *Repeater) Sending(now time.Duration, bytes int, d stream.Delivery, outcome beat.Outcome) stream.Delivery {
 	switch {
 	case r.conn == nil:
 	case outcome == beat.Crosses:
@@ -119,7 +121,13 @@ func (r *Repeater) Sending(now time.Duration, bytes int, d stream.Delivery, outc
 	// so they count as a message unless something has just come before them.
 	case d.Kind != stream.Reply, now-r.givenAt > answerTime:
 		r.traffic.Sent(now, d.Wait, r.stream.Written()+int64(bytes), r.stream.Acknowledged())
+		// Unacknowledged messages would soon put the link in doubt. Asking now takes one packet, and a probe takes two.
+		if now-max(r.link.Session.LastHeard(), r.link.askedAt) >= r.conn.Interval() {
+			r.link.askedAt = now
+			d.Kind = stream.Request
+		}
 	}
+	return d
 }
 
 // Release is [beat.Conn.Release].

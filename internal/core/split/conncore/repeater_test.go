@@ -1,6 +1,11 @@
 package conncore
 
-import "testing"
+import (
+	"testing"
+	"time"
+
+	"sheaf/internal/core/split/keepalive"
+)
 
 // The first heart-beat shows that they are frequent, and the second one takes the pace along.
 const beating = `
@@ -89,5 +94,35 @@ func TestBeatScripts(t *testing.T) {
 			6m0.1s broker gets EOL`,
 	} {
 		t.Run(name, func(t *testing.T) { runScript(t, 0, script) })
+	}
+}
+
+// A probe at each repeated beat would cost two packets where the real beat cost one.
+func TestOneWayMessagesAskInsteadOfCausingProbes(t *testing.T) {
+	w := newWorld(t, 0)
+	w.onRead = func(*scriptedHost, []byte) {}
+	client := w.host("client")
+	w.send(client, "STOMP")
+	w.runUntil(w.now + time.Second)
+	broker := w.host("broker")
+	w.send(broker, "CONNECTED")
+
+	const seconds, beatEvery = 600, 5
+	hub := &w.gateways[keepalive.Broker]
+	for i := range seconds {
+		w.runUntil(w.now + time.Second)
+		w.send(client, "SEND")
+		client.deadline = w.now
+		if i%beatEvery == 0 {
+			w.send(broker, "EOL")
+			broker.deadline = w.now
+		}
+	}
+	if probes := hub.Session.Arrivals().Flushes; probes > 1 || hub.written > seconds/beatEvery+10 {
+		t.Errorf("the site probed %d times and the hub sent %d frames, want at most 1, and one frame for each of %d beats",
+			probes, hub.written, seconds/beatEvery)
+	}
+	if hub.Counts.PingsAnswered < seconds/beatEvery-5 {
+		t.Errorf("%d of %d beats stayed local, want all but the first", hub.Counts.PingsAnswered, seconds/beatEvery)
 	}
 }
