@@ -18,6 +18,7 @@ import (
 	"sheaf/tunnel/internal/identity"
 	"sheaf/tunnel/internal/quicmon"
 	"sheaf/tunnel/internal/socket"
+	"sheaf/tunnel/internal/transfer"
 )
 
 const (
@@ -64,10 +65,12 @@ func newUDPListener(t *Tunnel, conn UDPConn) *udpListener {
 		byAddr: map[netip.AddrPort]*inboundConn{}, byToken: map[socket.EchoToken]*inboundConn{},
 	}
 	l.socket = socket.NewUDP(conn, socket.UDPConfig{
-		Meter:   t.meter,
-		Repeat:  t.cfg.Repeat,
-		Receive: l.receive,
-		Roaming: true,
+		Meter:      t.meter,
+		Repeat:     t.cfg.Repeat,
+		Receive:    l.receive,
+		ReceiveRun: l.receiveRun,
+		IsRun:      transfer.IsRun,
+		Roaming:    true,
 	})
 	l.socket.Establish()
 	return l
@@ -264,6 +267,19 @@ func (l *udpListener) receive(b, oob []byte, from netip.AddrPort) {
 	case l.signals <- signal{from, socket.Destination(oob), bytes.Clone(b)}:
 	default:
 	}
+}
+
+// receiveRun is receive for a run of chunks.
+func (l *udpListener) receiveRun(run socket.Run) {
+	l.mu.Lock()
+	r := l.byAddr[run.From]
+	l.mu.Unlock()
+
+	if r == nil {
+		l.receive(run.Payload[:run.Size], run.OOB, run.From) // One notification is enough.
+		return
+	}
+	r.conn.receiveRun(run)
 }
 
 // answerSignals runs until the tunnel closes.

@@ -12,17 +12,20 @@ import (
 
 	"sheaf/tunnel/internal/quicmon"
 	"sheaf/tunnel/internal/socket"
+	"sheaf/tunnel/internal/transfer"
 )
 
-// openUDP opens a socket whose traffic is counted in the peer's usage.
-func (d *dialer) openUDP(to netip.AddrPort, receive func(b, oob []byte, from netip.AddrPort)) (*socket.UDP, error) {
+// openUDP opens a socket whose traffic is counted in the peer's usage. The receiver, which may be nil, gets the packets
+// that are not QUIC.
+func (d *dialer) openUDP(to netip.AddrPort, receiver *quicSocket) (*socket.UDP, error) {
 	t := d.peer.t
-	return socket.OpenUDP(t.cfg.Network, to, socket.UDPConfig{
-		Meter:   t.meter,
-		Account: &d.peer.account,
-		Repeat:  t.cfg.Repeat,
-		Receive: receive,
-	})
+	cfg := socket.UDPConfig{Meter: t.meter, Account: &d.peer.account, Repeat: t.cfg.Repeat}
+	if receiver != nil {
+		cfg.Receive = receiver.receive
+		cfg.ReceiveRun = receiver.receiveRun
+		cfg.IsRun = transfer.IsRun
+	}
+	return socket.OpenUDP(t.cfg.Network, to, cfg)
 }
 
 // A quicSocket is the socket of a connection that this end dials. Each handshake gets its own,
@@ -54,10 +57,17 @@ func (s *quicSocket) receive(b, _ []byte, from netip.AddrPort) {
 	}
 }
 
+// receiveRun is receive for a run of chunks.
+func (s *quicSocket) receiveRun(run socket.Run) {
+	if c := s.conn.Load(); c != nil && run.From == s.to {
+		c.receiveRun(run)
+	}
+}
+
 // dialQUIC returns a connection once the listener has accepted this end's key.
 func dialQUIC(ctx context.Context, p *Peer, to netip.AddrPort, progress func()) (_ connection, err error) {
 	s := &quicSocket{peer: p, to: to}
-	if s.UDP, err = p.dialer.openUDP(to, s.receive); err != nil {
+	if s.UDP, err = p.dialer.openUDP(to, s); err != nil {
 		return nil, err
 	}
 

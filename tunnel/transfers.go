@@ -68,6 +68,21 @@ func (c *quicConn) receiveTransfer(class uint8, packet []byte) {
 	}
 }
 
+// receiveRun is receiveTransfer for a run of chunks, which it overwrites.
+func (c *quicConn) receiveRun(run socket.Run) {
+	class, _ := transfer.Lane(run.Payload)
+	t := c.transfers[class].Load()
+	if t == nil {
+		return
+	}
+
+	largest := t.ReceiveRun(run.Payload, run.Size, func(size int) { c.classify(socket.Received, transfer.Repeated, size) })
+	if largest > 0 {
+		c.peer.activity.dataArrived()
+		c.monitor.ReceivedChunk(largest)
+	}
+}
+
 func (c *quicConn) classify(d socket.Direction, k transfer.Kind, size int) {
 	switch k {
 	case transfer.Repeated:

@@ -161,14 +161,14 @@ func TestHostUDPYieldsDuringBacklog(t *testing.T) {
 func TestHostUDPCountsPacketsBySender(t *testing.T) {
 	var r udpReader
 	for port := range 10 * yieldAfter {
-		r.countPacket(&net.UDPAddr{IP: net.IPv4(192, 0, 2, 1), Port: port})
+		r.countPackets(&net.UDPAddr{IP: net.IPv4(192, 0, 2, 1), Port: port}, 1)
 	}
 	if r.mustYield {
 		t.Error("the reader yields after one packet from each sender")
 	}
 	r.endPass()
 	for n := 1; n <= yieldAfter; n++ {
-		r.countPacket(&net.UDPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 1})
+		r.countPackets(&net.UDPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 1}, 1)
 		if r.mustYield != (n == yieldAfter) {
 			t.Fatalf("after %d packets from one sender, mustYield is %v", n, r.mustYield)
 		}

@@ -41,6 +41,9 @@ type UDPConfig struct {
 	// Receive, if set, takes the non-empty packets that are not QUIC. It runs on the reading
 	// goroutine, and its arguments are borrowed until it returns.
 	Receive func(payload, oob []byte, from netip.AddrPort)
+	// ReceiveRun, if set, replaces Receive for each [Run] whose payload and size IsRun accepts. It may overwrite the run.
+	ReceiveRun func(Run)
+	IsRun      func(payload []byte, size int) bool
 	// Roaming lets the socket's connections have a [Roamer].
 	Roaming bool
 }
@@ -69,6 +72,9 @@ func NewUDP(conn UDPConn, cfg UDPConfig) *UDP {
 	}
 	if cfg.Roaming {
 		u.roamers = newRoamers()
+	}
+	if r, ok := conn.(runReader); ok && cfg.ReceiveRun != nil {
+		r.SetRunHandler(u.receivedRun)
 	}
 	return u
 }

@@ -90,12 +90,17 @@ func (r *reader) addChunk(offset int64, b []byte) Kind {
 	if r.stopped || !r.in.addChunk(time.Now(), offset, b) {
 		return Repeated
 	}
+	r.announce()
+	return Data
+}
+
+// announce wakes Read for new chunks, and schedules their receipt. The caller holds mu.
+func (r *reader) announce() {
 	if r.blocked && !r.interrupted && r.in.readable() {
 		r.interrupted = true
 		_ = r.cfg.Stream.SetReadDeadline(r.began)
 	}
 	r.schedule()
-	return Data
 }
 
 func (r *reader) hasGap() bool {

@@ -57,9 +57,10 @@ type Config struct {
 type Stream struct {
 	reader
 	writer
-	openMu            sync.Mutex // openMu serialises Receive.
+	openMu            sync.Mutex // openMu serialises Receive and ReceiveRun.
 	chunksIn, receipt *datagram.Cipher
 	plain             []byte
+	opened            []openedChunk
 	held              []span
 	lastReceipt       int64
 }
@@ -89,7 +90,7 @@ func New(cfg Config) *Stream {
 // Receive takes a datagram for which [Lane] names this lane. It is borrowed for the call, which
 // never waits for the network.
 func (s *Stream) Receive(packet []byte) Kind {
-	if len(packet) <= overhead || len(packet) > overhead+maxChunk {
+	if !hasValidLength(packet) {
 		return Invalid
 	}
 	s.openMu.Lock()
@@ -114,6 +115,10 @@ func (s *Stream) Receive(packet []byte) Kind {
 	}
 	s.writer.receive(r)
 	return Receipt
+}
+
+func hasValidLength(packet []byte) bool {
+	return len(packet) > overhead && len(packet) <= overhead+maxChunk
 }
 
 func (s *Stream) open(c *datagram.Cipher, packet []byte, number int64) bool {
