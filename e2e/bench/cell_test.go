@@ -126,9 +126,15 @@ func (c cell) build(t *testing.T) *lab.Lab {
 	return l
 }
 
+// unlimitedRate lets CPU time limit the throughput. By default, sheaf takes only 1 Gbit/s from a peer.
+const unlimitedRate = "\nrate = { packets = 10_000_000, bytes = 10_000_000_000, processor = 4 }"
+
 func (c cell) run(t *testing.T) *cost {
 	w, r := workloadNamed(c.Workload), wayNamed(c.Way)
 	c.length = cmp.Or(c.length, w.length)
+	if w.bulk && w.offloads && w.megabits == 0 {
+		c.config += unlimitedRate
+	}
 	l := c.build(t)
 	processes := r.join(l, c)
 	if c.captures != "" {

@@ -97,6 +97,7 @@ func (r *benchReport) workloadTable() *results.Table {
 		case w.bulk && w.offloads:
 			row("Mbit/s", (*cost).megabits)
 			row("CPU seconds per GB", (*cost).cpuPerGigabyte)
+			row("anonymous MB", func(m *cost) float64 { return float64(m.Anonymous) / 1e6 })
 		case w.bulk:
 			row("bytes per kB", func(m *cost) float64 { return m.Each })
 		case w.offloads:
@@ -162,11 +163,12 @@ func TestBenchReport(t *testing.T) {
 
 func TestReportOfCPUAndMemory(t *testing.T) {
 	table := newBenchReport([]*cost{
-		{cell: cell{Workload: "throughput", Way: "sheaf"}, Seconds: 5, Delivered: 500_000, CPUTime: 4},
+		{cell: cell{Workload: "throughput", Way: "sheaf"}, Seconds: 5, Delivered: 500_000, CPUTime: 4, Anonymous: 50e6},
 		{cell: cell{Workload: "lone-message", Way: "sheaf"}, Anonymous: 20e6, FileBacked: 30e6},
 	}, nil, 0).workloadTable()
 	for row, want := range map[string]string{
 		"throughput, CPU seconds per GB": "8.00",
+		"throughput, anonymous MB":       "50.0",
 		"lone-message, anonymous MB":     "20.0",
 		"lone-message, file-backed MB":   "30.0",
 	} {

@@ -34,6 +34,10 @@ var (
 	anyMinute      = figure{"of plain's bytes and the keepalive, in the worst minute", cell{Way: "plain"}, worstMinute}
 	ofWireguard    = figure{"of wireguard-go's CPU time", cell{Way: "wireguard-go"}, func(m, wg *cost) float64 { return m.CPUTime / wg.CPUTime }}
 	timesWireguard = figure{"of wireguard-go's time per byte", cell{Way: "wireguard-go"}, func(m, wg *cost) float64 { return wg.megabits() / m.megabits() }}
+
+	ofWireguardPerByte = figure{"of wireguard-go's CPU time per byte", cell{Way: "wireguard-go"}, func(m, wg *cost) float64 {
+		return m.cpuPerGigabyte() / wg.cpuPerGigabyte()
+	}}
 )
 
 // ofWorkload compares sheaf's bytes per message with those under another workload.
@@ -56,7 +60,9 @@ func (b target) needs(c cell) bool {
 var speedTargets = []target{
 	{"cpu-fan-out-100", "sheaf", ofWireguard, 0.5},
 	{"cpu-telemetry-200", "sheaf", ofWireguard, 0.9},
-	{"throughput", "sheaf", timesWireguard, 2.2}, // This guards the measured ratio of about 2 against a regression.
+	{"throughput", "sheaf", timesWireguard, 1},
+	{"throughput", "sheaf", ofWireguardPerByte, 0.85},
+	{"throughput", "init --metered", ofWireguardPerByte, 1},
 	{"rate-12000", "sheaf", ofWorkload("rate-6000"), 2},
 	{"rate-6000", "sheaf", ofWorkload("rate-3000"), 2}, // The target above also holds if both rates compress badly.
 }
