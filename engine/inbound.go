@@ -20,6 +20,7 @@ import (
 	"sheaf/engine/internal/routing/peers"
 	"sheaf/engine/internal/routing/routes"
 	"sheaf/internal/base/lifecycle"
+	"sheaf/internal/base/supersegment"
 	"sheaf/internal/core/split/stream"
 	"sheaf/netstack"
 	"sheaf/parsers/ip"
@@ -33,7 +34,9 @@ import (
 //  3. If the peer has a map, the sources are translated.
 //  4. filter drops the packets whose source or destination the peer may not use.
 //  5. The detour takes the packets of its own connections.
-//  6. deliver writes the rest to the local ports, alternating with other peers.
+//  6. write passes the rest to the local ports, alternating with other peers.
+//
+// deliverWhole takes a super-segment through the same steps.
 type inbound struct {
 	clock      peers.Clock
 	router     *routes.Router
@@ -75,8 +78,12 @@ func (in *inbound) deliver(p *peers.Peer, class tunnel.Class, packets [][]byte) 
 	if class == tunnel.ClassMessages && p.Split.WasEnabled() {
 		permitted = slices.DeleteFunc(permitted, in.isSecondAnswer)
 	}
+	in.write(now, p, permitted)
+}
 
-	for chunk := range slices.Chunk(permitted, in.contention.quantum(now, p)) {
+// write passes a peer's packets to the local ports, a quantum at a time.
+func (in *inbound) write(now time.Duration, p *peers.Peer, packets [][]byte) {
+	for chunk := range slices.Chunk(packets, in.contention.quantum(now, p)) {
 		if err := in.local.write(chunk); err != nil && !lifecycle.IsClosed(err) {
 			in.log.Warn("packets not delivered", "peer", p.Name, "packets", len(chunk), "err", err)
 		}
@@ -117,7 +124,7 @@ func (in *inbound) acceptReply(now time.Duration, p *peers.Peer, segment []byte)
 	if !in.sourceAllowed(p, &h, h.Src()) || in.router.Locate(h.Dst()).Zone == routes.ZonePeers {
 		return false
 	}
-	in.noteAccepted(now, p, &h)
+	in.noteAccepted(now, p, &h, supersegment.Single(segment))
 	return true
 }
 
@@ -177,7 +184,7 @@ func (in *inbound) filter(now time.Duration, p *peers.Peer, packets [][]byte) []
 			setting = "reach"
 		default:
 			keep = append(keep, b)
-			in.noteAccepted(now, p, &h)
+			in.noteAccepted(now, p, &h, supersegment.Single(b))
 			continue
 		}
 
@@ -192,15 +199,15 @@ func (in *inbound) filter(now time.Duration, p *peers.Peer, packets [][]byte) []
 	return keep
 }
 
-// noteAccepted records a packet that the peer may send.
-func (in *inbound) noteAccepted(now time.Duration, p *peers.Peer, h *ip.Header) {
+// noteAccepted records a packet that the peer may send, and counts the hosts' packets that it stands for.
+func (in *inbound) noteAccepted(now time.Duration, p *peers.Peer, h *ip.Header, count supersegment.Count) {
 	in.noteRejection(now, p, h)
 	if !stream.IsSegment(h.Packet) { // Split mode records its own attempts and connections.
 		p.Attempts.Observe(now, tunnel.Received, h)
 		p.Outgoing.Received(now, h)
 	}
 	p.PacketMode.Received(now, h)
-	p.CountReceived(now, h)
+	p.CountReceived(now, h, count)
 }
 
 // noteRejection records a packet if it says that the peer's reach setting has denied another.

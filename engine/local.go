@@ -54,6 +54,8 @@ type localSide struct {
 	main  Port
 	tun   *netstack.TUN
 	stack *userspace.Stack
+	// hasOffloads is true if tun exists and takes super-segments.
+	hasOffloads bool
 	// tlsStack terminates TLS in TUN mode. It is nil if no TLS server or upstream is configured.
 	tlsStack *tlsterm.Stack
 	// divert consumes the packets for a stack that is read apart from the ports, and returns the others.
@@ -116,12 +118,13 @@ func tunConfig(t *TUN, own tunnel.Fingerprint) netstack.TUNConfig {
 }
 
 func (l *localSide) openTUN(servers tlsterm.Servers, own tunnel.Fingerprint) (err error) {
-	t := l.cfg.TUN
-	l.tun, err = netstack.OpenTUN(tunConfig(t, own))
+	cfg := tunConfig(l.cfg.TUN, own)
+	l.tun, err = netstack.OpenTUN(cfg)
 	if err != nil {
 		return err
 	}
 	l.main = l.tun
+	l.hasOffloads = cfg.Offload
 	l.closers.Push(l.tun.Close)
 
 	if err := l.openTLSStack(servers); err != nil {

@@ -31,7 +31,7 @@ import (
 //  4. The lane's own goroutine encodes queued packets into frames and writes them to the tunnel.
 //
 // At step 2, a packet between the host and a guest turns around, and the detour and split mode take their own. A packet
-// that cannot be carried is answered with an ICMP error.
+// that cannot be carried is answered with an ICMP error. routeWhole takes a super-segment through the same steps.
 type outbound struct {
 	clock  peers.Clock
 	router *routes.Router
@@ -80,6 +80,9 @@ func (o *outbound) setBrokerPorts(ports []uint16) {
 
 // run routes the packets of one port until reading fails.
 func (o *outbound) run(in input) error {
+	if tun := o.local.tun; tun != nil && in.port == Port(tun) {
+		return o.runTUN(tun)
+	}
 	return readPort(in.port, wire.MaxPacket, func(packets [][]byte) { o.route(in.from, packets...) })
 }
 
@@ -124,15 +127,20 @@ func (o *outbound) route(from origin, packets ...[]byte) {
 
 // selectLane returns the lane for a packet, or nil if it has dealt with the packet in another way.
 func (o *outbound) selectLane(now time.Duration, from origin, packet []byte) *lane.Lane {
+	return o.selectLaneFor(now, from, packet, 1)
+}
+
+// selectLaneFor is selectLane for a packet that stands for count packets of a host.
+func (o *outbound) selectLaneFor(now time.Duration, from origin, packet []byte, count uint64) *lane.Lane {
 	var h ip.Header
 	_ = h.Parse(packet) // Only the addresses have to be valid.
 	if h.Version == 0 {
-		o.malformed.Add(1)
+		o.malformed.Add(count)
 		return nil
 	}
 	// Sending one of the tunnel's own packets through the tunnel would make it loop.
 	if tun := o.local.tun; tun != nil && tun.Looped(&h, o.router.IsOwn) {
-		o.unroutable.Add(1)
+		o.unroutable.Add(count)
 		return nil
 	}
 
@@ -160,10 +168,10 @@ func (o *outbound) selectLane(now time.Duration, from origin, packet []byte) *la
 	case p == nil && isUnroutedGuest && o.local.hasGuests() && o.local.guests.GuestToHost(dst):
 		return o.follow(now, &h, nil, backToHost)
 	case p == nil:
-		o.unroutable.Add(1)
+		o.unroutable.Add(count)
 		o.reject(now, &h, nil)
 		return nil
-	case o.divert(now, &h, p):
+	case o.divert(now, &h, p, count):
 		return nil
 	}
 
@@ -229,14 +237,14 @@ func (o *outbound) admit(now time.Duration, h *ip.Header, p *peers.Peer) (_ *lan
 
 // divert reports whether split mode has dealt with a packet. While the peer is unreachable, a new
 // client gets the same ICMP error as in packet mode. The gateway's own probes are never split.
-func (o *outbound) divert(now time.Duration, h *ip.Header, p *peers.Peer) bool {
+func (o *outbound) divert(now time.Duration, h *ip.Header, p *peers.Peer, count uint64) bool {
 	switch verdict := o.split.Divert(now, h, p.Split); verdict {
 	case split.Pass:
 		return false
 	case split.Taken:
 		p.PacketMode.Diverted(now, h)
 	case split.Forged:
-		o.malformed.Add(1)
+		o.malformed.Add(count)
 	case split.Open, split.Wait:
 		if port, _ := h.Ports(); o.local.prober.IsSource(netip.AddrPortFrom(h.Src(), port)) {
 			return false

@@ -53,7 +53,7 @@ func TestMessagesCostHeadersTopicsAndBodies(t *testing.T) {
 	g := twoClients(t, m, codectest.Publish("a/b", "0123456789", 0)) // 7 bytes before the body
 	g.Cost = codec.Cost{Bits: 80, Bodies: 56, Topics: 16}
 	a := account{stats: &Stats{}, byEvent: true}
-	a.group(g, false)
+	a.group(g, new(pendingGroup))
 	a.parts(t, [NumParts]uint64{PartHeaders: 80, PartTopics: 14, PartBodies: 20},
 		[NumParts]float64{PartHeaders: 3, PartTopics: 2, PartBodies: 5})
 	a.stats.is(t, EventKey{Protocol: g.Spans[0].Protocol, Name: g.Spans[0].Name, Event: "a/b"}, 2, 114, 10)
@@ -67,7 +67,7 @@ func TestAcknowledgementsAreCountedTogether(t *testing.T) {
 	}
 	bare := &m.pending.list[0]
 	bare.Cost = codec.Cost{Bits: 24}
-	a.group(bare, false)
+	a.group(bare, new(pendingGroup))
 	a.parts(t, [NumParts]uint64{PartAcks: 120}, [NumParts]float64{PartAcks: 3})
 	g := twoClients(t, m, []byte{0x40, 2, 0, 9}) // a PUBACK
 	g.Cost = codec.Cost{Bits: 40, Bodies: 32, Topics: 8, Literals: 4}
@@ -81,7 +81,7 @@ func TestAcknowledgementsWithAMessageAreNotApart(t *testing.T) {
 	for _, payload := range [][]byte{slices.Concat(puback, message), slices.Concat(message, puback)} {
 		m := newMerger(t, Config{})
 		a := account{stats: &Stats{}, byEvent: true}
-		a.group(twoClients(t, m, payload), false)
+		a.group(twoClients(t, m, payload), new(pendingGroup))
 		if a.stats.In[PartAcks] != 0 || a.stats.In[PartHeaders] != 80 {
 			t.Errorf("%d bytes of acknowledgements, %d of headers", a.stats.In[PartAcks], a.stats.In[PartHeaders])
 		}
@@ -94,7 +94,7 @@ func TestTopicsAreNoMoreThanThePayload(t *testing.T) {
 		g := twoClients(t, newMerger(t, Config{}), codectest.Publish("a/b", "0123456789", 0))
 		g.Spans[0].Split = split
 		a := account{stats: &Stats{}, byEvent: true}
-		a.group(g, false)
+		a.group(g, new(pendingGroup))
 		if got := a.stats.In; got[PartTopics] != topics || got[PartBodies] != 34-topics {
 			t.Errorf("a body behind %d bytes of 17: %d of topics, %d of bodies", split, got[PartTopics], got[PartBodies])
 		}

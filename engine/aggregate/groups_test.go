@@ -7,6 +7,7 @@ import (
 
 	"sheaf/engine/aggregate/codec"
 	"sheaf/engine/wire"
+	"sheaf/internal/base/supersegment"
 	"sheaf/parsers"
 )
 
@@ -162,7 +163,7 @@ func TestSegmentJoinsTheOldestGroupThatItMay(t *testing.T) {
 func TestNothingJoinsAGroupBeforeWhatIsCarriedAsItIs(t *testing.T) {
 	m := newMerger(t, Config{})
 	joined(t, "before it", whole(m, 1, "a"), 1)
-	m.verbatim(0, []byte("what"))
+	m.verbatim(0, []byte("what"), supersegment.Single([]byte("what")))
 	if m.pending.barrier != 2 {
 		t.Errorf("the barrier is at group %d", m.pending.barrier)
 	}

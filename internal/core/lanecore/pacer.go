@@ -81,6 +81,19 @@ func frameLimit(p tunnel.Path) int {
 	return int(min(max(rate*frameTime.Seconds(), minFrameLimit), wire.MaxFrame))
 }
 
+// IsFast reports whether the path is known to carry the largest packet in a quarter of frameTime, so that such a
+// packet delays no other for longer than a frame does. That takes 84 Mbit/s.
+func IsFast(p tunnel.Path) bool {
+	const least = 4 * wire.MaxPacket
+	rate := p.Rate
+	if p.Window == 0 { // Over TCP, the kernel's congestion window gives the only estimate.
+		rate = p.Pace
+	}
+
+	hasCapacity := float64(rate)*frameTime.Seconds() >= least
+	return hasCapacity && frameLimit(p) >= least && !p.Silent && !p.Policed
+}
+
 // maxDatagramRate returns how many bytes per second a lane may send in thin datagrams, or 0 if only the
 // limit of package thin applies. Datagrams bypass the window, and that limit can exceed a slow link's
 // rate. The bulk lane leaves half of the link free, so that it builds no queue ahead of messages.

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/engine/wire"
 	"sheaf/tunnel"
 )
 
@@ -44,6 +45,29 @@ func TestAckSpacingFollowsTheQueue(t *testing.T) {
 	for rtt, want := range map[time.Duration]time.Duration{290 * ms: 0, 300 * ms: 0, 340 * ms: 40 * ms, 2000 * ms: 100 * ms} {
 		if got := ackSpacing(tunnel.Path{RTT: rtt, MinRTT: 300 * ms}); got != want {
 			t.Errorf("with a round trip of %v the spacing is %v, want %v", rtt, got, want)
+		}
+	}
+}
+
+func TestIsFast(t *testing.T) {
+	const least = 4 * wire.MaxPacket * int(time.Second/frameTime) // bytes per second
+	const rtt, window = 10 * time.Millisecond, 1 << 20
+	for name, c := range map[string]struct {
+		path tunnel.Path
+		want bool
+	}{
+		"unknown":                     {tunnel.Path{}, false},
+		"at the limit":                {tunnel.Path{RTT: rtt, Window: window, Rate: least + 1}, true},
+		"below the limit":             {tunnel.Path{RTT: rtt, Window: window, Rate: least - 1}, false},
+		"a short path without a rate": {tunnel.Path{RTT: rtt, Window: window, Pace: 10 * least}, false},
+		"a small window":              {tunnel.Path{RTT: rtt, Window: window / 20, Rate: 10 * least}, false},
+		"silent":                      {tunnel.Path{RTT: rtt, Window: window, Rate: 10 * least, Silent: true}, false},
+		"policed":                     {tunnel.Path{RTT: rtt, Window: window, Rate: 10 * least, Policed: true}, false},
+		"fast TCP":                    {tunnel.Path{RTT: rtt, Pace: least + 1}, true},
+		"slow TCP":                    {tunnel.Path{RTT: rtt, Pace: least - 1}, false},
+	} {
+		if got := IsFast(c.path); got != c.want {
+			t.Errorf("%s: IsFast reports %v, want %v", name, got, c.want)
 		}
 	}
 }

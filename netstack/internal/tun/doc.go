@@ -12,7 +12,8 @@
 //
 // With Config.Offload, the kernel may deliver TCP and UDP super-segments and partial checksums.
 // Read turns them into the packets that a network card would send (split.go). Write joins
-// packets only if the kernel will split them into the same bytes again (coalesce.go). Without
+// packets only if the kernel will split them into the same bytes again (coalesce.go).
+// [Interface.ReadWhole] and [Interface.WriteWhole] pass a transfer's super-segments on uncut. Without
 // offloads, each packet takes one system call and is not modified.
 //
 // Limitations: an existing persistent interface cannot be adopted. On other systems Open

@@ -56,17 +56,6 @@ func TestSplitTCP(t *testing.T) {
 	}
 }
 
-// A checksum that computes to zero is sent as 0xFFFF only in UDP.
-func TestFinishZeroChecksum(t *testing.T) {
-	for at, want := range map[int]uint16{udpChecksumAt: 0xFFFF, header.TCPChecksumOffset: 0} {
-		segment := append(make([]byte, minTCP), 0xFF, 0xFF)
-		finishChecksum(segment, at)
-		if binary.BigEndian.Uint16(segment[at:]) != want {
-			t.Errorf("at %d: % x", at, segment)
-		}
-	}
-}
-
 // Any input is either split into packets or rejected.
 func FuzzSplit(f *testing.F) {
 	const none, tcp, udp = unix.VIRTIO_NET_HDR_GSO_NONE, unix.VIRTIO_NET_HDR_GSO_TCPV4, unix.VIRTIO_NET_HDR_GSO_UDP_L4

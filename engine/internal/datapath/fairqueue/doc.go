@@ -13,5 +13,8 @@
 //   - The packet is a TCP retransmission whose original has been queued for the age
 //     given to New.
 //
+// A super-segment counts as its segments, and is dropped as one. It is split when it reaches the head of its
+// flow, if the lane cannot take it whole or a part of it must be kept through an outage.
+//
 // The package has no clock. Callers pass the time.
 package fairqueue

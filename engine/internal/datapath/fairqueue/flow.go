@@ -23,7 +23,16 @@ func (f *flow) push(p *Packet) {
 		f.tail.next = p
 	}
 	f.tail = p
-	f.bytes += len(p.Data)
+	f.bytes += p.size()
+}
+
+func (f *flow) pushFront(p *Packet) {
+	if f.head == nil {
+		f.tail = p
+	}
+	p.next = f.head
+	f.head = p
+	f.bytes += p.size()
 }
 
 func (f *flow) pop() *Packet {
@@ -33,7 +42,7 @@ func (f *flow) pop() *Packet {
 	if f.head == nil {
 		f.tail = nil
 	}
-	f.bytes -= len(p.Data)
+	f.bytes -= p.size()
 	return p
 }
 

@@ -7,19 +7,43 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
+	"sheaf/internal/base/supersegment"
 	"sheaf/parsers/ip"
 )
 
-// A Packet is a queued IP packet. The caller of Take borrows it until Recycle.
+// A Packet is a queued IP packet or super-segment. The caller of Take borrows it until Recycle, and may modify Data.
 type Packet struct {
 	At   time.Duration // At is when the packet or its latest retransmission arrived.
 	Data []byte
 
 	serial uint64     // serial numbers the packets in order of arrival.
-	hash   uint64     // hash covers the addresses, protocol and ports.
 	tcp    header.TCP // tcp points into Data. It is nil for other protocols.
 	next   *Packet
+	hash   uint32 // hash covers the addresses, protocol and ports.
+	// These two are zero unless Data is a super-segment. The second is by how much its segments are longer than Data.
+	segmentSize, repeatedHeaders uint16
 }
+
+// Whole returns the packet as a super-segment, if it is one.
+func (p *Packet) Whole() (supersegment.Packet, bool) {
+	if !p.isWhole() {
+		return supersegment.Packet{}, false
+	}
+	return supersegment.Plain(p.Data, int(p.segmentSize))
+}
+
+func (p *Packet) isWhole() bool { return p.segmentSize != 0 }
+
+// Count returns the hosts' packets that p stands for.
+func (p *Packet) Count() supersegment.Count {
+	if whole, ok := p.Whole(); ok {
+		return whole.Count()
+	}
+	return supersegment.Single(p.Data)
+}
+
+// size is a faster form of Count().Bytes.
+func (p *Packet) size() int { return len(p.Data) + int(p.repeatedHeaders) }
 
 // classify sets hash and tcp. All fragments of a datagram get the same hash.
 func (p *Packet) classify(seed maphash.Seed) {
@@ -38,7 +62,7 @@ func (p *Packet) classify(seed maphash.Seed) {
 		key.srcPort, key.dstPort = h.Ports()
 		key.proto = uint16(h.Proto)
 	}
-	p.hash = maphash.Comparable(seed, key)
+	p.hash = uint32(maphash.Comparable(seed, key))
 	p.tcp = segmentOf(&h)
 }
 

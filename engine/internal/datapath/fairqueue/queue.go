@@ -23,6 +23,8 @@ const (
 	// segment lifetime (RFC 9293 section 3.4.2).
 	retainBytes = 16 << 10
 	retainTime  = 2 * time.Minute
+	// A full queue frees an extra 1/shedDivisor of its limit, which spreads the cost of the search over many packets.
+	shedDivisor = 16
 	// At most maxFree flows and packets are kept for reuse, with buffers of at most
 	// maxFreeSize bytes.
 	maxFree     = 4096
@@ -36,6 +38,8 @@ type Queue struct {
 	seed   maphash.Seed // seed keeps a host from choosing to collide with another's flow.
 	ready  chan struct{}
 	memory atomic.Int64
+
+	keepsWhole atomic.Bool
 
 	mu     sync.Mutex
 	maxAge time.Duration
@@ -129,17 +133,16 @@ func (q *Queue) put(p *Packet) {
 		q.drop(p)
 		return
 	}
-	if q.bytes+len(p.Data) > q.limit {
-		// Freeing an extra sixteenth spreads the cost of the search over many packets.
-		q.shed(max(q.limit-q.limit/16-len(p.Data), 0))
+	if q.bytes+p.size() > q.limit {
+		q.shed(max(q.limit-q.limit/shedDivisor-p.size(), 0))
 	}
 	// In addition to RFC 8290, an emptied flow stays sparse until it has used its quantum.
 	// Otherwise a message would lose its priority to the ACK just before it.
-	if f.head == nil && f.list != &q.sparse && len(p.Data) <= f.deficit {
+	if f.head == nil && f.list != &q.sparse && p.size() <= f.deficit {
 		q.sparse.pushBack(f)
 	}
 	f.push(p)
-	q.bytes += len(p.Data)
+	q.bytes += p.size()
 }
 
 // Take removes the packets that are next in line, until their size reaches budget. With
@@ -154,10 +157,12 @@ func (q *Queue) Take(buf []*Packet, now time.Duration, budget int, sparseOnly bo
 			break
 		}
 		buf = append(buf, p)
-		budget -= len(p.Data)
+		budget -= p.size()
 	}
 	q.mu.Unlock()
-	slices.SortFunc(buf, func(a, b *Packet) int { return cmp.Compare(a.serial, b.serial) })
+
+	// The segments of a super-segment that the queue has split share its serial.
+	slices.SortStableFunc(buf, func(a, b *Packet) int { return cmp.Compare(a.serial, b.serial) })
 	return buf
 }
 
@@ -179,11 +184,13 @@ func (q *Queue) next(now time.Duration, sparseOnly bool) *Packet {
 			q.forget(f)
 		case sparseOnly && len(f.head.Data) > maxSparsePacket:
 			q.backlogged.pushBack(f)
-		case f.deficit < len(f.head.Data):
+		case f.head.isWhole() && !q.keepsWhole.Load():
+			q.splitHead(f)
+		case f.deficit < f.head.size():
 			f.deficit += quantum
 			q.backlogged.pushBack(f)
 		default:
-			f.deficit -= len(f.head.Data)
+			f.deficit -= f.head.size()
 			return q.pop(f)
 		}
 	}
@@ -234,7 +241,13 @@ func (q *Queue) expire(now time.Duration, f *flow) {
 		if age <= q.maxAge || (age <= retainTime && f.bytes <= retainBytes && established(f.head.tcp)) {
 			return
 		}
-		q.drop(q.pop(f))
+
+		hasBytesToRetain := f.head.isWhole() && age <= retainTime && f.bytes-f.head.size() < retainBytes
+		if hasBytesToRetain {
+			q.splitHead(f)
+		} else {
+			q.drop(q.pop(f))
+		}
 	}
 }
 
@@ -292,7 +305,15 @@ func (q *Queue) forget(f *flow) {
 	}
 }
 
-func (q *Queue) newPacket(now time.Duration, data []byte) (p *Packet) {
+func (q *Queue) newPacket(now time.Duration, data []byte) *Packet {
+	p := q.emptyPacket(len(data))
+	p.Data = append(p.Data, data...)
+	q.register(now, p)
+	return p
+}
+
+// emptyPacket returns a packet with room for size bytes.
+func (q *Queue) emptyPacket(size int) (p *Packet) {
 	if n := len(q.freePackets); n > 0 {
 		p = q.freePackets[n-1]
 		q.freePackets = slices.Delete(q.freePackets, n-1, n)
@@ -301,20 +322,25 @@ func (q *Queue) newPacket(now time.Duration, data []byte) (p *Packet) {
 		p = new(Packet)
 		q.memory.Add(packetBytes)
 	}
-	if had := cap(p.Data); had < len(data) {
-		p.Data = slices.Grow(p.Data[:0], len(data))
+
+	had := cap(p.Data)
+	p.Data = slices.Grow(p.Data[:0], size)
+	if cap(p.Data) > had {
 		q.memory.Add(int64(cap(p.Data) - had))
 	}
-	q.serial++
-	p.At = now
-	p.Data = append(p.Data[:0], data...)
-	p.serial = q.serial
-	p.classify(q.seed)
 	return p
 }
 
+// register completes a packet that has just arrived.
+func (q *Queue) register(now time.Duration, p *Packet) {
+	q.serial++
+	p.At = now
+	p.serial = q.serial
+	p.classify(q.seed)
+}
+
 func (q *Queue) pop(f *flow) *Packet {
-	q.bytes -= len(f.head.Data)
+	q.bytes -= f.head.size()
 	return f.pop()
 }
 
@@ -323,15 +349,19 @@ func (q *Queue) drop(p *Packet) {
 	_ = h.Parse(p.Data) // Only the addresses have to be valid.
 	q.droppedFrom = h.Src()
 	q.droppedAt = p.At
-	q.dropped++
-	q.droppedBytes += uint64(len(p.Data))
+	count := p.Count()
+	q.dropped += uint64(count.Packets)
+	q.droppedBytes += uint64(count.Bytes)
 	q.free(p)
 }
 
 func (q *Queue) free(p *Packet) {
-	if len(q.freePackets) < maxFree && cap(p.Data) <= maxFreeSize {
+	switch {
+	case p.isWhole():
+		q.freeLargePacket(p)
+	case len(q.freePackets) < maxFree && cap(p.Data) <= maxFreeSize:
 		q.freePackets = append(q.freePackets, p)
-	} else {
+	default:
 		q.discard(p)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"sheaf/engine/internal/observe/advice"
 	"sheaf/engine/internal/observe/logins"
 	"sheaf/engine/wire"
+	"sheaf/internal/base/supersegment"
 	"sheaf/tunnel"
 )
 
@@ -52,9 +53,9 @@ type Config struct {
 	Queue *fairqueue.Queue
 	// Split, if set, offers split mode to the peer and supplies its segments.
 	Split *split.Peer
-	// OnSend, if set, is called with each packet that the lane takes from Queue or Split. The packet is
-	// borrowed for the call.
-	OnSend func(now time.Duration, packet []byte)
+	// OnSend, if set, is called with each packet that the lane takes from Queue or Split, and with the
+	// hosts' packets that it stands for. The packet is borrowed for the call.
+	OnSend func(now time.Duration, packet []byte, count supersegment.Count)
 	// Advisor, if set, is told about each frame.
 	Advisor *advice.Advisor
 	// PortFinder, if set, is shown the messages of each packet.
@@ -65,6 +66,8 @@ type Config struct {
 	Settings *settings.Link
 	// Deliver receives the peer's packets, which are borrowed for the call.
 	Deliver func([][]byte)
+	// DeliverWhole receives the peer's super-segments on the bulk lane. They are borrowed too, and may be modified.
+	DeliverWhole func(supersegment.Packet)
 	// OnHello, if set, receives the peer's process instance after each handshake.
 	OnHello func(instance [8]byte)
 	// OnUp, if set, is called when the lane becomes able to carry packets.

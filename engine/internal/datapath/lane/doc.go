@@ -10,5 +10,7 @@
 //	inbound   stream or thin datagram -> reader -> Expander -> Config.Deliver
 //	                                            -> takeRecord: offers, echoes, notes and marks
 //
+// A fast bulk lane also carries super-segments. They have their mark only between the queue and Config.DeliverWhole.
+//
 // All times of type time.Duration that name an instant are readings of Config.Clock.
 package lane

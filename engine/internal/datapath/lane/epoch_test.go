@@ -9,6 +9,7 @@ import (
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/wire"
+	"sheaf/internal/base/supersegment"
 	"sheaf/internal/core/lanecore"
 	"sheaf/parsers/builtin"
 	"sheaf/tunnel"
@@ -101,7 +102,7 @@ func TestTotalsKeepMessages(t *testing.T) {
 		stats := lane.Merger.Stats()
 		stats.Packets, stats.Messages = 3, map[aggregate.EventKey]*aggregate.EventStats{{Event: "plant/4"}: {Messages: 5}}
 		e := &epoch{lane: l, codec: lane, core: lanecore.New(lanecore.Config{Codec: lane}), tally: l.counters.NewFrameCounter(0)}
-		e.tally.Received(0, lanecore.Frame{Packets: 7}, 0)
+		e.tally.Received(0, lanecore.Frame{Packets: 7}, supersegment.Count{Packets: 7})
 		l.retire(e, nil)
 	}
 	all := l.Snapshot(nil)

@@ -8,6 +8,7 @@ import (
 	"sheaf/engine/internal/datapath/topics"
 	"sheaf/engine/internal/observe/advice"
 	"sheaf/engine/internal/observe/logins"
+	"sheaf/internal/base/supersegment"
 	"sheaf/internal/core/lanecore"
 	"sheaf/parsers"
 	"sheaf/tunnel"
@@ -16,22 +17,33 @@ import (
 // An observer passes an epoch's packets to the lane's topic counter, advisor, port finder and table of logins.
 // The epoch's mu guards it.
 type observer struct {
-	scanner *topics.Scanner
-	advisor *advice.Advisor    // advisor may be nil.
-	finder  *advice.PortFinder // finder may be nil.
-	logins  *logins.Table      // logins may be nil.
-	frames  [2]advice.Frame    // frames describes the current frame of each tunnel.Direction.
+	scanner  *topics.Scanner
+	advisor  *advice.Advisor    // advisor may be nil.
+	finder   *advice.PortFinder // finder may be nil.
+	logins   *logins.Table      // logins may be nil.
+	frames   [2]advice.Frame    // frames describes the current frame of each tunnel.Direction.
+	hasMarks bool               // hasMarks is that of the epoch.
 }
 
-func newObserver(l *Lane, cfg *aggregate.Config) *observer {
+func newObserver(l *Lane, cfg *aggregate.Config, hasMarks bool) *observer {
 	o := &observer{
-		scanner: topics.NewScanner(&l.counters.Topics, cfg.Registry, cfg.TLS),
-		advisor: l.Advisor,
-		finder:  l.PortFinder,
-		logins:  l.Logins,
+		scanner:  topics.NewScanner(&l.counters.Topics, cfg.Registry, cfg.TLS),
+		advisor:  l.Advisor,
+		finder:   l.PortFinder,
+		logins:   l.Logins,
+		hasMarks: hasMarks,
 	}
 	o.scanner.OnSpans = o.receivedSpans
+	o.scanner.Count = o.Count
 	return o
+}
+
+// Count returns the hosts' packets that a packet of a frame stands for. The codec uses it for its statistics too.
+func (o *observer) Count(packet []byte) supersegment.Count {
+	if o.hasMarks {
+		return supersegment.CountMarked(packet)
+	}
+	return supersegment.Single(packet)
 }
 
 func (o *observer) receivedSpans(a *codec.Arrival, payload []byte, spans []parsers.Span, more bool) {

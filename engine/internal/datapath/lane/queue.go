@@ -4,13 +4,15 @@ import (
 	"time"
 
 	"sheaf/engine/internal/datapath/fairqueue"
+	"sheaf/internal/base/supersegment"
 	"sheaf/internal/core/lanecore"
 )
 
 // A coreQueue is a lane's fair queue as a [lanecore.Queue].
 type coreQueue struct {
-	queue  *fairqueue.Queue
-	onSend func(time.Duration, []byte) // onSend may be nil.
+	queue    *fairqueue.Queue
+	onSend   func(time.Duration, []byte, supersegment.Count) // onSend may be nil.
+	hasMarks bool                                            // hasMarks is that of the epoch.
 	// These two hold the same packets, from Take until Recycle.
 	taken   []*fairqueue.Packet
 	packets []lanecore.Packet
@@ -23,7 +25,13 @@ func (q *coreQueue) Take(now time.Duration, budget int, sparseOnly bool) []lanec
 	q.packets = q.packets[:0]
 	for _, p := range q.taken {
 		if q.onSend != nil {
-			q.onSend(now, p.Data)
+			q.onSend(now, p.Data, p.Count())
+		}
+
+		if whole, isWhole := p.Whole(); isWhole {
+			whole.Mark()
+		} else if q.hasMarks {
+			supersegment.Escape(p.Data)
 		}
 		q.packets = append(q.packets, lanecore.Packet{At: p.At, Data: p.Data})
 	}

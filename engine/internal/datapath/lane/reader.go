@@ -100,8 +100,8 @@ func (e *epoch) expand(ctx context.Context, b []byte, streamed bool) (int, error
 		return 0, err
 	}
 	packets, n, err := e.decode(b, streamed)
-	if err == nil && len(packets) > 0 {
-		e.lane.Deliver(packets)
+	if err == nil {
+		e.deliver(packets)
 	}
 	return n, blame(err)
 }

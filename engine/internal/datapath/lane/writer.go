@@ -41,6 +41,7 @@ func (e *epoch) write(ctx context.Context) error {
 	w := &writer{epoch: e, short: time.NewTimer(0), long: time.NewTimer(0)}
 	defer w.short.Stop()
 	defer w.long.Stop()
+	defer e.lane.Queue.SetKeepsWhole(false)
 
 	for ctx.Err() == nil {
 		w.stream.CatchUp(ctx)
@@ -75,6 +76,7 @@ func (w *writer) observe() {
 	}
 
 	w.lane.observe(w.setPath())
+	w.lane.Queue.SetKeepsWhole(w.sendsWhole())
 }
 
 // setPath tells the core the state of the path, and returns it with what the core knows of the round trip.

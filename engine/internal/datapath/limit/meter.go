@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"sheaf/internal/base/supersegment"
 	"sheaf/tunnel"
 )
 
@@ -75,6 +76,23 @@ func (m *Meter) Admit(now time.Duration, class tunnel.Class, packets [][]byte) i
 		m.bytes.spend(now, time.Duration(len(p))*time.Second/time.Duration(m.rate.Bytes))
 	}
 	return len(packets)
+}
+
+// AdmitAll charges for the segments of a super-segment if all of them are within the rate, and reports whether they
+// are. Otherwise it charges nothing, and Admit must decide for each segment.
+func (m *Meter) AdmitAll(now time.Duration, class tunnel.Class, count supersegment.Count) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	burst := m.burst(class)
+	packetCost := time.Duration(count.Packets) * (time.Second / time.Duration(m.rate.Packets))
+	byteCost := time.Duration(count.Bytes) * time.Second / time.Duration(m.rate.Bytes)
+	if m.packets.deficit(now)+packetCost > burst || m.bytes.deficit(now)+byteCost > burst {
+		return false
+	}
+
+	m.packets.spend(now, packetCost)
+	m.bytes.spend(now, byteCost)
+	return true
 }
 
 // Charge charges for packets of split mode, which must not be dropped. If they exceed the rate, the

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/internal/base/supersegment"
 	"sheaf/tunnel"
 )
 
@@ -36,5 +37,23 @@ func TestCPUShare(t *testing.T) {
 	m.ChargeCPU(now, now+time.Minute)
 	if wait := m.Throttle(now+time.Minute, tunnel.ClassMessages); wait != 0 {
 		t.Errorf("a process that stood still in a frame waits for %v", wait)
+	}
+}
+
+func TestAdmitAllChargesForEachSegment(t *testing.T) {
+	for name, rate := range map[string]Rate{"packets": {Packets: 200, Bytes: 1e9}, "bytes": {Packets: 1e6, Bytes: 200_000}} {
+		var m Meter
+		rate.Burst = time.Second
+		m.SetRate(rate)
+
+		// The bulk lane has half of the burst, and a refusal costs nothing.
+		for i, c := range []struct {
+			segments int
+			want     bool
+		}{{101, false}, {60, true}, {41, false}, {40, true}, {1, false}} {
+			if got := m.AdmitAll(0, tunnel.ClassBulk, supersegment.Count{Packets: c.segments, Bytes: 1000 * c.segments}); got != c.want {
+				t.Errorf("%s: step %d: %d segments are admitted: %v, want %v", name, i, c.segments, got, c.want)
+			}
+		}
 	}
 }

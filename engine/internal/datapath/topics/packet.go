@@ -7,6 +7,7 @@ import "sheaf/engine/aggregate/codec"
 // covers. The headers are divided by length.
 type packet struct {
 	arrival     *codec.Arrival // borrowed until Scanner.Add returns
+	size        int            // size is the length of the hosts' packets.
 	literalCost float64
 	common      float64 // common is the cost that belongs to no span.
 
@@ -20,8 +21,8 @@ type packet struct {
 }
 
 // begin starts on a packet whose whole group has the given cost.
-func (p *packet) begin(a *codec.Arrival, cost, literalCost float64) {
-	*p = packet{arrival: a, literalCost: literalCost, common: cost}
+func (p *packet) begin(a *codec.Arrival, size int, cost, literalCost float64) {
+	*p = packet{arrival: a, size: size, literalCost: literalCost, common: cost}
 	if spans := a.Group.Spans; len(spans) > 1 {
 		for k := range spans {
 			p.common -= p.spanCost(k)
@@ -38,7 +39,7 @@ func (p *packet) spanCost(k int) float64 {
 // end up to this one.
 func (p *packet) take(end int) (in int, out float64) {
 	a := p.arrival
-	in = int(int64(len(a.Segment.Packet)) * int64(end) / int64(len(a.Payload)))
+	in = int(int64(p.size) * int64(end) / int64(len(a.Payload)))
 	out = p.common * float64(end) / float64(len(a.Payload))
 	if spans := len(a.Group.Spans); spans > 1 {
 		for ; p.next < spans; p.next++ {

@@ -6,6 +6,7 @@ import (
 	"sheaf/engine/aggregate/codec"
 	"sheaf/engine/aggregate/seal"
 	"sheaf/internal/base/splitmark"
+	"sheaf/internal/base/supersegment"
 	"sheaf/parsers"
 	"sheaf/parsers/ip"
 )
@@ -35,6 +36,8 @@ type Scanner struct {
 	// OnSpans, if set, is called with the spans of each packet, in one or more parts, of which all but the last
 	// have more set. It is not called for the copies of a bare ACK. All arguments are borrowed for the call.
 	OnSpans func(a *codec.Arrival, payload []byte, spans []parsers.Span, more bool)
+	// Count returns the hosts' packets that a packet stands for. By default that is the packet itself.
+	Count func(packet []byte) supersegment.Count
 
 	counter  *Counter
 	registry *parsers.Registry
@@ -56,7 +59,7 @@ type flow struct {
 
 // NewScanner returns a Scanner that counts in c. The table is that of the epoch's codec, and may be nil.
 func NewScanner(c *Counter, registry *parsers.Registry, tls *seal.Table) *Scanner {
-	return &Scanner{counter: c, registry: registry, tls: tls}
+	return &Scanner{Count: supersegment.Single, counter: c, registry: registry, tls: tls}
 }
 
 // Held returns the bytes of memory that the Scanner and its Counter use.
@@ -79,7 +82,7 @@ func (s *Scanner) Add(a *codec.Arrival, literalCost float64) {
 		s.counter.content += cost
 	}
 	if len(a.Payload) > 0 {
-		s.packet.begin(a, cost, literalCost)
+		s.packet.begin(a, s.Count(seg.Packet).Bytes, cost, literalCost)
 		s.scan(a)
 		s.packet = packet{}
 	} else {

@@ -126,7 +126,7 @@ func TestScanNeitherGrowsTheTablesNorHidesABroker(t *testing.T) {
 			path := Path{tunnel.Sent, device.Addr(), netip.AddrPortFrom(broker.Addr(), port)}
 			table.Record(1, path, Pending)
 			table.Record(1, path, []Result{Connected, Refused}[port%2])
-			usage.Count(1, ServerOf(syn, device.Addr()))
+			usage.Count(1, ServerOf(syn, device.Addr()), 1)
 		}
 		table.Observe(1, tunnel.Received, syn)
 	})

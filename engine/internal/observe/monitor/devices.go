@@ -48,9 +48,9 @@ func (c *deviceCounts) add(o deviceCounts) {
 	c.bytes[tunnel.Received] += o.bytes[tunnel.Received]
 }
 
-// Count adds one packet of a client.
-func (d *Devices) Count(client netip.Addr, direction tunnel.Direction, length int) {
-	counts := deviceCounts{packets: 1}
+// Count adds packets of a client, which have the given length together.
+func (d *Devices) Count(client netip.Addr, direction tunnel.Direction, packets, length int) {
+	counts := deviceCounts{packets: uint64(packets)}
 	counts.bytes[direction] = uint64(length)
 	d.add(client, counts)
 }

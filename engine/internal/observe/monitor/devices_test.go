@@ -18,7 +18,7 @@ func TestDevices(t *testing.T) {
 	for _, limit := range []int{2, 3, 8, maxStatusDevices, maxStatusDevices + 1, maxDevices} {
 		d := Devices{limit: limit % maxDevices}
 		for i := range 2 * limit {
-			d.Count(deviceNumber(i/2), tunnel.Direction(i%2), 40+i%2*20)
+			d.Count(deviceNumber(i/2), tunnel.Direction(i%2), 1, 40+i%2*20)
 		}
 		for i, got := range d.Status() {
 			want := status.Device{Address: deviceNumber(i), Packets: 2, Bytes: 100, BytesSent: 40, BytesReceived: 60}
@@ -31,8 +31,8 @@ func TestDevices(t *testing.T) {
 		}
 		heavy := netip.IPv6Loopback()
 		for i := range 20000 {
-			d.Count(deviceNumber(limit+i), tunnel.Sent, 50)
-			d.Count(heavy, tunnel.Received, 60)
+			d.Count(deviceNumber(limit+i), tunnel.Sent, 1, 50)
+			d.Count(heavy, tunnel.Received, 1, 60)
 		}
 		list, sum := d.Status(), 0
 		for _, s := range list {
@@ -50,7 +50,7 @@ func BenchmarkDevices(b *testing.B) {
 			b.ReportAllocs()
 			var d Devices
 			for i := 0; b.Loop(); i++ {
-				d.Count(deviceNumber(i%n), tunnel.Sent, 100)
+				d.Count(deviceNumber(i%n), tunnel.Sent, 1, 100)
 			}
 		})
 	}

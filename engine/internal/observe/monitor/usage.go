@@ -64,8 +64,8 @@ type serverKey struct {
 	port    uint16
 }
 
-// Count adds one packet from or to a server.
-func (u *Usage) Count(now time.Duration, server netip.AddrPort) {
+// Count adds packets from or to a server.
+func (u *Usage) Count(now time.Duration, server netip.AddrPort, packets int) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if !u.started {
@@ -73,11 +73,11 @@ func (u *Usage) Count(now time.Duration, server netip.AddrPort) {
 		u.previous.at = now
 		u.current.at = now
 	}
-	n, admitted := u.current.packets.Charge(serverKey{server.Addr().As16(), server.Port()}, 1, maxServers)
+	n, admitted := u.current.packets.Charge(serverKey{server.Addr().As16(), server.Port()}, uint64(packets), maxServers)
 	if admitted {
-		*n = 1
+		*n = uint64(packets)
 	} else if n != nil {
-		*n++
+		*n += uint64(packets)
 	}
 }
 

@@ -17,7 +17,7 @@ func TestPeriodForgetsEarlierTraffic(t *testing.T) {
 			for end := now + d; now < end; now += time.Second {
 				r.Plain += rate
 				r.Link += factor * rate
-				u.Count(now, server)
+				u.Count(now, server, 1)
 				u.Sample(now, r)
 			}
 			if p := u.Period(now, r); p.Link != factor*p.Plain || p.Busiest != server || p.Length < memory/2 {
@@ -32,8 +32,8 @@ func TestPeriodForgetsEarlierTraffic(t *testing.T) {
 func TestBusiestServerSurvivesAScan(t *testing.T) {
 	var u Usage
 	for port := range uint16(10 * maxServers) {
-		u.Count(0, netip.AddrPortFrom(device.Addr(), port))
-		u.Count(0, broker)
+		u.Count(0, netip.AddrPortFrom(device.Addr(), port), 1)
+		u.Count(0, broker, 1)
 	}
 	if p := u.Period(0, Reading{}); p.Busiest != broker || u.current.packets.Len() != maxServers {
 		t.Errorf("%+v of %d servers", p, u.current.packets.Len())

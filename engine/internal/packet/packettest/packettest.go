@@ -1,4 +1,4 @@
-// Package packettest builds minimal IP packets for tests. Their checksums are zero.
+// Package packettest builds minimal IP packets for tests. Their checksums are zero, except in a [Transfer].
 package packettest
 
 import (

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"sheaf/engine/internal/observe/monitor"
+	"sheaf/internal/base/supersegment"
 	"sheaf/internal/core/estimate"
 	"sheaf/parsers/ip"
 	"sheaf/tunnel"
@@ -18,26 +19,37 @@ import (
 type sharedCounter struct {
 	mu      sync.Mutex
 	counter estimate.Counter
+	// repeatedHeaders is by how much the hosts' packets are longer than the super-segments that counter has counted.
+	repeatedHeaders estimate.Volume
 }
 
-func (c *sharedCounter) add(now time.Duration, d tunnel.Direction, h *ip.Header, remote netip.Addr) int {
+// add is [estimate.Counter.Add] for a packet that stands for so many bytes of the hosts' packets.
+func (c *sharedCounter) add(now time.Duration, d tunnel.Direction, h *ip.Header, remote netip.Addr, bytes int) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.counter.Add(now, d, h, remote)
+	n := c.counter.Add(now, d, h, remote)
+	if isCountedInFull := n > 0 && n == len(h.Packet); !isCountedInFull {
+		return n
+	}
+
+	c.repeatedHeaders[d] += uint64(bytes - n)
+	return bytes
 }
 
 func (c *sharedCounter) bytes() estimate.Volume {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.counter.Bytes()
+	v := c.counter.Bytes()
+	v.Add(c.repeatedHeaders)
+	return v
 }
 
-// CountSent counts a packet or a segment of split mode that a lane has taken.
-func (p *Peer) CountSent(now time.Duration, packet []byte) {
+// CountSent counts a packet, a super-segment or a segment of split mode that a lane has taken.
+func (p *Peer) CountSent(now time.Duration, packet []byte, count supersegment.Count) {
 	var h ip.Header
 	_ = h.Parse(packet) // Only the addresses have to be valid.
 	remote := p.PrefixMap.Load().Local(h.Dst())
-	n := p.carried.add(now, tunnel.Sent, &h, remote)
+	n := p.carried.add(now, tunnel.Sent, &h, remote, count.Bytes)
 	client := monitor.ClientOf(&h, h.Src())
 	server := monitor.ServerOf(&h, client)
 	if client == h.Dst() {
@@ -46,16 +58,17 @@ func (p *Peer) CountSent(now time.Duration, packet []byte) {
 		server = netip.AddrPortFrom(remote, server.Port())
 	}
 	if !client.IsUnspecified() { // A heartbeat belongs to no client.
-		p.Devices.Count(client, tunnel.Sent, n)
-		p.usage.Count(now, server)
+		p.Devices.Count(client, tunnel.Sent, count.Packets, n)
+		p.usage.Count(now, server, count.Packets)
 	}
 }
 
-// CountReceived counts a packet or a segment that is delivered, after its translation.
-func (p *Peer) CountReceived(now time.Duration, h *ip.Header) {
+// CountReceived counts a packet, a super-segment or a segment that is delivered, after its translation.
+func (p *Peer) CountReceived(now time.Duration, h *ip.Header, count supersegment.Count) {
 	client := monitor.ClientOf(h, h.Dst())
-	p.usage.Count(now, monitor.ServerOf(h, client))
-	p.Devices.Count(client, tunnel.Received, p.carried.add(now, tunnel.Received, h, h.Src()))
+	p.usage.Count(now, monitor.ServerOf(h, client), count.Packets)
+	n := p.carried.add(now, tunnel.Received, h, h.Src(), count.Bytes)
+	p.Devices.Count(client, tunnel.Received, count.Packets, n)
 	if m := p.PrefixMap.Load(); m != nil && h.Proto == ip.UDP {
 		p.locators.Observe(now, h, m.Remote(h.Src()))
 	}
@@ -66,7 +79,7 @@ func (p *Peer) CountRefused(now time.Duration, packets ...[]byte) {
 	var h ip.Header
 	for _, packet := range packets {
 		_ = h.Parse(packet) // The counter takes any packet.
-		p.carried.add(now, tunnel.Received, &h, h.Src())
+		p.carried.add(now, tunnel.Received, &h, h.Src(), len(packet))
 	}
 }
 
