@@ -22,6 +22,7 @@
 //     lane core, but send at the same moments as sheaf, and engine/thin chooses their datagrams.
 //   - Survey tries other windows, and counts the bytes by device and over time.
 //   - Split predicts split mode for several windows.
+//   - Period makes the capture stand for traffic that repeats, with the keepalives and heartbeats of one period.
 //
 // # The remedy that the verdict offers
 //
@@ -47,6 +48,8 @@
 //   - The link has no delay, loss or limit on its rate.
 //   - In a sparse conversation, a reply waits for its request, and the hosts' retransmissions are
 //     estimated. Otherwise the hosts do not react to delay: the capture says what they send, and when.
+//   - In split mode, the keepalives inside TLS cross the link even with Secrets. Only the range of
+//     SplitConfig.TerminateTLS leaves out MQTT's.
 //   - Both lanes have the limits of Config.Lane, and share the transport's acknowledgements even over TCP.
 //   - With Secrets, all TCP takes the messages lane, and not only that of the decrypted servers.
 //   - The order of packets from different flows is not compared.
