@@ -74,7 +74,8 @@ func (w *Warmup) IsAssuming() bool { return w.layers[outer].isAssumed || w.layer
 func (w *Warmup) Prepare(now time.Duration) {
 	c := w.conn
 	for l := range Layers {
-		s, d, layer := &c.sources[l], c.dialect(l), &w.layers[l]
+		s, layer := &c.sources[l], &w.layers[l]
+		d := c.dialect(l)
 		layer.beatAt = s.beatAt
 		layer.hadPace = layer.hadPace || s.pace != 0
 		layer.mustCross = d == nil || s.crossed.hasHosts() || (d.isBarrier && s.hasSent)

@@ -61,9 +61,10 @@ func inWebSocket(inner *login) *login {
 
 // These are parts of the first two bytes of a WebSocket frame (RFC 6455 section 5.2).
 const (
-	finalText, finalBinary, finalPing, finalPong = 0x81, 0x82, 0x89, 0x8a
-	compressed                                   = 0x40
-	masked                                       = 0x80
+	finalText, finalBinary = 0x81, 0x82
+	finalPing, finalPong   = 0x89, 0x8a
+	compressed             = 0x40
+	masked                 = 0x80
 )
 
 // beginsFrame reports whether a payload begins like a whole WebSocket message of the given end.
