@@ -234,7 +234,7 @@ func (t *adoptionTrial) prepare(s *site, g *engine.Gateway) {
 		addOwnAddresses(s, g, t.Broker.address().Addr())
 	}
 	if s.isHub && t.OldHub {
-		limitWireVersion(g)
+		limitWireVersion(g, olderWire)
 	}
 }
 

@@ -27,6 +27,11 @@ func (p *plan) sender(send func([]byte)) func([]byte) {
 	if !p.delayedAcks {
 		return send
 	}
+	return delayingAcks(send)
+}
+
+// delayingAcks returns a function that passes packets to send, and delays or drops the bare ACKs among them.
+func delayingAcks(send func([]byte)) func([]byte) {
 	return (&ackDelayer{next: send, held: map[[2]uint16]*time.Timer{}}).send
 }
 

@@ -14,7 +14,7 @@ import (
 	"testing"
 )
 
-// TestDifferential checks safety and recovery. Each seed has a scenario in each of four families, and with KEEP=NAME
+// TestDifferential checks safety and recovery. Each seed has a scenario in each family, and with KEEP=NAME
 // that is stored for TestKeptScenarios. A scenario of a fleet passes through these stages:
 //
 //  1. diffgen, difftrait and difffleet generate it (diffcase), and diffadoption turns it into an adopted fleet.
@@ -23,11 +23,13 @@ import (
 //  4. diffrecovery gives every client one more session after the last fault.
 //  5. diffsafety judges the record, with the failures that diffcause finds.
 //
-// A case of adoption passes through the files whose names begin with adopt in the same way.
+// A case of adoption passes through the files whose names begin with adopt in the same way, and a case of
+// keepalives through those that begin with beat.
 func TestDifferential(t *testing.T) {
 	t.Run("fleet", func(t *testing.T) { runSeeds(t, 100, generate, keptScenarios, (*simulator).checkScenario) })
 	t.Run("adopted-fleet", func(t *testing.T) { runSeeds(t, 50, generateAdoptedFleet, keptScenarios, (*simulator).checkScenario) })
 	t.Run("adoption", func(t *testing.T) { runSeeds(t, 50, generateAdoption, keptAdoptions, (*simulator).checkAdoption) })
+	t.Run("keepalives", func(t *testing.T) { runSeeds(t, 20, generateBeats, keptBeats, (*simulator).checkBeats) })
 	if testing.Short() { // Each of the remaining scenarios simulates many hours.
 		return
 	}
@@ -35,10 +37,20 @@ func TestDifferential(t *testing.T) {
 	t.Run("neighbours", func(t *testing.T) { runSeeds(t, 10, generateNeighbours, keptAdoptions, (*simulator).checkAdoption) })
 }
 
-const keptScenarios, keptAdoptions = "testdata/scenarios", "testdata/scenarios/adoption"
+// These folders hold the stored scenarios.
+const (
+	keptScenarios = "testdata/scenarios"
+	keptAdoptions = "testdata/scenarios/adoption"
+	keptBeats     = "testdata/scenarios/keepalives"
+)
+
+// A storedCase is a scenario of any family.
+type storedCase interface {
+	scenario | adoptionCase | beatCase
+}
 
 // runSeeds checks the scenarios of a family. It stores them in dir if KEEP is set.
-func runSeeds[S scenario | adoptionCase, Run any](t *testing.T, count uint64, generate func(uint64) *S, dir string, check func(*simulator, *testing.T, *S, string) Run) {
+func runSeeds[S storedCase, Run any](t *testing.T, count uint64, generate func(uint64) *S, dir string, check func(*simulator, *testing.T, *S, string) Run) {
 	s, all := newSimulator(t), seeds(t, count)
 	for _, seed := range all {
 		c := generate(seed)
@@ -56,10 +68,11 @@ func TestKeptScenarios(t *testing.T) {
 	s := newSimulator(t)
 	runKept(t, keptScenarios, fleetBounds, s.checkScenario)
 	runKept(t, keptAdoptions, adoptionBounds, s.checkAdoption)
+	runKept(t, keptBeats, nil, s.checkBeats)
 }
 
 // runKept runs each scenario of a folder as a subtest, with its bound if it has one.
-func runKept[S scenario | adoptionCase, Run any](t *testing.T, dir string, bounds map[string]func(*testing.T, Run), check func(*testing.T, *S, string) Run) {
+func runKept[S storedCase, Run any](t *testing.T, dir string, bounds map[string]func(*testing.T, Run), check func(*testing.T, *S, string) Run) {
 	files, err := filepath.Glob(filepath.Join(dir, "*.json"))
 	if len(files) == 0 {
 		t.Fatal("no scenarios in", dir, err)
@@ -136,10 +149,10 @@ func (p promise) check() string {
 	return "SAFETY"
 }
 
-func store[S scenario | adoptionCase](t *testing.T, s *S, path string) {
+func store[S storedCase](t *testing.T, s *S, path string) {
 	text, err := json.Marshal(s)
 	must(err)
-	for _, start := range []string{`"Faults"`, `{"Kind"`, `{"Addr"`, `{"Site"`} {
+	for _, start := range []string{`"Faults"`, `{"Kind"`, `{"Addr"`, `{"Site"`, `{"Library"`} {
 		text = bytes.ReplaceAll(text, []byte(start), []byte("\n"+start))
 	}
 	if err := os.WriteFile(path, append(text, '\n'), 0o644); err != nil {
@@ -147,7 +160,7 @@ func store[S scenario | adoptionCase](t *testing.T, s *S, path string) {
 	}
 }
 
-func load[S scenario | adoptionCase](t *testing.T, path string) (s *S) {
+func load[S storedCase](t *testing.T, path string) (s *S) {
 	text, err := os.ReadFile(path)
 	if err == nil {
 		decoder := json.NewDecoder(bytes.NewReader(text))

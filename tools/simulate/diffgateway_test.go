@@ -90,18 +90,18 @@ func (t *trial) prepare(s *site, g *engine.Gateway) {
 		addOwnAddresses(s, g, own...)
 	}
 	if slices.Contains(t.OldWire, s.number) {
-		limitWireVersion(g)
+		limitWireVersion(g, olderWire)
 	}
 }
 
-// olderWire is the last wire version in which split mode and adoption differ from today's.
+// olderWire is the last wire version in which split mode and adoption differ from today's for these hosts.
 const olderWire = 11
 
-// limitWireVersion limits a gateway to olderWire. No key does that.
-func limitWireVersion(g *engine.Gateway) {
+// limitWireVersion limits a gateway to a wire version. No key does that.
+func limitWireVersion(g *engine.Gateway, version uint8) {
 	for _, p := range peersOf(g) {
 		for _, lane := range field(p, "Lanes").Elem().Seq2() {
-			field(lane, "Hello").Interface().(*wire.Hello).Max = olderWire
+			field(lane, "Hello").Interface().(*wire.Hello).Max = version
 		}
 	}
 }

@@ -18,6 +18,7 @@
 //	SEED, SEEDS  the first seed and the number of seeds
 //	MESSAGES     the deliveries in each cell of the link matrix (default 300)
 //	SITES        the size of the fleet in TestTargetBusyHub (default 300)
+//	SWEEP        1 runs all cases of the tests of keepalives' bills, instead of a sample
 //	KEEP         the name under which TestDifferential stores the scenario of its seed
 //	TRACE        1 prints faults and logs, 2 adds link packets, 3 adds the hosts' packets
 //
@@ -60,7 +61,7 @@
 //
 // # Generated scenarios
 //
-// Each seed of TestDifferential gives a scenario in each of four families:
+// Each seed of TestDifferential gives a scenario in each of these families:
 //
 //   - A fleet has up to three sites and two hubs, with clients and servers of several protocols.
 //     It has faults of links, gateways and servers, changes of settings, a memory limit, upstreams with TLS and
@@ -75,8 +76,10 @@
 //     Its devices and its broker have peculiarities of TLS, of which some rule the cheaper ways out.
 //   - A case of neighbours is a case of ways whose devices are programs on one host. One of them is broken,
 //     and the broker may speak first, before or after the TLS handshake.
+//   - A case of keepalives has idle and busy clients of AMQP, STOMP, NATS and WebSocket, and faults of the link.
+//     It has checks of its own, which "Keepalives" below describes.
 //
-// The direct path of an adopted site shares its link. Each scenario runs once, and must pass the next two checks.
+// The direct path of an adopted site shares its link. Each other scenario runs once, and must pass the next two checks.
 //
 // # Safety
 //
@@ -107,6 +110,21 @@
 // each further day. The tests named TestWays run chosen cases. TestTableOfWays runs every combination of some clients,
 // brokers and neighbours, and compares the lost attempts and the final ways with testdata/ways.txt.
 //
+// # Keepalives
+//
+// The hosts of a case of keepalives have the timers and timeouts of real libraries (beatlibrary_test.go). The case runs
+// without gateways and then with them, and these must hold in the second run:
+//
+//   - Each host reads the bytes that the other one has written. Beats appear only between a protocol's units and
+//     before its goodbye, and each ping gets one answer.
+//   - A pong of NATS or WebSocket arrives only after the messages that precede its ping.
+//   - A connection that lasts without gateways also lasts with them. A host gets a longer timeout only if it has come
+//     closer to its own than the delay that the manual allows the gateways.
+//   - A host whose timers can notice a frozen peer or a cut link does so.
+//
+// The tests in beatbill_test.go use the same hosts. They measure the bills, the bytes without sheaf and the time to
+// notice a cut link, and compare small sites with a peer of wire version 13.
+//
 // # Kept scenarios
 //
 // TestKeptScenarios runs the stored scenarios that have found a fault, or that need an exception of the two checks.
@@ -118,7 +136,7 @@
 //
 // # Quality
 //
-// TestQuality (`make quality`) runs the scenarios of 250 seeds of each generator but those of ways and neighbours,
+// TestQuality (`make quality`) runs the scenarios of 250 seeds of each generator but those of ways, neighbours and keepalives,
 // with gateways and without them. It measures delay, wills, lost messages and bytes, and compares each scenario
 // with its figures in the last release, which testdata/quality.json.gz holds. One run is chaotic, so only classes of
 // scenarios are judged, with a signed-rank test. It overlooks a change that affects fewer than 14 scenarios of a class,
