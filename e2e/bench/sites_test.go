@@ -84,9 +84,6 @@ func TestBenchSites(t *testing.T) {
 		}
 	}
 	for _, row := range adoptRows {
-		if row.missesIdleShare() {
-			t.Errorf("%s: windows leave more than %.0f %% of the bill", row.load.Name, 100*row.protocol.idleShare)
-		}
 		if share := row.surcharge(); share > certificateTolerance {
 			t.Errorf("%s: client certificates add %.1f %%", row.load.Name, 100*share)
 		}

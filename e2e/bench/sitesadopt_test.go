@@ -80,13 +80,23 @@ func (r *adoptRow) withProtocol(p *siteProtocol) *adoptRow {
 	row := &adoptRow{load: r.load, protocol: p}
 	row.load.Name += "-" + p.name
 	row.load.Title = p.title + ": " + strings.TrimSuffix(r.load.Title, ", QoS 1")
+	if r.load.Idle {
+		row.limits[adoptTerminated] = idleProtocolLimit
+		row.limits[adoptWindows] = idleProtocolLimit
+	}
 	return row
 }
 
-// missesIdleShare reports whether idle devices pay more than their protocol's idleShare.
-func (r *adoptRow) missesIdleShare() bool {
-	plain := r.live[adoptPlain]
-	return r.protocol != nil && r.load.Idle && plain > 0 && r.live[adoptWindows] > plain*r.protocol.idleShare
+// idleProtocolLimit is the most MB a month that idle devices may cost with another protocol.
+const idleProtocolLimit = 25
+
+// warmup returns the time before a row's bytes are counted. The gateways repeat an idle device's keepalives only once
+// they have seen their interval, and mosquitto pings its WebSocket clients every five minutes.
+func (r *adoptRow) warmup() time.Duration {
+	if r.protocol != nil && r.load.Idle {
+		return max(*sitesWarmup, 11*time.Minute)
+	}
+	return *sitesWarmup
 }
 
 // surcharge returns the share that client certificates add to that bill, or zero if it is unknown.
@@ -252,7 +262,7 @@ func (r *adoptRun) prove() {
 }
 
 func (r *adoptRun) measure(t *testing.T) {
-	live := measureUsersLab(t, r.lab.Lab, r.clients)
+	live := measureUsersLab(t, r.lab.Lab, r.clients, r.row.warmup())
 	r.row.live[r.way] = live
 	t.Logf("%s MB a month", results.Figure(live))
 	if limit := r.row.limits[r.way]; limit > 0 && live > limit {
@@ -284,8 +294,8 @@ func newUsersLab(t *testing.T, broker deployment.BrokerPlace, load sites.Load) *
 }
 
 // measureUsersLab runs a load, and returns its MB a month, or zero if a message has gone wrong.
-func measureUsersLab(t *testing.T, l *lab.Lab, clients *siteClients) float64 {
-	run := siteRun{lab: l, warmup: *sitesWarmup, duration: *sitesDuration}
+func measureUsersLab(t *testing.T, l *lab.Lab, clients *siteClients, warmup time.Duration) float64 {
+	run := siteRun{lab: l, warmup: warmup, duration: *sitesDuration}
 	counted, _, ok := run.count(t, clients)
 	if !ok {
 		return 0

@@ -8,9 +8,11 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	mqtt "github.com/eclipse/paho.mqtt.golang"
+	"github.com/go-stomp/stomp/v3"
 	"github.com/nats-io/nats.go"
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -26,14 +28,13 @@ type siteProtocol struct {
 	port        uint16 // port is where the broker on the hub accepts TLS.
 	startBroker func(l *deployment.Lab, chain lab.Chain, port uint16)
 	connect     func(siteLogin) (siteClient, error)
-	// idleShare is the most that idle devices may pay with windows, as a share of their bill without sheaf.
-	idleShare float64
 }
 
 var siteProtocols = []*siteProtocol{
-	{"websocket", "MQTT over WebSocket", 8084, startWebSocketBroker, connectWebSocket, 0.25},
-	{"amqp", "AMQP 0-9-1", 5671, startAMQPBroker, connectAMQP, 0.2},
-	{"nats", "NATS", 4222, startNATSBroker, connectNATS, 1},
+	{"websocket", "MQTT over WebSocket", 8084, startWebSocketBroker, connectWebSocket},
+	{"amqp", "AMQP 0-9-1", 5671, startAMQPBroker, connectAMQP},
+	{"stomp", "STOMP", 61614, startSTOMPBroker, connectSTOMP},
+	{"nats", "NATS", 4222, startNATSBroker, connectNATS},
 }
 
 // A siteLogin describes a client before it connects.
@@ -90,7 +91,11 @@ type amqpClient struct {
 }
 
 func startAMQPBroker(l *deployment.Lab, chain lab.Chain, port uint16) {
-	l.Broker().StartRabbitMQ(fmt.Sprint("listeners.ssl.1 = 0.0.0.0:", port), "ssl_options.certfile = "+chain.Certificate, "ssl_options.keyfile = "+chain.Key)
+	startRabbitMQWithTLS(l, chain, "listeners.ssl.1", port)
+}
+
+func startRabbitMQWithTLS(l *deployment.Lab, chain lab.Chain, listener string, port uint16) {
+	l.Broker().StartRabbitMQ(fmt.Sprint(listener, " = 0.0.0.0:", port), "ssl_options.certfile = "+chain.Certificate, "ssl_options.keyfile = "+chain.Key)
 }
 
 func connectAMQP(l siteLogin) (siteClient, error) {
@@ -143,6 +148,79 @@ func (c amqpClient) subscribe(filter string, qos byte) error {
 }
 
 func (c amqpClient) close() { _ = c.conn.Close() }
+
+// A stompClient uses receipts and individual acknowledgements in place of QoS 1.
+type stompClient struct {
+	login    siteLogin
+	conn     *stomp.Conn
+	isClosed atomic.Bool
+}
+
+// stompTopics begins the destinations that RabbitMQ maps to its topic exchange.
+const stompTopics = "/topic/"
+
+func startSTOMPBroker(l *deployment.Lab, chain lab.Chain, port uint16) {
+	startRabbitMQWithTLS(l, chain, "stomp.listeners.ssl.1", port)
+}
+
+func connectSTOMP(l siteLogin) (siteClient, error) {
+	socket, err := l.Connect()
+	if err != nil {
+		return nil, err
+	}
+	conn, err := stomp.Connect(socket, stomp.ConnOpt.Login("guest", "guest"), stomp.ConnOpt.Host("/"), stomp.ConnOpt.HeartBeat(l.keepalive, l.keepalive))
+	if err != nil {
+		socket.Close()
+		return nil, err
+	}
+	return &stompClient{login: l, conn: conn}, nil
+}
+
+// publish itself waits for the receipt, because go-stomp cannot send such a message without waiting.
+func (c *stompClient) publish(topic string, qos byte, body []byte) func() error {
+	var err error
+	if qos > 0 {
+		err = c.conn.Send(stompTopics+withDots(topic), "", body, stomp.SendOpt.Receipt)
+	} else {
+		err = c.conn.Send(stompTopics+withDots(topic), "", body)
+	}
+	return func() error { return err }
+}
+
+func (c *stompClient) subscribe(filter string, qos byte) error {
+	mode := stomp.AckAuto
+	if qos > 0 {
+		mode = stomp.AckClientIndividual
+	}
+	subscription, err := c.conn.Subscribe(stompTopics+withDots(filter), mode)
+	if err != nil {
+		return err
+	}
+	go c.receive(subscription)
+	// The broker handles frames in order, so the receipt for this message shows that the subscription is in place.
+	return c.publish("unused", 1, nil)()
+}
+
+func (c *stompClient) receive(subscription *stomp.Subscription) {
+	for {
+		m, err := subscription.Read()
+		if err != nil {
+			if !c.isClosed.Load() {
+				c.login.Lost(err)
+			}
+			return
+		}
+		c.login.arrived(m.Body, withSlashes(strings.TrimPrefix(m.Destination, stompTopics)))
+		if m.ShouldAck() {
+			_ = c.conn.Ack(m) // The next read reports a failure.
+		}
+	}
+}
+
+func (c *stompClient) close() {
+	c.isClosed.Store(true)
+	_ = c.conn.Disconnect()
+}
 
 // A natsClient uses core NATS, which has no acknowledgements.
 type natsClient struct {
