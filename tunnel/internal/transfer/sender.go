@@ -193,7 +193,9 @@ func (s *sender) receive(now time.Time, r receipt, p congestion.Path) {
 		if c.to > r.read && len(held) == 0 {
 			break
 		}
-		if c.state == settled || c.datagram.Sent().IsZero() || (c.to > r.read && c.from < held[0].from) {
+		// The peer may have read the start of a chunk, and hold the rest.
+		hasArrived := c.to <= r.read || max(c.from, r.read) >= held[0].from
+		if c.state == settled || c.datagram.Sent().IsZero() || !hasArrived {
 			continue
 		}
 		if c.state == inFlight {

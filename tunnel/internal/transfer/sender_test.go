@@ -44,6 +44,26 @@ func TestFullReceiptLeavesLaterChunksInFlight(t *testing.T) {
 	}
 }
 
+// A reader that is short of CPU time is often in the middle of a chunk. That is no loss, and must not shrink the window.
+func TestPartlyReadChunkHasArrived(t *testing.T) {
+	for _, read := range []int{0, 1, maxChunk - 1, maxChunk, maxChunk + 1, 3*maxChunk - 1} {
+		now, p := time.Unix(1, 0), congestion.Path{Pace: 1e6}
+		s, r := sender{path: new(end)}, receiver{}
+		for i := range int64(3) {
+			now = now.Add(time.Second)
+			s.addChunks(now, make([]byte, maxChunk))
+			s.nextChunk(now, p)
+			r.addChunk(now, i*maxChunk, make([]byte, maxChunk))
+		}
+
+		r.take(make([]byte, read))
+		s.receive(now.Add(time.Millisecond), r.receipt(now, 0), p)
+		if s.waiting != 0 || len(s.chunks) != 0 {
+			t.Errorf("after a read of %d bytes, %d chunks are outstanding and %d count as lost, want none", read, len(s.chunks), s.waiting)
+		}
+	}
+}
+
 // The last chunks of a burst leave too close together for the receipt itself to show their loss.
 func TestLostTailIsRepeatedWithoutAProbe(t *testing.T) {
 	const rtt = 400 * time.Millisecond
