@@ -18,6 +18,9 @@ type echo struct {
 	asked     ledger        // asked has the pings that the host has yet to answer.
 	askedAt   time.Duration // askedAt is since when it has owed this gateway an answer without giving one.
 	isStalled bool
+	// ignoresPayload is set for good if the host seems to answer the gateway's WebSocket pings without their payload.
+	// Such pongs cannot be removed, so the host gets only real pings from then on.
+	ignoresPayload bool
 }
 
 // setPace takes the pace from the other gateway's hint.
@@ -45,6 +48,9 @@ func (e *echo) ask(now time.Duration, token string) {
 // settle takes an answer of the host, and reports whether it belongs to a ping of the gateway's own.
 func (e *echo) settle(now time.Duration, token string) (isOwn bool) {
 	isOwn = e.asked.settle(token)
+	if !isOwn && e.asked.hasOwn() {
+		e.ignoresPayload = true
+	}
 	if isOwn || !e.asked.hasOwn() {
 		e.askedAt = now
 		e.isStalled = false
@@ -54,7 +60,7 @@ func (e *echo) settle(now time.Duration, token string) (isOwn bool) {
 
 // dueAt returns when the next beat is due, or Never.
 func (e *echo) dueAt() time.Duration {
-	if e.pace == 0 || e.size == 0 || e.isDue {
+	if e.pace == 0 || e.size == 0 || e.isDue || e.ignoresPayload {
 		return Never
 	}
 	return e.givenAt + e.pace.duration()

@@ -2,7 +2,8 @@ package beat
 
 import "slices"
 
-// maxRuns bounds a ledger. Only the payloads of WebSocket's pings can make more than two runs.
+// maxRuns bounds the runs of a host's pings in a ledger. Only the payloads of WebSocket's pings can make more than one.
+// The run of the gateway's own pings is extra, so the far gateway's ledger never overflows before the near one's.
 const maxRuns = 16
 
 // A ledger lists unanswered pings in order. The zero value is empty.
@@ -21,10 +22,15 @@ type run struct {
 }
 
 func (l *ledger) add(token string, isOwn bool) {
+	limit := maxRuns
+	if l.hasOwn() {
+		limit++
+	}
+
 	switch n := len(l.runs); {
 	case n > 0 && l.runs[n-1].token == token && l.runs[n-1].isOwn == isOwn:
 		l.runs[n-1].count++
-	case n == maxRuns:
+	case n >= limit:
 		l.hasOverflowed = true
 	default:
 		l.runs = append(l.runs, run{token: token, isOwn: isOwn, count: 1})

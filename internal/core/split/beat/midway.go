@@ -95,7 +95,7 @@ func (w *Warmup) Excuses(cross []byte) bool {
 
 		isAlone := len(cross) == s.size && s.size <= maxBeat && c.sent.hasRoom(l)
 		pings := s.crossed.runs
-		mayHaveData := len(pings) > 0 && pings[len(pings)-1].token != "" && c.dialect(inner) == nil
+		mayHaveData := len(pings) > 0 && c.mayHaveData(pings[len(pings)-1].token)
 		if layer.excuses(isAlone && !mayHaveData && !layer.mustCross, s.pace != 0) {
 			s.crossed = ledger{}
 			return true

@@ -90,6 +90,8 @@ type end struct {
 	isBroken  bool
 	// answersLast makes the host answer only the latest of the pings that it reads together.
 	answersLast bool
+	// ignoresPayload makes the host answer every WebSocket ping with an empty pong.
+	ignoresPayload bool
 
 	reader                   framer // reader is the host's.
 	got, unread              []byte
@@ -174,7 +176,7 @@ func (p *pair) step(side int) {
 		case event.kind == beat && event.isWhole:
 			e.beats++
 			reply := p.answer[side]
-			if event.token != "" {
+			if event.token != "" && !e.ignoresPayload {
 				reply = frame(side, opPong, event.token)
 			}
 			e.owes = append(e.owes, reply)

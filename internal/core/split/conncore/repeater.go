@@ -130,6 +130,16 @@ func (r *Repeater) Sending(now time.Duration, bytes int, d stream.Delivery, outc
 	return d
 }
 
+// Excuse is [beat.Conn.Excuse].
+func (r *Repeater) Excuse(now time.Duration) {
+	if r.conn != nil {
+		r.conn.Excuse(now)
+	}
+}
+
+// HasDueBeat is [beat.Conn.HasDueBeat].
+func (r *Repeater) HasDueBeat() bool { return r.conn != nil && r.conn.HasDueBeat() }
+
 // Release is [beat.Conn.Release].
 func (r *Repeater) Release() []byte {
 	r.hasClosed = true

@@ -1,6 +1,7 @@
 package conncore
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -81,6 +82,24 @@ func TestBeatScripts(t *testing.T) {
 			56s broker sends LEAF
 			56s broker gets RESET
 			56.1s client gets RESET`,
+		"the pings resume when a slow broker has answered": `
+			0s client sends LOGIN
+			100ms broker gets LOGIN
+			100ms broker sends INFO
+			200ms client gets INFO
+			20s client sends PING
+			20.1s broker gets PING
+			20.1s broker sends PONG
+			20.2s client gets PONG
+			40s client sends PING
+			40.1s broker gets PING
+			58s broker sends PONG
+			58s broker gets PING
+			58s broker sends PONG
+			58.1s client gets PONG
+			1m0s client sends PING
+			1m0s client gets PONG
+			1m13s broker gets PING`,
 		"a lone client with rare beats is left alone": `
 			0s client sends STOMP
 			100ms broker gets STOMP
@@ -124,5 +143,58 @@ func TestOneWayMessagesAskInsteadOfCausingProbes(t *testing.T) {
 	}
 	if hub.Counts.PingsAnswered < seconds/beatEvery-5 {
 		t.Errorf("%d of %d beats stayed local, want all but the first", hub.Counts.PingsAnswered, seconds/beatEvery)
+	}
+}
+
+// A host is not silent while the gateway takes no bytes from it, because the other host may be getting its earlier ones.
+func TestBlockedTimeIsNoSilence(t *testing.T) {
+	const interval, bytesPerSecond = 10 * time.Second, 4 << 10
+	w := newWorld(t, 0)
+	for i := range w.gateways {
+		w.gateways[i].Heartbeat = 20 * time.Minute // Even rare beats then get a pace.
+	}
+	w.onRead = func(*scriptedHost, []byte) {}
+	client := w.host("client")
+	w.send(client, "STOMP")
+	w.runUntil(w.now + time.Second)
+	broker := w.host("broker")
+	w.send(broker, "CONNECTED")
+	broker.isStalled = true // The test reads in the driver's place, at a limited rate.
+
+	gotAt, longest := w.now, time.Duration(0)
+	wait := func(d time.Duration) {
+		for range d / time.Second {
+			client.deadline = w.now
+			broker.deadline = w.now
+			w.runUntil(w.now + time.Second)
+			for room := bytesPerSecond; room > 0; {
+				n, err := broker.Read(w.now, make([]byte, room))
+				if err != nil {
+					break
+				}
+				room -= n
+				longest = max(longest, w.now-gotAt)
+				gotAt = w.now
+			}
+		}
+	}
+	for range 10 {
+		rest, err := client.Write(w.now, []byte("SEND\n\n"+strings.Repeat("x", 600<<10)+"\x00"))
+		if err == nil {
+			t.Fatal("the upload did not block, want it to")
+		}
+		for err != nil {
+			wait(time.Second)
+			rest, err = client.Write(w.now, rest)
+		}
+		for w.now == gotAt {
+			wait(time.Second)
+		}
+		wait(interval - time.Second)
+		w.send(client, "EOL")
+		wait(interval)
+	}
+	if longest > interval+time.Second {
+		t.Errorf("the broker saw a silence of %v, want at most the client's %v and a second for the link", longest, interval)
 	}
 }
