@@ -14,6 +14,9 @@ import (
 // One more evicts the oldest. Released versions run this many handshakes at a time.
 const maxWaiting = 12
 
+// maxHolderSilence is how recently the connected gateway must have been heard for another with its key to be deferred.
+const maxHolderSilence = 5 * time.Second
+
 // A gate decides which authenticated connections may carry a peer's lanes, and holds those that the
 // peer has dialed until they do. The peer's mutex guards it.
 type gate struct {
@@ -118,11 +121,12 @@ func (g *gate) check(c connection, h header) error {
 // with header h. The caller holds mu, which may be released meanwhile, and installs the lane if
 // the result is nil.
 func (g *gate) checkInbound(c connection, h header) error {
-	g.verifyHolder(h)
+	lane := claim{header: h, from: c.RemoteAddr(), rtt: c.path().RTT}
+	g.verifyHolder(lane)
 	if err := g.check(c, h); err != nil {
 		return err
 	}
-	return g.keyConflict.enter(time.Now(), h, c.RemoteAddr(), g.held())
+	return g.keyConflict.enter(time.Now(), lane, g.held())
 }
 
 // held reports whether a connection that the peer dialed is still answering. The caller holds mu.
@@ -136,11 +140,11 @@ func (g *gate) held() bool {
 // is deferred, because an idle connection can be dead for many minutes before a
 // keepalive shows it. It releases mu until that gateway has answered or is
 // silent, for at most the handshake timeout.
-func (g *gate) verifyHolder(h header) {
+func (g *gate) verifyHolder(lane claim) {
 	p := g.peer
-	recently := time.Now().Add(-minConflictPause)
+	recently := time.Now().Add(-maxHolderSilence)
 	inDoubt := func() bool {
-		return g.held() && g.keyConflict.defers(time.Now(), h) && !p.machine.HeardSince(recently)
+		return g.held() && g.keyConflict.defers(time.Now(), lane) && !p.machine.HeardSince(recently)
 	}
 	if !inDoubt() {
 		return

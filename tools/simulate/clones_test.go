@@ -114,32 +114,69 @@ func TestTargetCrashLoop(t *testing.T) {
 	}
 }
 
-// A replacement starts before the old gateway stops. Without UDP it doubles its pauses, and so may wait for as long again.
+// A replacement starts before the old gateway stops. The overlaps end at different points of its pause.
 func TestTargetOverlappingReplacement(t *testing.T) {
-	const overlap = 200 * sec
 	s := newSimulator(t)
-	for transport, limit := range map[string]time.Duration{"quic": 30 * sec, "tls": overlap * 5 / 4} {
-		p := scripted(0, newLink(100*ms, 1e6))
+	for _, transport := range []string{"quic", "tls"} {
+		for _, overlap := range []time.Duration{minute, 195 * sec, 200 * sec} {
+			p := scripted(0, newLink(100*ms, 1e6))
+			p.profile = "metered"
+			p.carriers = []string{transport}
+			p.script = func(w *world) {
+				site := w.sites[0]
+				w.awaitConnection()
+				old := read(w, &site.process)
+				site.start()
+				replacement := read(w, &site.process)
+				time.Sleep(overlap)
+
+				w.locked(func() { site.process = old })
+				if !site.status().Up {
+					t.Errorf("over %s, the old gateway is down after %v, want it to keep the tunnel", transport, overlap)
+				}
+				site.stop(false)
+				w.locked(func() { site.process = replacement })
+				took := w.await("the takeover", 3*recoveryLimit, func() bool { return site.status().Carrier != "" })
+				atMost(t, "seconds until the replacement connects over "+transport, took.Seconds(), 15)
+				w.awaitConnection()
+			}
+			s.check(t, p)
+		}
+	}
+}
+
+// On the worst link that sheaf is designed for, a displaced original usually needs more than a minute to connect again.
+// A long run of losses can still make it look like a gateway that had failed.
+func TestTargetDistantOriginalKeepsTheTunnel(t *testing.T) {
+	skipIfShort(t)
+	const runs = 5
+	s := newSimulator(t)
+	kept := 0
+	for seed := range uint64(runs) {
+		p := scripted(seed, newLink(10*sec, 4800))
+		p.link.Loss = 0.1
 		p.profile = "metered"
-		p.carriers = []string{transport}
+		p.carriers = []string{"quic"}
 		p.script = func(w *world) {
 			site := w.sites[0]
 			w.awaitConnection()
-			old := read(w, &site.process)
+			time.Sleep(40 * minute)
+			holder := read(w, &site.process)
 			site.start()
-			replacement := read(w, &site.process)
-			time.Sleep(overlap)
+			time.Sleep(30 * minute)
 
-			w.locked(func() { site.process = old })
-			if !site.status().Up {
-				t.Errorf("over %s, the old gateway is down during the overlap, want it to keep the tunnel", transport)
+			if holder.gateway.Status().Peers[0].Cause != engine.CauseReplaced {
+				kept++
+			} else {
+				w.locked(func() { site.process, holder = holder, site.process })
 			}
 			site.stop(false)
-			w.locked(func() { site.process = replacement })
-			took := w.await("the takeover", 3*recoveryLimit, func() bool { return site.status().Carrier != "" })
-			atMost(t, "seconds until the replacement connects over "+transport, took.Seconds(), limit.Seconds())
+			w.locked(func() { site.process = holder })
 			w.awaitConnection()
 		}
 		s.check(t, p)
+	}
+	if kept < runs-1 {
+		t.Errorf("the original keeps the tunnel in %d of %d runs, want at least %d", kept, runs, runs-1)
 	}
 }

@@ -73,6 +73,24 @@ func TestLongDeferralIsNotExtended(t *testing.T) {
 	}
 }
 
+// Over QUIC, a gateway is connected for a moment before it is deferred.
+func TestOutrankedGatewayKeepsThePeersPace(t *testing.T) {
+	for _, connects := range []bool{false, true} {
+		s := newScript(t).run(sec)
+		for range 10 {
+			if connects {
+				s.Connected(s.clock, 0, udp, true)
+				s.Disconnected(s.clock, Replaced)
+			} else {
+				s.Failed(s.clock, udp, true)
+			}
+			s.Outranked(s.clock, 8*sec)
+			s.run(8*sec-ms).wantHandshakes(0, 0)
+			s.run(2*sec+ms).want(Handshake, udp, 1, 1)
+		}
+	}
+}
+
 // The kernel repeats a SYN after pauses that double, so a handshake from an outage may wait long after its end.
 func TestRepeatedSYNDoesNotProlongALostHandshake(t *testing.T) {
 	s := connectedScript(t, tcp, 100*ms).run(time.Minute)

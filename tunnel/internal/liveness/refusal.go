@@ -29,18 +29,36 @@ func (d *dialer) refused() {
 }
 
 // deferred pauses like refused, but sends nothing for the time that the peer
-// has requested. It adds jitter, so that sites that were deferred together do
-// not return together.
+// has requested.
 func (d *dialer) deferred(retryAfter time.Duration) {
+	backoff := d.refusal.backoff
+	if d.refusal.quiet.IsZero() {
+		backoff = 0
+	}
+	backoff = max(d.doubled(backoff, d.meteredInterval(maxDeferredInterval)), retryAfter)
+	if retryAfter >= maxDeferredInterval { // Such a pause is cheap enough as it is.
+		backoff = retryAfter
+	}
+	d.keepQuiet(retryAfter, backoff)
+}
+
+// outranked pauses for just the time that the peer has requested. Over QUIC, the deferral has ended a connection, which
+// has also started the backoff for one that was replaced.
+func (d *dialer) outranked(retryAfter time.Duration) {
+	d.keepQuiet(retryAfter, retryAfter)
+	for t := range d.attempts {
+		d.attempts[t].notBefore = time.Time{}
+	}
+}
+
+// keepQuiet sends nothing for retryAfter, and then only key queries until backoff has passed. It adds jitter, so that
+// sites that were deferred together do not return together.
+func (d *dialer) keepQuiet(retryAfter, backoff time.Duration) {
 	r := &d.refusal
 	if r.quiet.IsZero() {
-		r.backoff = 0
 		r.queries.start(d.now, 0)
 	}
-	r.backoff = max(d.doubled(r.backoff, d.meteredInterval(maxDeferredInterval)), retryAfter)
-	if retryAfter >= maxDeferredInterval { // Such a pause is cheap enough as it is.
-		r.backoff = retryAfter
-	}
+	r.backoff = backoff
 	r.quiet = d.now.Add(d.jitter(retryAfter * 5 / 4))
 	r.retry = r.quiet.Add(r.backoff - retryAfter)
 	r.queries.next = r.quiet
