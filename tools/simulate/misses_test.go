@@ -62,9 +62,6 @@ var knownMisses = []miss{
 	{"TestTargetAlarms/mqtt-down", "p99 seconds", 50, 0.9},
 	{"TestTargetAlarms/mqtt-up", "p99 seconds", 50, 0.9},
 	{"TestTargetAlarms/mqtt-down-4", "p99 seconds", 50, 0.9},
-	// Most of these pings follow a message and must cross, so the few that stay local do not pay for the hints and
-	// probes. The site pays 7.5 % more than with wire version 13.
-	{"TestBeatsCostNoMoreThanBefore/nats.go/1m30s/three-irregular", "MB a month", always, 27},
 	// With steady traffic there are no keepalives to save, and one packet can decide. The figure
 	// reaches 1.013.
 	{"TestTargetMetered/nat-0s/1x1s", "bytes relative to default", 1, 1.03},

@@ -27,7 +27,19 @@ func (l *Load) Add(now, wait time.Duration) {
 	l.leavesAt = now + wait
 }
 
-// pays reports whether beats of the given cost in a period are margin times as expensive as a heartbeat at an interval.
-func pays(cost int64, period, heartbeat time.Duration, margin float64) bool {
-	return float64(cost)*float64(heartbeat) >= margin*exchangeCost*float64(period)
+// usageDecay is the weight that a usage keeps with each further period.
+const usageDecay = 0.75
+
+// A usage is the cost of beats in recent periods, and the length of those, as decaying sums. A single period would
+// mislead if hosts skip a beat after each message.
+type usage struct{ cost, seconds float64 }
+
+// extend returns the usage after a further period.
+func (u usage) extend(cost int64, period time.Duration) usage {
+	return usage{cost: u.cost*usageDecay + float64(cost), seconds: u.seconds*usageDecay + period.Seconds()}
+}
+
+// pays reports whether the beats are margin times as expensive as a heartbeat at the given interval.
+func (u usage) pays(heartbeat time.Duration, margin float64) bool {
+	return u.cost*heartbeat.Seconds() >= margin*exchangeCost*u.seconds
 }

@@ -26,6 +26,8 @@ type source struct {
 	gap    time.Duration // gap is the time between that beat and the one before.
 	size   int
 	load   int64 // load is what the link's Load had counted by then.
+	// recent is what the Load has counted between the host's recent beats.
+	recent usage
 
 	hasSent bool   // hasSent is set if the host has sent a message since that beat.
 	crossed ledger // crossed has the host's pings that await the other host's answer.
@@ -53,17 +55,26 @@ func (s *source) isSignOfLife(now time.Duration, d *dialect) bool {
 	return !d.isBarrier || (!s.hasSent && isPunctual)
 }
 
-// isWorthIt reports whether all beats on the link since the host's last one have cost clearly more than the heartbeat would.
+// usageUntil returns the recent usage, with what the link's Load has counted since the host's last beat.
+func (s *source) usageUntil(now time.Duration, load *Load) usage {
+	if s.size == 0 {
+		return usage{}
+	}
+	return s.recent.extend(load.cost-s.load, now-s.beatAt)
+}
+
+// isWorthIt reports whether the recent beats of all hosts have cost clearly more than the heartbeat would.
 func (s *source) isWorthIt(now time.Duration, load *Load, heartbeat time.Duration) bool {
 	margin := startMargin
 	if s.pace != 0 {
 		margin = keepMargin
 	}
-	return s.size > 0 && heartbeat > 0 && pays(load.cost-s.load, now-s.beatAt, heartbeat, margin)
+	return s.size > 0 && heartbeat > 0 && s.usageUntil(now, load).pays(heartbeat, margin)
 }
 
 // record notes a beat, and returns the longest silence since the previous one.
 func (s *source) record(now time.Duration, size int, load *Load) (silence time.Duration) {
+	s.recent = s.usageUntil(now, load)
 	silence = s.silence
 	s.silence = 0
 	s.longest = max(silence, s.longest-s.longest/memory)

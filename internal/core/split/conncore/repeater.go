@@ -40,6 +40,7 @@ type Repeater struct {
 	demand    keepalive.PingState // demand is the connection's part in Link.beatDemand.
 	hint      uint16              // hint is the last one that this end has set.
 	wait      time.Duration       // wait is how long the host's last beat that crossed could wait for its frame.
+	isNeeded  bool                // isNeeded is that of the last result of FromHost.
 	givenAt   time.Duration       // givenAt is when the host last got bytes from the link.
 	traffic   keepalive.Traffic
 	doubtAt   time.Duration // doubtAt is when the traffic put the link in doubt, or 0.
@@ -105,6 +106,7 @@ func (r *Repeater) FromHost(now time.Duration, b []byte) beat.Result {
 		r.link.Counts.PingsAnswered++
 		r.link.beatLoad.Add(now, r.wait)
 	}
+	r.isNeeded = result.IsNeeded
 	r.sendHint()
 	return result
 }
@@ -116,7 +118,9 @@ func (r *Repeater) Sending(now time.Duration, bytes int, d stream.Delivery, outc
 	case r.conn == nil:
 	case outcome == beat.Crosses:
 		r.wait = d.Wait
-		r.link.beatLoad.Add(now, d.Wait)
+		if !r.isNeeded {
+			r.link.beatLoad.Add(now, d.Wait)
+		}
 	// The host that awaits a reply notices its loss. But package hold takes all bytes that it cannot read for a reply,
 	// so they count as a message unless something has just come before them.
 	case d.Kind != stream.Reply, now-r.givenAt > answerTime:
