@@ -6,6 +6,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/status"
+	"sheaf/tools/sheaf/internal/base/machine"
 )
 
 // This file finds the servers on a hub's side whose addresses the hub has reserved for a map.
@@ -14,9 +15,10 @@ import (
 const fixMapRange = `if you mean a server on this side, give the sites another range; see "Change the range of a map" in docs/reference/routing.md`
 
 // serversToLocate returns the servers that have failed, and those that must be on this side because the hub connects to them
-// for its sites. It returns none in userspace mode, in which a map changes no route of the host.
+// for its sites. It returns none in userspace mode, in which a map changes no route of the host. It also returns
+// none at a site, whose map translates the very servers that it is meant to reach.
 func (d *doctor) serversToLocate() []netip.AddrPort {
-	if d.net == nil {
+	if d.net == nil || !machine.IsHub(d.cfg) {
 		return nil
 	}
 
@@ -35,12 +37,12 @@ func (d *doctor) serversToLocate() []netip.AddrPort {
 
 // checkMaps warns if a server lies in a site's mapped subnet, or in the rest of a map's range, which the hub blocks.
 func (d *doctor) checkMaps(server netip.AddrPort, refused []engine.RefusedSubnet) {
-	own := d.fallbackRoute(hostPrefix(server.Addr())).Prefix
+	own := d.fallbackRoute(hostPrefix(server.Addr()))
 	site, atSite, mapped := d.findMapping(server.Addr())
-	if mapped.IsValid() && mapped.Bits() >= own.Bits() {
+	if mapped.IsValid() && mapped.Bits() >= own.Prefix.Bits() {
 		// A device at the site may well be meant, unless the host has a route of its own to that address.
 		say := d.caution
-		if own.Bits() > 0 {
+		if own.IsSpecific() {
 			say = d.warn
 		}
 		say(subjectRoutes, plain(fixMapRange), "%v lies in %v, to which the hub maps %s of %s, so its packets go to that site",
@@ -50,7 +52,7 @@ func (d *doctor) checkMaps(server netip.AddrPort, refused []engine.RefusedSubnet
 
 	for _, r := range refused {
 		// The host's own route wins against the unreachable route if it is at least as specific.
-		if r.Reason == status.RefusedMap && r.Prefix.Contains(server.Addr()) && r.Prefix.Bits() > own.Bits() {
+		if r.Reason == status.RefusedMap && r.Prefix.Contains(server.Addr()) && r.Prefix.Bits() > own.Prefix.Bits() {
 			d.warn(subjectRoutes, plain(fixMapRange), "%v lies in %v, which this hub blocks because it is the range of a map",
 				server, r.Prefix)
 			return

@@ -24,6 +24,7 @@ func TestServerInAMapIsNamed(t *testing.T) {
 		isCause             bool
 	}{
 		{"10.128.0.3:1883", "0.0.0.0/0", inSubnet, false},
+		{"10.128.0.3:1883", "0.0.0.0/1", inSubnet, false}, // A VPN has replaced the default route.
 		{"10.128.0.3:1883", "10.128.0.0/14", inSubnet, true},
 		{"10.128.0.3:1883", "10.128.0.0/25", "", false},
 		{"10.128.2.7:1883", "0.0.0.0/0", inRange, true},
@@ -50,7 +51,14 @@ func TestOnlyFailedAndAdoptedServersAreLookedUpInMaps(t *testing.T) {
 		Peers:   []status.Peer{{Servers: []netip.AddrPort{working, down}, Verdicts: []status.Verdict{{Server: down}}}},
 		Adopted: []status.AdoptedServer{{Addresses: []netip.AddrPort{adopted}}},
 	}}
+
+	d.cfg = &engine.Config{Listen: ":4748"}
 	if got, want := d.serversToLocate(), []netip.AddrPort{named, down, adopted}; !slices.Equal(got, want) {
 		t.Errorf("the servers are %v, want %v", got, want)
+	}
+
+	d.cfg = new(engine.Config)
+	if got := d.serversToLocate(); len(got) > 0 {
+		t.Errorf("the servers of a gateway that is no hub are %v, want none", got)
 	}
 }

@@ -12,9 +12,6 @@ import (
 	"sheaf/tools/sheaf/internal/base/machine"
 )
 
-// minRouteBits is the length below which a route is a default route, or one of the parts into which a VPN divides that.
-const minRouteBits = 3
-
 // A MapOverlap is a route of a hub's host that leads to addresses in the range of a map.
 type MapOverlap struct {
 	Range netip.Prefix
@@ -30,7 +27,7 @@ func (h *Host) FindMapOverlap(cfg *config.Config, ranges ...netip.Prefix) (_ Map
 
 	n := h.ReadNetwork()
 	routes := slices.DeleteFunc(slices.Concat(n.Routes, n.OtherRoutes), func(r machine.Entry) bool {
-		return r.IsSpare || r.IsFallback || r.Prefix.Bits() < minRouteBits
+		return r.IsSpare || r.IsFallback || !r.IsSpecific()
 	})
 	for _, a := range n.Addresses {
 		if slices.Contains(config.List(cfg.TUN.Address), a.Prefix) { // The routes of this interface lead to the sites.

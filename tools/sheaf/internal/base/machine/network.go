@@ -74,6 +74,13 @@ type Entry struct {
 	Age time.Duration
 }
 
+// IsSpecific reports whether a route leads to a particular network. A default route does not, nor do the parts into which
+// a VPN divides it.
+func (e Entry) IsSpecific() bool {
+	const minBits = 3
+	return e.Prefix.Bits() >= minBits
+}
+
 // A MarkRule is another program's policy rule that selects packets by their firewall mark.
 type MarkRule struct {
 	Priority int
