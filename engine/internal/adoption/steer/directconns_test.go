@@ -31,8 +31,8 @@ func TestStartBesideAnAttempt(t *testing.T) {
 		"answered":                {conn: answered},
 		"without ctnetlink":       {conn: attempt(device, "198.51.100.2:9", 0), lacksCtnetlink: true},
 		"routed":                  {conn: attempt(device, "", maxAttemptAge-1)},
-		"own program":             {conn: attempt(program, "", 0)},
-		"masqueraded own program": {conn: attempt(program, "198.51.100.2:9", 0)},
+		"own program":             {conn: attempt(program, "", 0), want: enters},
+		"masqueraded own program": {conn: attempt(program, "198.51.100.2:9", 0), want: enters},
 		"abandoned":               {conn: attempt(device, "", maxAttemptAge), want: enters},
 		"from another LAN":        {conn: attempt(endpoint("10.1.9.10:1"), "198.51.100.2:9", 0), want: enters},
 		"from the tunnel address": {conn: attempt(masqueraded, "", 0), want: enters},
@@ -50,6 +50,27 @@ func TestStartBesideAnAttempt(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestProgramThatConnectsAtTheStartIsMovedLater(t *testing.T) {
+	runSite(t, nil, func(s *testSite) {
+		s.cfg.IsOwn = func(a netip.Addr) bool { return a == program.Addr() }
+		s.cfg.Paths = s.paths()
+		s.track(attempt(program, "", 0))
+		s.setDown(true)
+		s.Configure(newSurvey(broker))
+		s.want(sec, "rules:2 rules:2")
+
+		s.track(tracked(program, ""))
+		s.want(2*handshakeTime, "")
+		s.setDown(false)
+		s.want(handshakeTime-stepInterval, "")
+		if log := s.skip(3 * stepInterval); !strings.HasSuffix(log, "SA>"+program.Addr().String()) {
+			t.Errorf("after the program's handshakes, the site has done %q, want a prompt", log)
+		}
+		s.skip(promptRounds * roundTime)
+		s.want(time.Minute, "")
+	})
 }
 
 // returnTunnel adopts the broker during an outage, which then ends.
