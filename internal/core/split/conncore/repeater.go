@@ -180,10 +180,13 @@ func (r *Repeater) ToHost(now time.Duration, b []byte) int {
 	}
 
 	r.givenAt = now
-	if r.conn.IsActive() {
+	before := r.conn.Messages()
+	n := r.conn.ToHost(now, b)
+	// A keepalive that has crossed is no reason to expect another.
+	if r.conn.IsActive() && r.conn.Messages() != before {
 		r.traffic.Arrived(now)
 	}
-	return r.conn.ToHost(now, b)
+	return n
 }
 
 // Revive ends the doubt about the link. It must be called when [Link.Heard] reports true.

@@ -100,6 +100,29 @@ func TestBeatScripts(t *testing.T) {
 			1m0s client sends PING
 			1m0s client gets PONG
 			1m13s broker gets PING`,
+		"a pong that has crossed does not make the next one seem overdue": `
+			0s client sends LOGIN
+			100ms broker gets LOGIN
+			100ms broker sends INFO
+			200ms client gets INFO
+			20s client sends PING
+			20.1s broker gets PING
+			20.1s broker sends PONG
+			20.2s client gets PONG
+			40s client sends PING
+			40.1s broker gets PING
+			40.1s broker sends PONG
+			40.2s client gets PONG
+			50s broker sends INFO
+			50.1s client gets INFO
+			55.1s broker gets PING
+			55.1s broker sends PONG
+			1m0s client sends PING
+			1m0s client gets PONG
+			1m10.1s broker gets PING
+			1m10.1s broker sends PONG
+			1m20s client sends PING
+			1m20s client gets PONG`,
 		"a lone client with rare beats is left alone": `
 			0s client sends STOMP
 			100ms broker gets STOMP
