@@ -1,15 +1,18 @@
 package forecast
 
 import (
+	"cmp"
+	"math"
 	"net/netip"
+	"slices"
 	"time"
 
 	"sheaf/parsers/ip"
 )
 
 const (
-	// maxSeries bounds the series of a periodMeter. With more, their errors cancel out, and none is judged by itself.
-	maxSeries = 32
+	// maxSeries bounds the series of a periodMeter. With more, none is judged by itself.
+	maxSeries = 256
 	// fewSeries is the number of series below which single exchanges do not show a rate.
 	fewSeries = 8
 	// minPeriod is the shortest period that is measured. A capture of some minutes has many of a shorter one.
@@ -19,6 +22,8 @@ const (
 	minGap = 1500 * time.Millisecond
 	// jitter is the share by which the gaps of a periodic series may differ.
 	jitter = 0.1
+	// maxSizeRatio is how many times larger than a device's exchanges those of a device of the same kind may be.
+	maxSizeRatio = 2
 )
 
 // A gapMeter finds the usual pause in a series of events.
@@ -122,11 +127,7 @@ func (m *periodMeter) add(at time.Duration, packet []byte) {
 // period returns the time in which the series send as many bytes as they have in a capture of the given length. An
 // irregular series is taken to have been observed for the second time that is given.
 func (m *periodMeter) period(length, observed time.Duration) time.Duration {
-	var slowest time.Duration
-	for i := range m.series {
-		slowest = max(slowest, m.series[i].period(length))
-	}
-	if slowest == 0 {
+	if !slices.ContainsFunc(m.series, func(s series) bool { return s.period(length) > 0 }) {
 		return observed
 	}
 
@@ -136,13 +137,32 @@ func (m *periodMeter) period(length, observed time.Duration) time.Duration {
 		own := observed
 		if period := s.period(length); period > 0 {
 			own = s.gaps.last + period
-		} else if s.isBrief(length) && s.fits(slowest, length) {
-			own = slowest // It is probably a device of the same kind, whose next report came too late.
+		} else if s.isBrief(length) {
+			own = cmp.Or(m.likelyPeriod(s, length), observed)
 		}
 		bytes += float64(s.bytes)
 		rate += float64(s.bytes) / float64(own)
 	}
 	return time.Duration(bytes / rate)
+}
+
+// likelyPeriod returns the period of a single exchange, or 0. If the exchange resembles those of a periodic series, it is
+// probably a device of the same kind, whose next report came too late.
+func (m *periodMeter) likelyPeriod(single *series, length time.Duration) time.Duration {
+	var slowest time.Duration
+	for i := range m.series {
+		s := &m.series[i]
+		period := s.period(length)
+		if period <= slowest || !single.fits(period, length) {
+			continue
+		}
+
+		exchanges := math.Round(float64(s.gaps.last+period) / float64(period))
+		if float64(single.bytes)*exchanges <= maxSizeRatio*float64(s.bytes) {
+			slowest = period
+		}
+	}
+	return slowest
 }
 
 // showsRate reports whether a capture of the given length shows how often its traffic recurs.

@@ -6,6 +6,7 @@ import (
 	"math"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -51,7 +52,7 @@ func tcpPacket(from, to netip.AddrPort, seq int, data string) []byte {
 func record(devices []device, length time.Duration) (packets []waitingPacket) {
 	const roundTrip = 80 * time.Millisecond
 	for i, d := range devices {
-		client := netip.AddrPortFrom(netip.AddrFrom4([4]byte{192, 168, 1, byte(10 + i)}), 40000)
+		client := netip.AddrPortFrom(netip.AddrFrom4([4]byte{192, 168, byte(1 + i/200), byte(10 + i%200)}), 40000)
 		for n := 0; d.first+time.Duration(n)*d.period < length; n++ {
 			at := d.first + time.Duration(n)*d.period
 			packets = append(packets,
@@ -159,6 +160,7 @@ func TestRecordingsOfLessThanTwoPeriods(t *testing.T) {
 		"different periods":            {[]device{pinger(5*s, 20*s), pinger(10*s, 120*s)}, 180 * s},
 		"less than a heartbeat":        {spread(30, 60*s, pinger), 60 * s},
 		"a part of the devices":        {spread(30, 300*s, pinger), 100 * s},
+		"two waves of many devices":    {spread(80, 60*s, pinger)[:40], 100 * s},
 		"as many devices as fit":       {spread(maxSeries, 120*s, pinger), 170 * s},
 		"more devices than fit":        {spread(maxSeries+1, 120*s, pinger), 170 * s},
 		"just enough single exchanges": {spread(fewSeries, 300*s, pinger), 300 * s},
@@ -168,6 +170,37 @@ func TestRecordingsOfLessThanTwoPeriods(t *testing.T) {
 		long, _ := monthOf(t, cfg, c.devices, time.Hour)
 		if !showsRate || !isNear(short.Without, long.Without, 0.03) || !isNear(short.With, long.With, 0.03) {
 			t.Errorf("%s: got %+v, want %+v as from an hour; shows a rate: %v", name, short, long, showsRate)
+		}
+	}
+}
+
+// A single exchange takes the period of another device only if it is not much larger than that device's exchanges.
+func TestSingleExchangeOfAnotherKindCountsOnce(t *testing.T) {
+	const (
+		period   = time.Minute
+		length   = 2 * period
+		exchange = 100
+	)
+	packet := func(client byte, size int) []byte {
+		from := netip.AddrPortFrom(netip.AddrFrom4([4]byte{192, 168, 1, client}), 40000)
+		return tcpPacket(from, cloudBroker, 0, strings.Repeat("x", size-40))
+	}
+	for size, own := range map[int]time.Duration{
+		exchange:                  period,
+		maxSizeRatio * exchange:   period,
+		maxSizeRatio*exchange + 1: length,
+		60000:                     length,
+	} {
+		var m periodMeter
+		m.add(0, packet(10, exchange))
+		m.add(period, packet(10, exchange))
+		m.add(period, packet(11, size))
+		m.add(length, packet(10, exchange))
+
+		got := float64(3*exchange+size) / m.period(length, length).Seconds()
+		want := exchange/period.Seconds() + float64(size)/own.Seconds()
+		if math.Abs(got/want-1) > 0.001 {
+			t.Errorf("with a single exchange of %d bytes: got %.2f bytes a second, want %.2f", size, got, want)
 		}
 	}
 }
