@@ -103,6 +103,11 @@ func isMQTT(d dialect) bool {
 	return ok
 }
 
+func isNATS(d dialect) bool {
+	_, ok := d.protocol.(natsDialect)
+	return ok
+}
+
 func twoBytes(n int) []byte      { return binary.BigEndian.AppendUint16(nil, uint16(n)) }
 func mqttString(s string) []byte { return append(twoBytes(len(s)), s...) }
 

@@ -45,10 +45,12 @@ type party struct {
 	ctx      context.Context // ctx is cancelled when the party has ended.
 	cancel   func()
 
-	queue   chan *outgoing // queue holds what the party has yet to write.
-	unread  []*outgoing    // unread holds what the other end has yet to read.
-	bytes   int            // bytes counts what has been queued, and written what the socket has taken.
-	written int
+	queue    chan *outgoing // queue holds what the party has yet to write.
+	unread   []*outgoing    // unread holds what the other end has yet to read.
+	listed   int            // listed counts the pdus that have been added to unread.
+	barriers []int          // barriers has that count for each unanswered ping of NATS.
+	bytes    int            // bytes counts what has been queued, and written what the socket has taken.
+	written  int
 
 	heardAt, sentAt time.Duration
 	published       int
@@ -137,8 +139,12 @@ func (p *party) sendLocked(u pdu, delay time.Duration) {
 	if u.verb == hello {
 		p.hello = o.bytes
 	}
-	if !p.isMQTTPing(o.bytes[0]) {
+	if !p.isReplaceable(u.verb) {
 		p.unread = append(p.unread, o)
+		p.listed++
+	}
+	if u.verb == ping && isNATS(p.Dialect) {
+		p.barriers = append(p.barriers, p.listed)
 	}
 	p.sentAt, p.bytes = o.due, p.bytes+len(o.bytes)
 	if u.verb == publish {
@@ -159,9 +165,48 @@ func (u *pdu) category() category {
 	return confirmed
 }
 
-// isMQTTPing reports whether a pdu that begins with the given byte is one that a gateway may add or remove.
-func (p *party) isMQTTPing(first byte) bool {
-	return isMQTT(p.Dialect) && (first == byte(ping)<<4 || first == byte(pong)<<4)
+// isReplaceable reports whether a gateway may add or remove a pdu with the given verb.
+func (p *party) isReplaceable(v verb) bool {
+	return (isMQTT(p.Dialect) || isNATS(p.Dialect)) && (v == ping || v == pong)
+}
+
+// peekReplaceable returns the next pdu if a gateway may have added it, and otherwise nil. It waits for its first bytes.
+func (p *party) peekReplaceable() (*outgoing, error) {
+	size := 1
+	if isNATS(p.Dialect) {
+		size = len("PI") // This tells a PING and a PONG from a PUB.
+	}
+	start, err := p.reader.Peek(size)
+	if err != nil {
+		return nil, err
+	}
+
+	awaitsWelcome := false // The welcome of NATS is a PONG too.
+	p.locked(func() {
+		unread := p.peer().unread
+		awaitsWelcome = isNATS(p.Dialect) && len(unread) > 0 && unread[0].verb == welcome
+	})
+	for _, v := range []verb{ping, pong} {
+		u := pdu{verb: v}
+		if !p.isReplaceable(v) || awaitsWelcome {
+			continue
+		}
+		if b := p.Dialect.encode(&u); bytes.HasPrefix(b, start) {
+			return &outgoing{pdu: u, bytes: b}, nil
+		}
+	}
+	return nil, nil
+}
+
+// passBarrierLocked checks that a pong of NATS confirms only what the server has read.
+func (p *party) passBarrierLocked() {
+	if len(p.barriers) == 0 {
+		return
+	}
+	if read := p.listed - len(p.unread); read < p.barriers[0] {
+		p.w.find(wrongMessage, "a pong confirms %d pdus, of which %d have arrived, in %v", p.barriers[0], read, p.attempt)
+	}
+	p.barriers = p.barriers[1:]
 }
 
 // write writes the queue to the socket. It leaves errors to the reader.
@@ -211,11 +256,10 @@ var errCorrupted = errors.New("the bytes are not those that were sent")
 
 func (p *party) read() error {
 	for p.ctx.Err() == nil {
-		first, err := p.reader.Peek(1)
+		want, err := p.next()
 		if err != nil {
 			return err
 		}
-		want := p.next(first[0])
 		if want == nil {
 			return p.corrupt()
 		}
@@ -237,17 +281,18 @@ func (p *party) read() error {
 	return net.ErrClosed
 }
 
-// next returns the pdu that must come next if it begins with the given byte, or nil.
-func (p *party) next(first byte) (o *outgoing) {
-	if p.isMQTTPing(first) {
-		return &outgoing{pdu: pdu{verb: verb(first >> 4)}, bytes: []byte{first, 0}}
+// next waits for the start of a pdu, and returns the one that must come next, or nil.
+func (p *party) next() (*outgoing, error) {
+	o, err := p.peekReplaceable()
+	if o != nil || err != nil {
+		return o, err
 	}
 	p.locked(func() {
 		if peer := p.peer(); len(peer.unread) > 0 {
 			o, peer.unread = peer.unread[0], peer.unread[1:]
 		}
 	})
-	return o
+	return o, nil
 }
 
 func (p *party) corrupt() error {
@@ -281,6 +326,7 @@ func (p *party) receiveLocked(o *outgoing) {
 		p.sendLocked(pdu{verb: pong}, 0)
 	case pong:
 		p.pings--
+		p.passBarrierLocked()
 	}
 	if p.pings < 0 || o.verb == ping && p.role == clientRole {
 		p.w.find(wrongMessage, "the %v gets a %s without a reason in %v", p.role, verbNames[o.verb], p.attempt)

@@ -86,8 +86,8 @@
 // Safety has no bound on the time of a delivery, so chance cannot make it fail.
 // Each exception is a sentence of the manual.
 //
-//   - Each host reads exactly the bytes that the other one has written, once and in order, apart from MQTT's pings.
-//     Only the other host can therefore confirm a message.
+//   - Each host reads exactly the bytes that the other one has written, once and in order, apart from the pings of MQTT
+//     and NATS. Only the other host can therefore confirm a message, and a pong of NATS confirms only what has arrived.
 //   - The bytes that TCP has acknowledged arrive, unless a gateway or a host has failed or has given the connection up.
 //     A clean stop of split mode is no failure.
 //   - A close arrives as a close, and a reset as a reset. A clean close after a goodbye means delivery. A TLS host sees
