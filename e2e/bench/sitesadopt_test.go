@@ -99,6 +99,14 @@ func (r *adoptRow) warmup() time.Duration {
 	return *sitesWarmup
 }
 
+// duration returns the time for which a row's bytes are counted. That must include one round of mosquitto's pings.
+func (r *adoptRow) duration() time.Duration {
+	if r.protocol != nil && r.protocol.name == "websocket" && r.load.Idle {
+		return max(*sitesDuration, 5*time.Minute)
+	}
+	return *sitesDuration
+}
+
 // surcharge returns the share that client certificates add to that bill, or zero if it is unknown.
 func (r *adoptRow) surcharge() float64 {
 	if r.without == nil || r.load.Idle || r.live[adoptTerminated] == 0 || r.without.live[adoptTerminated] == 0 {
@@ -262,7 +270,7 @@ func (r *adoptRun) prove() {
 }
 
 func (r *adoptRun) measure(t *testing.T) {
-	live := measureUsersLab(t, r.lab.Lab, r.clients, r.row.warmup())
+	live := measureUsersLab(t, r.lab.Lab, r.clients, r.row.warmup(), r.row.duration())
 	r.row.live[r.way] = live
 	t.Logf("%s MB a month", results.Figure(live))
 	if limit := r.row.limits[r.way]; limit > 0 && live > limit {
@@ -294,8 +302,8 @@ func newUsersLab(t *testing.T, broker deployment.BrokerPlace, load sites.Load) *
 }
 
 // measureUsersLab runs a load, and returns its MB a month, or zero if a message has gone wrong.
-func measureUsersLab(t *testing.T, l *lab.Lab, clients *siteClients, warmup time.Duration) float64 {
-	run := siteRun{lab: l, warmup: warmup, duration: *sitesDuration}
+func measureUsersLab(t *testing.T, l *lab.Lab, clients *siteClients, warmup, duration time.Duration) float64 {
+	run := siteRun{lab: l, warmup: warmup, duration: duration}
 	counted, _, ok := run.count(t, clients)
 	if !ok {
 		return 0
