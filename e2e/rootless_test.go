@@ -103,7 +103,8 @@ func TestRootlessOnOneHost(t *testing.T) {
 // TestRootlessFiles starts the files of Routing where no socket can lie beside them, and compares up with its check.
 func TestRootlessFiles(t *testing.T) {
 	h, _ := rootlessHosts(t)
-	h.Sh("mount -t tmpfs tmpfs /tmp")
+	// The host's commands start in the repository's folder, which an empty /tmp hides if the clone lies there.
+	h.Sh(`mount -t tmpfs tmpfs /tmp && mkdir -p "$PWD"`)
 	fingerprint := strings.TrimSpace(h.Sh(asOrdinaryUser("sheaf keygen key &>/dev/null; sheaf keygen peer.key 2>/dev/null")))
 	write := func(file, tables string) {
 		text := fmt.Sprintf("key = '/var/user/key'\n%s\n[[peer]]\nname = 'datacentre'\nfingerprint = %q\nendpoint = 'gw.example.net:4747'\nallowed = ['10.99.0.1']\n", tables, fingerprint)
