@@ -77,7 +77,9 @@ func TestRestoreHub(t *testing.T) {
 	hub, late, spare := spareHost(old.Lab, "new", 3), spareHost(old.Lab, "late", 4), spareHost(old.Lab, "spare", 5)
 	hosts["the new hub"], hosts["a new site"] = []*userhost.Host{hub}, []*userhost.Host{late}
 	backup, rest := cutSteps(t, operationSteps(t, "Back up and restore a hub"), "tar ")
-	restore, join := cutSteps(t, rest, "doctor")
+	restore, rest := cutSteps(t, rest, "doctor")
+	// The steps after the join need systemd, so TestUnattended in the package tests takes them.
+	join, _ := cutSteps(t, rest, "sheaf join")
 	used := old.Token
 	old.Enrol("sheaf invite --replace plant-7")
 	replacement := old.Token
