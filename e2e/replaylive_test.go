@@ -47,7 +47,9 @@ func TestReplayLive(t *testing.T) {
 	_, lan := startLiveReplay(site.Router, "lan0", "--html", page, "--price", "4 EUR/GB")
 	_, wan := startLiveReplay(site.Router, "wan0")
 	begun := time.Now()
-	site.LAN.Run("mosquitto_pub", "-h", l.Broker().Host4.String(), "-t", "plant/state", "-m", "running", "-q", "1", "--repeat", "20")
+	// The messages span more than 10 s, because a single burst gives no month, and therefore no price.
+	site.LAN.Run("mosquitto_pub", "-h", l.Broker().Host4.String(), "-t", "plant/state", "-m", "running", "-q", "1",
+		"--repeat", "20", "--repeat-delay", "0.6")
 	time.Sleep(time.Second) // The report must include this idle time.
 	least := time.Since(begun).Seconds()
 	site.Router.IP("link del wan0")
