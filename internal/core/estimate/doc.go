@@ -10,6 +10,7 @@
 // The peer has to guess what only this gateway sees: its hosts' keepalives and TLS handshakes, and the separate
 // writes that a window joins. The gateway makes the same guess, so it knows when to send a statement that
 // corrects it. Statements join frames that are sent anyway, and take at most about 1 % of the link's bytes.
+// At an idle site they can take more in a session's first hours, because a large error does not wait for that budget.
 //
 // A [Transport] describes the tunnel's own packets, for advice and replay. It takes their sizes from
 // the packages that define them. All sizes are in bytes, from the IP header on.

@@ -28,6 +28,12 @@ const (
 	statementPrice = 100 * statementSize
 	maxAdvance     = 6
 
+	// An idle site takes half an hour to pay for a statement, while its hosts' keepalives go on. A figure that is off by
+	// minGrossError bytes, and by one part in grossShare of the session's total, is therefore corrected on credit.
+	// The total must grow by that share each time, so such statements become rare.
+	minGrossError = 16 << 10
+	grossShare    = 8
+
 	// A scale ends with a pause that is pauseFactor times as long as any in the periods that it was learnt from,
 	// and at least minPause. Writes that a burst has joined say nothing about the sparse ones after it.
 	pauseFactor = 8
@@ -163,13 +169,15 @@ func (t *Tally) NewSession() {
 // Flushed records that a frame of some size has been sent, which pays for statements.
 func (t *Tally) Flushed(size int) { t.debt = max(t.debt-Datagram(size), 0) }
 
-// Statement returns a statement if one is needed and paid for. The caller sends it in a frame that
-// leaves anyway.
+// Statement returns a statement if one is needed and paid for, or if the peer's figure is far off. The caller sends
+// it in a frame that leaves anyway.
 func (t *Tally) Statement() (s stream.Statement, due bool) {
 	switch {
 	case t.mirror.isStale() && t.debt <= maxAdvance*statementPrice:
 		// The error that a burst has left would outweigh the sparse traffic after it, so it is corrected at once.
 		t.lastScale = [2]int8{}
+	case t.peersError() >= max(minGrossError, t.own.Sum()/grossShare):
+		// Later frames repay this debt, and ordinary statements wait until then.
 	case t.debt > (maxAdvance-1)*statementPrice || !t.needsStatement():
 		return s, false
 	}
@@ -196,12 +204,16 @@ func (t *Tally) Statement() (s stream.Statement, due bool) {
 }
 
 func (t *Tally) needsStatement() bool {
-	var wrong uint64
+	unstated := t.own.Sum() - t.mirror.stated.Sum()
+	return t.peersError() >= max(minError, unstated/errorShare) || unstated >= maxUnstated
+}
+
+// peersError returns by how many bytes the peer's figure for the local hosts is off.
+func (t *Tally) peersError() (wrong uint64) {
 	for d, own := range t.own {
 		wrong += max(own, t.mirror.total[d]) - min(own, t.mirror.total[d])
 	}
-	unstated := t.own.Sum() - t.mirror.stated.Sum()
-	return wrong >= max(minError, unstated/errorShare) || unstated >= maxUnstated
+	return wrong
 }
 
 // scaleOf returns the scale that turns a guess into the truth.

@@ -174,6 +174,46 @@ func TestThePeerFollowsSteadyTraffic(t *testing.T) {
 	}
 }
 
+// The site of 30 idle Go programs answers 120 TCP keepalives a minute, and sends only one small frame in that time.
+// Its logins have used up the statements that the tunnel's set-up pays for.
+func TestThePeerFollowsAnIdleSite(t *testing.T) {
+	const day = 24 * 60
+	p := newPair()
+	p.site.debt = (maxAdvance + 1) * statementPrice
+	for minute := 1; minute <= day; minute++ {
+		p.now += time.Minute
+		for range 120 {
+			p.client.TCPKeepalive()
+		}
+		p.frame(&p.client, &p.broker, 0)
+
+		site, hub := p.site.Bytes().Sum(), p.hub.Bytes().Sum()
+		if minute >= 10 && math.Abs(float64(hub)/float64(site)-1) > 0.15 {
+			t.Fatalf("after %d minutes the hub shows %d bytes, want the site's %d within 15 %%", minute, hub, site)
+		}
+	}
+	if want := p.linkBytes / statementPrice; p.statements > want {
+		t.Errorf("%d statements in %d bytes, want at most %d", p.statements, p.linkBytes, want)
+	}
+}
+
+func TestWhenAStatementGoesUnpaid(t *testing.T) {
+	const large = 2 * minGrossError
+	for _, test := range []struct {
+		own, guessed uint64
+		want         bool
+	}{
+		{minGrossError - 1, 0, false}, {minGrossError, 0, true}, {0, minGrossError, true},
+		{large * grossShare, large*grossShare - large + 1, false}, {large * grossShare, large*grossShare - large, true},
+	} {
+		tally := Tally{own: Volume{test.own}, debt: 100 * statementPrice}
+		tally.mirror.guess(0, Volume{test.guessed})
+		if _, got := tally.Statement(); got != test.want {
+			t.Errorf("with %d bytes counted and %d guessed, due is %v, want %v", test.own, test.guessed, got, test.want)
+		}
+	}
+}
+
 func TestStatementsCostOnePercent(t *testing.T) {
 	p := newPair()
 	for i := range 10_000 {
