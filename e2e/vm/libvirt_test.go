@@ -19,7 +19,7 @@ printf 'cgroup_controllers = []\nnamespaces = []\nsecurity_driver = "none"\nstdi
 printf 'auth_unix_rw = "none"\nauth_unix_ro = "none"\n' >>/etc/libvirt/libvirtd.conf`
 
 const (
-	domainFormat = `<domain type='qemu'><name>meter-1</name><memory unit='MiB'>512</memory>
+	domainFormat = `<domain type='qemu'><name>domain-1</name><memory unit='MiB'>512</memory>
 <os><type arch='x86_64'>hvm</type><kernel>/run/guest/kernel</kernel><initrd>/run/guest/initrd</initrd><cmdline>console=ttyS0 quiet no_timer_check</cmdline></os>
 %s</domain>`
 	consoleDevices = `<serial type='pipe'><source path='/run/guest/console'/></serial><controller type='usb' model='none'/><memballoon model='none'/></devices>`
@@ -28,6 +28,7 @@ const (
 var domainElements = regexp.MustCompile(`(?ms)^<memoryBacking>.*>$`)
 
 // TestGuestUnderLibvirt uses a gateway that runs as root, and whose umask closes the directory of its sockets.
+// No other test may use its port's name, because doctor finds a hypervisor by its socket's path, and sees every test's processes.
 func TestGuestUnderLibvirt(t *testing.T) {
 	lab.Parallel(t)
 	l := newPageLab(t)
@@ -40,17 +41,17 @@ func TestGuestUnderLibvirt(t *testing.T) {
 		l.site.StartGateway("rm -rf /run/sheaf && umask 077 && exec sheaf up") // A reboot would remove that directory.
 	}
 	restart()
-	elements := domainElements.FindString(l.site.Sh("sheaf port add meter-1 --save --libvirt --dial"))
+	elements := domainElements.FindString(l.site.Sh("sheaf port add domain-1 --save --libvirt --dial"))
 	l.guests = append(l.guests, l.startDomain(elements))
 	const echo = `mosquitto_rr -h 10.2.0.10 -t hello -e hello -m "through the tunnel"`
 	l.wantEcho(echo)
 	restart()
 	l.wantEcho(echo)
-	l.site.WantOutput("setpriv --reuid nobody --regid nogroup --clear-groups test -w /run/sheaf/meter-1.sock", "exit 1")
+	l.site.WantOutput("setpriv --reuid nobody --regid nogroup --clear-groups test -w /run/sheaf/domain-1.sock", "exit 1")
 
 	l.site.Sh("sed -i '/^user = /d' /etc/sheaf/sheaf.toml")
 	restart()
-	const fix = "sheaf port add --save --libvirt meter-1"
+	const fix = "sheaf port add --save --libvirt domain-1"
 	l.site.WantOutput("sheaf doctor", "the hypervisor is running as process.*has no permission.*"+fix)
 	l.site.Sh(fix)
 	l.wantEcho(echo)
@@ -75,7 +76,7 @@ func (l *pageLab) startDomain(elements string) *stockGuest {
 	l.T.Cleanup(func() { g.keyboard.Close() })
 	h.Sh("virsh create --validate " + domain)
 	l.T.Cleanup(func() {
-		h.Sh("virsh destroy meter-1")
+		h.Sh("virsh destroy domain-1")
 		h.Finish(daemon, true)
 	})
 	g.AwaitOutputCount("has booted", 1, bootLimit)
