@@ -27,10 +27,12 @@ const (
 	statementSize  = 12
 	statementPrice = 100 * statementSize
 	maxAdvance     = 6
+	// maxOrdinaryDebt is the debt up to which an ordinary statement is sent.
+	maxOrdinaryDebt = (maxAdvance - 1) * statementPrice
 
 	// An idle site takes half an hour to pay for a statement, while its hosts' keepalives go on. A figure that is off by
 	// minGrossError bytes, and by one part in grossShare of the session's total, is therefore corrected on credit.
-	// The total must grow by that share each time, so such statements become rare.
+	// Such errors become rare as the total grows.
 	minGrossError = 16 << 10
 	grossShare    = 8
 
@@ -71,8 +73,9 @@ type Tally struct {
 	handshakes Volume
 	// lastScale is the scale that would have been right between the last two statements.
 	lastScale [2]int8
-	// debt is what must yet be sent to pay for the statements so far.
-	debt int
+	// debt is what must yet be sent to pay for the statements so far. credit is the part of it for gross errors, which
+	// does not count against the statement for the end of a burst.
+	debt, credit int
 
 	// theirs is the figure for the peer's hosts. Its last statement covers the deliveries before coveredUntil.
 	theirs       remoteEstimate
@@ -167,19 +170,26 @@ func (t *Tally) NewSession() {
 }
 
 // Flushed records that a frame of some size has been sent, which pays for statements.
-func (t *Tally) Flushed(size int) { t.debt = max(t.debt-Datagram(size), 0) }
+func (t *Tally) Flushed(size int) {
+	t.debt = max(t.debt-Datagram(size), 0)
+	t.credit = min(t.credit, max(t.debt-maxOrdinaryDebt, 0))
+}
 
 // Statement returns a statement if one is needed and paid for, or if the peer's figure is far off. The caller sends
 // it in a frame that leaves anyway.
 func (t *Tally) Statement() (s stream.Statement, due bool) {
 	switch {
-	case t.mirror.isStale() && t.debt <= maxAdvance*statementPrice:
+	case t.mirror.isStale() && t.debt-t.credit <= maxAdvance*statementPrice:
 		// The error that a burst has left would outweigh the sparse traffic after it, so it is corrected at once.
-		t.lastScale = [2]int8{}
 	case t.peersError() >= max(minGrossError, t.own.Sum()/grossShare):
 		// Later frames repay this debt, and ordinary statements wait until then.
-	case t.debt > (maxAdvance-1)*statementPrice || !t.needsStatement():
+		t.credit += statementPrice
+	case t.debt > maxOrdinaryDebt || !t.needsStatement():
 		return s, false
+	}
+
+	if t.mirror.isStale() {
+		t.lastScale = [2]int8{}
 	}
 	t.debt += statementPrice
 	for d, own := range t.own {

@@ -350,6 +350,38 @@ func TestThePeerFollowsASensorAfterABurst(t *testing.T) {
 	}
 }
 
+// A burst that keeps growing is corrected on credit, which must leave the statement for its end.
+func TestThePeerFollowsASensorAfterAGrowingBurst(t *testing.T) {
+	for frames := 8; frames < 28; frames++ {
+		p := newPair()
+		for frame := 1; frame <= frames; frame++ {
+			writes := 1 + 300*frame*frame/(frames*frames)
+			for i := range writes {
+				p.client.Sent(p.now, Write{Len: 30, Joined: i > 0})
+			}
+			p.frame(&p.client, &p.broker, 30*writes)
+		}
+
+		p.now += 30 * time.Second
+		p.exchange(Write{Len: 100, Request: true})
+		if site, hub := p.site.Bytes().Sum(), p.hub.Bytes().Sum(); hub < site-minError {
+			t.Errorf("after a burst of %d frames the hub shows %d bytes, want the site's %d", frames, hub, site)
+		}
+	}
+}
+
+func TestABurstsScaleEndsOnCreditToo(t *testing.T) {
+	tally := Tally{
+		own:       Volume{2 * minGrossError},
+		debt:      maxAdvance*statementPrice + 1,
+		lastScale: [2]int8{scaleSteps},
+		mirror:    remoteEstimate{guessed: Volume{1000}, learntPause: time.Millisecond, longestPause: time.Minute},
+	}
+	if s, due := tally.Statement(); !due || s[0].Scale != 0 {
+		t.Errorf("due is %v and the scale %d, want true and 0", due, s[0].Scale)
+	}
+}
+
 func TestWhichPauseEndsABurst(t *testing.T) {
 	for _, test := range []struct {
 		learnt, pause time.Duration
