@@ -264,8 +264,7 @@ func (m *month) train() {
 		trainer.outbox <- m.counter.next(m.sources[i%len(m.sources)], 0)
 		time.Sleep(sites.TrainingInterval)
 	}
-	// The loss of the last frame may stay unnoticed for two windows.
-	m.w.await("the training messages", 2*m.Settings.Window+recoveryLimit, func() bool { return m.counter.missing() == 0 })
+	m.w.await("the training messages", recoveryLimit, func() bool { return m.counter.missing() == 0 })
 }
 
 // switchOn starts the site's devices, and its bridge if it has one. Their messages keep to the
