@@ -44,6 +44,7 @@ type Repeater struct {
 	givenAt   time.Duration       // givenAt is when the host last got bytes from the link.
 	traffic   keepalive.Traffic
 	doubtAt   time.Duration // doubtAt is when the traffic put the link in doubt, or 0.
+	cut       int64         // cut is the offset at which the host's bytes have last filled the stream.
 }
 
 // NewRepeater returns the Repeater of a stream whose host at this end is side.
@@ -73,7 +74,17 @@ func (r *Repeater) Heartbeat() time.Duration {
 
 // Vouches implements [beat.Gateway].
 func (r *Repeater) Vouches(now, interval time.Duration) bool {
-	return r.mayStandIn(now) && r.doubtAt == 0 && !r.isLinkInDoubt(now, interval)
+	return r.mayStandIn(now) && r.doubtAt == 0 && !r.isLinkInDoubt(now, interval) && !r.isCut()
+}
+
+// noteCut records that a write has filled the stream, which then sends its bytes even if they end inside a message.
+func (r *Repeater) noteCut() { r.cut = r.stream.Written() }
+
+// isCut reports whether the rest of such a write still waits. The other gateway cannot repeat a beat inside a message,
+// so the host's next beat must cross and take the rest along.
+func (r *Repeater) isCut() bool {
+	unsent := int64(r.stream.Unsent())
+	return unsent > 0 && r.stream.Written()-unsent <= r.cut
 }
 
 func (r *Repeater) mayStandIn(now time.Duration) bool {

@@ -14,7 +14,8 @@
 //	anything else: connects, subscriptions, replies,  a burst
 //	  other protocols' pings, unrecognised bytes
 //	the rest of a message that has begun to cross     a burst
-//	the rest of a write that has filled its stream    its window, and at most MQTT's keepalive
+//	the rest of a write that has filled its stream    its window, and at most MQTT's keepalive, or
+//	                                                  until another protocol's next keepalive
 //	a SYN without data                                25 ms
 //	  if its client awaits the server's answer        2 ms, and so does that answer (package stream)
 //	an MQTT client's FIN after its DISCONNECT         10 s
