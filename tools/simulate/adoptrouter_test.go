@@ -147,6 +147,9 @@ func (r *siteRouter) receiveDirectly(packet []byte) {
 	from, to, segment := dissect(packet)
 	device := int(to.Port())/portsPerDevice - 1
 	if device >= maxClients {
+		if segment != nil {
+			r.kernel.states.receivedIntact(segment)
+		}
 		r.kernel.receive(packet)
 		r.site.noteActivity()
 		return

@@ -10,6 +10,7 @@ import (
 	"sheaf/engine/internal/adoption/pathrace"
 	"sheaf/engine/internal/datapath/hosttcp"
 	"sheaf/engine/internal/host/hostconns"
+	"sheaf/engine/internal/host/localnet"
 	"sheaf/netstack"
 )
 
@@ -37,7 +38,7 @@ func (d Direct) Dial(ctx context.Context, client, server netip.AddrPort) (pathra
 	if err != nil {
 		return nil, err
 	}
-	if tcp, ok := c.(*net.TCPConn); ok {
+	if tcp, ok := c.(localnet.TCPConn); ok {
 		_ = tcp.SetKeepAliveConfig(directKeepalive) // It fails only if the connection has ended.
 	}
 	stream := d.Hosts.Sockets().Stream(netstack.NewSocket(c))
