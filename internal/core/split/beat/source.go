@@ -103,8 +103,10 @@ func (s *source) overdueAt(d *dialect) time.Duration {
 	}
 	limit := s.longest + min(s.longest/2+timerJitter, maxSlack)
 	// A host that only checks at each interval whether it has been silent skips a heartbeat after a message.
+	// Three paces cover two intervals. But they exceed two long ones by much, and would hide a frozen host for longer.
 	if !d.hasPings() {
-		limit = max(limit, 3*s.pace.duration()+timerJitter)
+		withSkip := min(3*s.pace.duration()+timerJitter, limit+s.longest)
+		limit = max(limit, withSkip)
 	}
 	return s.heardAt + limit
 }
