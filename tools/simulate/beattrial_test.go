@@ -167,7 +167,7 @@ func (t *beatTrial) run(w *world) {
 	}
 	running.Wait()
 	w.pollFor(never, func() bool { return read(w, &w.pending) == 0 })
-	w.poll(t.areHostsDone)
+	w.pollFor(max(recoveryDeadline, t.noticeDeadline()-w.now()), t.areHostsDone)
 	t.closeSockets()
 	w.checkRelease(func() bool { return true })
 }
@@ -229,6 +229,22 @@ func (c *beatConn) conclude() {
 	} else {
 		c.hosts[clientRole].sayGoodbyeLocked(c.Linger)
 	}
+}
+
+// noticeDeadline returns by when docs/reference/guarantees.md lets the last host notice that its peer has frozen. That
+// is two intervals later than without gateways. It can lie beyond recoveryDeadline, because a host's own timeout can.
+func (t *beatTrial) noticeDeadline() (deadline time.Duration) {
+	if t.plain == nil {
+		return 0
+	}
+	for _, c := range t.plain.conns {
+		for _, h := range c.hosts {
+			if c.Freezes && h.failure != nil {
+				deadline = max(deadline, h.endedAt+2*c.Interval+t.allowance())
+			}
+		}
+	}
+	return deadline
 }
 
 // areHostsDone reports whether every host has ended that has a way to learn of its connection's end.

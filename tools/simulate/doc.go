@@ -120,7 +120,8 @@
 //   - A pong of NATS or WebSocket arrives only after the messages that precede its ping.
 //   - A connection that lasts without gateways also lasts with them. A host gets a longer timeout only if it has come
 //     closer to its own than the delay that the manual allows the gateways.
-//   - A host whose timers can notice a frozen peer or a cut link does so.
+//   - A host whose timers can notice a frozen peer or a cut link does so within 15 minutes of the last session. If its
+//     own timeout is too long for that, it may notice a frozen peer two intervals later than without gateways.
 //
 // The tests in beatbill_test.go use the same hosts. They measure the bills, the bytes without sheaf and the time to
 // notice a cut link, and compare small sites with a peer of wire version 13.
