@@ -199,7 +199,7 @@ func testBridgeChangesAndLeaves(t *testing.T, release mosquittoRelease) {
 	plant.WantOutput("sheaf bridge --remove", "Removed "+bridgeFile+".*exit 0")
 	plant.WantOutput("sheaf bridge --remove", "There is no bridge.*exit 0")
 	plant.WantOutput("ls /etc/sheaf | grep -c bridge; sheaf doctor | grep -c ' bridge '; mosquitto_pub -q 1 -t local -m x", "^0\n0\nexit 0")
-	plant.Sh("service mosquitto stop")
+	plant.StopMosquittoService()
 	s.hub.RestartMosquitto()
 	for _, h := range []*userhost.Host{plant, s.hub} {
 		h.WantOutput("grep -a -c -e 'plant-7cmd/#' -e "+stateTopic+" /var/lib/mosquitto/mosquitto.db", "^0\n")

@@ -74,7 +74,8 @@ func TestBridgeUnderLimits(t *testing.T) {
 func pingOften(o *mqtt.ClientOptions) { o.SetKeepAlive(10 * time.Second) }
 
 func (s *bridgedSite) tryLimit(l brokerLimit) {
-	s.plant.Sh(fmt.Sprintf("service mosquitto stop; echo '%s' >/etc/mosquitto/conf.d/a.conf", l.site))
+	s.plant.StopMosquittoService()
+	s.plant.Sh(fmt.Sprintf("echo '%s' >/etc/mosquitto/conf.d/a.conf", l.site))
 	s.plant.StopGateway() // It forgets the previous limit.
 	s.plant.StartGateway("sheaf up")
 	s.hub.Sh(fmt.Sprintf("cd /etc/mosquitto/conf.d; echo '%s' >a.conf; sed 's/^listener .*10.99.0.1.*/&\\n%s/' /run/listeners >sheaf.conf", l.central, l.centralListener))
@@ -134,7 +135,7 @@ func TestBridgeKeepsRepliesAndCommandsApart(t *testing.T) {
 		centre.Want("live", "retained")
 		s.plant.AwaitOutput("sheaf doctor", "bridge .*its queue is empty")
 
-		s.plant.Sh("service mosquitto stop")
+		s.plant.StopMosquittoService()
 		s.plant.RestartOffline(syscall.SIGKILL)
 		s.plant.StopGateway()
 		s.plant.Sh("service mosquitto start")

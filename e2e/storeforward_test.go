@@ -66,7 +66,7 @@ func testBridgeFaults(t *testing.T, release mosquittoRelease) {
 	const retain = "mosquitto_pub -u site -P " + userhost.BrokerPassword + " -q 1 -r -t cmd/plant-7/valve -m "
 	hub.Sh(retain + "old")
 	plant.WantOutput("mosquitto_sub -u device -P "+userhost.BrokerPassword+" -C 1 -W 60 -t cmd/plant-7/valve", "^old\n")
-	plant.Sh("service mosquitto stop")
+	plant.StopMosquittoService()
 	plant.AwaitOutput("sheaf doctor", "FAIL +bridge .*mosquitto is not running")
 	hub.Sh(retain + "new")
 	plant.WantOutput("sheaf bridge --install", "ok +bridge.*exit 0")

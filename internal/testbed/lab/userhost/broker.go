@@ -162,6 +162,18 @@ func (h *Host) AtTerminal(command string, answers ...string) string {
 		strings.Join(answers, "' '"), usertext.ShellQuote(command))
 }
 
+// StopMosquittoService stops the service, and waits until mosquitto has saved its database and exited. Debian's init
+// script only sends the signal.
+func (h *Host) StopMosquittoService() {
+	h.Lab.T.Helper()
+	pid := strings.TrimSpace(h.Sh("cat /run/mosquitto/mosquitto.pid 2>/dev/null || true"))
+	h.Sh("service mosquitto stop")
+	if pid != "" {
+		// A process that has exited has no command line, even before it is reaped.
+		h.AwaitOutput("cat /proc/"+pid+"/cmdline 2>/dev/null", "^$")
+	}
+}
+
 // UseMosquittoService prepares the host for Debian's init script, and stops that service when the test ends.
 func (h *Host) UseMosquittoService() {
 	h.Sh("install -d -o mosquitto /run/mosquitto /var/log/mosquitto /var/lib/mosquitto")
