@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"time"
 
@@ -57,13 +58,18 @@ func (n *Node) Try(name string, args ...string) (string, error) {
 	return string(out), err
 }
 
-// IP runs lines of ip commands.
+// addsIPv6Address matches the ip commands that add an IPv6 address.
+var addsIPv6Address = regexp.MustCompile(`(?m)^addr add \S*:.*$`)
+
+// IP runs lines of ip commands. An IPv6 address that they add can be used at once.
 func (n *Node) IP(lines ...string) {
 	n.Lab.T.Helper()
 	cmd := exec.Command("ip", "-n", n.Namespace, "-batch", "-")
-	cmd.Stdin = strings.NewReader(strings.Join(lines, "\n") + "\n")
+	// Even with accept_dad=0, an address without this flag is tentative until a worker of the kernel has run.
+	batch := addsIPv6Address.ReplaceAllString(strings.Join(lines, "\n"), "$0 nodad")
+	cmd.Stdin = strings.NewReader(batch + "\n")
 	if out, err := cmd.CombinedOutput(); err != nil {
-		n.Lab.T.Fatalf("%s: ip -batch: %v\n%s\n%s", n.Name, err, strings.Join(lines, "\n"), out)
+		n.Lab.T.Fatalf("%s: ip -batch: %v\n%s\n%s", n.Name, err, batch, out)
 	}
 }
 
