@@ -14,7 +14,8 @@
 // unchanged. The package has no goroutine, clock or I/O. Sections are those of MQTT 5.0.
 //
 // Once the broker has accepted an MQTT client, the site answers its pings. The hub pings the broker as often as the
-// device sends anything to the site, and at least every 45 s. Package beat handles the keepalives of other protocols.
+// device sends anything to the site, and at least every 45 s, but never inside a half-delivered message. Package beat
+// handles the keepalives of other protocols.
 //
 // A gateway sends its heartbeat only when it has received nothing else from its peer. If every device has a keepalive
 // of two minutes or more, there is normally no regular heartbeat unless heartbeat is set, because it would cost more
