@@ -73,6 +73,10 @@ func emulator() string {
 	return "qemu-system-x86_64"
 }
 
+// guestCPUs gives a guest one CPU, and room for a second. Without that room, QEMU 7.2 leaves the guest's memory barriers
+// out of the emulated code. The guest can then read a stale index from a vhost-user ring, and never notifies the gateway again.
+const guestCPUs = "1,maxcpus=2"
+
 // bootLimit is the boot timeout. A boot takes 3 s on an idle machine, and far longer on a shared core.
 const bootLimit = 120 * time.Second
 
@@ -134,7 +138,7 @@ func (m machine) arguments(i image, console string) []string {
 		memory, initramfs = "160M", i.broker
 	}
 	args := []string{
-		"-M", "q35,memory-backend=ram", "-accel", accel, "-cpu", cpu, "-m", memory,
+		"-M", "q35,memory-backend=ram", "-accel", accel, "-cpu", cpu, "-smp", guestCPUs, "-m", memory,
 		"-object", "memory-backend-memfd,id=ram,share=on,size=" + memory,
 		"-nodefaults", "-no-user-config", "-display", "none",
 		"-kernel", i.kernel, "-initrd", initramfs,

@@ -19,7 +19,8 @@ printf 'cgroup_controllers = []\nnamespaces = []\nsecurity_driver = "none"\nstdi
 printf 'auth_unix_rw = "none"\nauth_unix_ro = "none"\n' >>/etc/libvirt/libvirtd.conf`
 
 const (
-	domainFormat = `<domain type='qemu'><name>domain-1</name><memory unit='MiB'>512</memory>
+	// domainFormat has room for a second CPU, for the reason that guestCPUs gives.
+	domainFormat = `<domain type='qemu'><name>domain-1</name><memory unit='MiB'>512</memory><vcpu current='1'>2</vcpu>
 <os><type arch='x86_64'>hvm</type><kernel>/run/guest/kernel</kernel><initrd>/run/guest/initrd</initrd><cmdline>console=ttyS0 quiet no_timer_check</cmdline></os>
 %s</domain>`
 	consoleDevices = `<serial type='pipe'><source path='/run/guest/console'/></serial><controller type='usb' model='none'/><memballoon model='none'/></devices>`

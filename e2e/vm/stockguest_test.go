@@ -72,9 +72,9 @@ func startStockGuest(h *userhost.Host, i image, name, pasted string) *stockGuest
 	g.keyboard, err = os.OpenFile(input, os.O_RDWR, 0)
 	h.Lab.OrFatal(err)
 	h.Lab.T.Cleanup(func() { g.keyboard.Close() })
-	g.Process = h.Start(fmt.Sprintf("exec %s -M q35 -accel tcg -cpu qemu64,+rdrand -nodefaults -display none -no-reboot -serial stdio "+
+	g.Process = h.Start(fmt.Sprintf("exec %s -M q35 -accel tcg -cpu qemu64,+rdrand -smp %s -nodefaults -display none -no-reboot -serial stdio "+
 		"-kernel %s -initrd %s -append 'console=ttyS0 quiet panic=-1 no_timer_check' -qmp unix:%s,server=on,wait=off %s <%s",
-		emulator(), i.kernel, i.initramfs, g.monitor, pasted, input))
+		emulator(), guestCPUs, i.kernel, i.initramfs, g.monitor, pasted, input))
 	return g
 }
 
