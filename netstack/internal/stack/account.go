@@ -108,6 +108,7 @@ func (a *account) watch(f flow) {
 // attach gives the account its endpoint after the handshake.
 func (a *account) attach(ep tcpip.Endpoint) {
 	ep.SocketOptions().SetSendBufferSize(math.MaxInt32, true) // This turns off gVisor's auto-tuning of the send buffer.
+	endpointSender.keepRetransmitting(ep.(*tcp.Endpoint))
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.ep = ep.(*tcp.Endpoint)

@@ -16,7 +16,10 @@ type pair struct {
 	accepted         chan relay.Stream
 }
 
-func newPair(t testing.TB) *pair {
+func newPair(t testing.TB) *pair { return newPairWith(t, carry) }
+
+// newPairWith is like newPair, but the given function carries the clients' packets.
+func newPairWith(t testing.TB, carryClients func(from, to *Stack)) *pair {
 	var wires sync.WaitGroup
 	t.Cleanup(wires.Wait)
 	newStack := func() *Stack {
@@ -28,7 +31,7 @@ func newPair(t testing.TB) *pair {
 		return s
 	}
 	p := &pair{clients: newStack(), servers: newStack(), accepted: make(chan relay.Stream, 1)}
-	wires.Go(func() { carry(p.clients, p.servers) })
+	wires.Go(func() { carryClients(p.clients, p.servers) })
 	wires.Go(func() { carry(p.servers, p.clients) })
 	_, err := p.servers.Listen(ListenConfig{
 		Prefixes: []netip.Prefix{netip.MustParsePrefix("10.2.0.0/16")}, Pending: 8, Handshake: time.Minute,

@@ -55,25 +55,34 @@ type endpointField[T any] struct{ index []int }
 
 // resolve finds the field by a path of names and checks its type.
 func (f *endpointField[T]) resolve(path ...string) error {
+	t, err := f.find(path...)
+	if err != nil {
+		return err
+	}
+	if want := reflect.TypeFor[T](); t != want {
+		return fmt.Errorf("field %v has type %v instead of %v", path, t, want)
+	}
+	return nil
+}
+
+// find is like resolve for a field whose type is private, and returns that type.
+func (f *endpointField[T]) find(path ...string) (reflect.Type, error) {
 	t := reflect.TypeFor[tcp.Endpoint]()
 	for _, name := range path {
 		if t.Kind() == reflect.Pointer {
 			t = t.Elem()
 		}
 		if t.Kind() != reflect.Struct {
-			return fmt.Errorf("field %v: %v is not a struct", path, t)
+			return nil, fmt.Errorf("field %v: %v is not a struct", path, t)
 		}
 		field, ok := t.FieldByName(name)
 		if !ok {
-			return fmt.Errorf("%v has no field %s", t, name)
+			return nil, fmt.Errorf("%v has no field %s", t, name)
 		}
 		f.index = append(f.index, field.Index...)
 		t = field.Type
 	}
-	if want := reflect.TypeFor[T](); t != want {
-		return fmt.Errorf("field %v has type %v instead of %v", path, t, want)
-	}
-	return nil
+	return t, nil
 }
 
 // of returns the field's address. An endpoint that ended during its handshake has no sender,

@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
@@ -8,8 +9,8 @@ import (
 )
 
 func TestEndpointFields(t *testing.T) {
-	if errEndpointQueues != nil {
-		t.Fatal(errEndpointQueues)
+	if err := errors.Join(errEndpointQueues, errEndpointSender); err != nil {
+		t.Fatal(err)
 	}
 	if q := endpointQueues.of(new(tcp.Endpoint)); *q.window != 0 {
 		t.Errorf("an endpoint without a sender has the window %d", *q.window)
