@@ -447,6 +447,8 @@ func TestWatch(t *testing.T) {
 func FuzzRelay(f *testing.F) {
 	f.Add(message(1, 9)+message(2, 200)+subscribe(3, "$share/g/#", noLocal)+ack(1, codeTooLarge), connack(strict)+message(1, 60)+ack(1)+suback(3, 1))
 	f.Add(publish(qos2|retain, 1, "c", list("\x02\x00\x00\x00\x01"))+disconnect(0x81), connack("\x24\x00")+publish(retain, 0, "c", list("")))
+	// The centre stops in the middle of a packet, while another packet waits to be sent to the site.
+	f.Add("7\v\x00\x00\"\x00\x01\x00\x00\x01\xe0\x01\x81", " \x05\x01\x00\x02$\x00\xdcP1\xff\xff\x01c\x00")
 	f.Fuzz(func(t *testing.T, fromSite, fromCentre string) {
 		withRig(t, bridgerecord.Relay{MaxCommand: 50}, func(g *rig) {
 			for range 3 {

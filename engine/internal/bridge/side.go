@@ -3,7 +3,6 @@ package bridge
 import (
 	"bufio"
 	"io"
-	"sync"
 )
 
 // A side is a stream of MQTT packets in both directions. A failed write does not end the relay, because the stream's
@@ -15,12 +14,12 @@ type side struct {
 	feeds *side
 	// mu keeps the packets of several goroutines from interleaving. Only the goroutine that reads the feeding
 	// side leaves packets unflushed in w.
-	mu sync.Mutex
+	mu streamLock
 	w  *bufio.Writer
 }
 
 func newSide(stream io.ReadWriter) *side {
-	s := &side{stream: stream, w: bufio.NewWriter(stream)}
+	s := &side{stream: stream, mu: newStreamLock(), w: bufio.NewWriter(stream)}
 	s.r = bufio.NewReader(s)
 	return s
 }
