@@ -3,13 +3,15 @@
 # at a time, one worker each: all of the module, or those whose "./folder Name" matches
 # the regular expression in $1. A finding is printed with the input's file, and is an
 # error. A target that ends with "context deadline exceeded" and no input found nothing:
-# go test says so, now and then, when the time ends while an input is running.
+# go test says so, now and then, when the time ends while an input is running. A target
+# whose time ends among its known inputs has tried no new one, and is printed as NOT FUZZED.
 set -eu
 export GO="${GO:-go}" FUZZTIME="${FUZZTIME:-30s}"
 
+declaration='^func Fuzz[A-Za-z0-9_]*(.* \*testing\.F)'
 targets=$(
-	for dir in $(grep -rl --include='*_test.go' '^func Fuzz' . | xargs -n1 dirname | sort -u); do
-		grep -h '^func Fuzz' "$dir"/*_test.go | sed "s|func \(Fuzz[A-Za-z0-9_]*\).*|$dir \1|" | sort
+	for dir in $(grep -rl --include='*_test.go' "$declaration" . | xargs -n1 dirname | sort -u); do
+		grep -h "$declaration" "$dir"/*_test.go | sed "s|func \(Fuzz[A-Za-z0-9_]*\).*|$dir \1|" | sort
 	done | grep -E "${1:-.}"
 ) || {
 	echo "no fuzz target matches ${1:-}" >&2
@@ -24,7 +26,11 @@ echo "$targets" | xargs -P 3 -L 1 sh -c '
 	trap "rm -f $out" EXIT
 	said() {
 		runs=$(sed -n "s/^fuzz:.* execs: \([0-9]*\) .*/\1/p" "$out" | tail -n 1)
-		echo "$1: ${runs:-0} executions, $2"
+		if [ "${runs:-0}" -eq 0 ]; then
+			echo "$1: NOT FUZZED, because no new input was tried in $FUZZTIME"
+		else
+			echo "$1: $runs executions, $2"
+		fi
 	}
 	if "$GO" test -run "^\$" -fuzz "^$2\$" -fuzztime "$FUZZTIME" -fuzzminimizetime 100x -parallel 1 "$1" >"$out" 2>&1; then
 		said "$1 $2" "nothing found"
