@@ -26,7 +26,9 @@ echo "$targets" | xargs -P 3 -L 1 sh -c '
 	trap "rm -f $out" EXIT
 	said() {
 		runs=$(sed -n "s/^fuzz:.* execs: \([0-9]*\) .*/\1/p" "$out" | tail -n 1)
-		if [ "${runs:-0}" -eq 0 ]; then
+		# The executions include the known inputs.
+		known=$(sed -n "s|^fuzz:.* baseline coverage: [0-9]*/\([0-9]*\) .*|\1|p" "$out" | tail -n 1)
+		if [ "${runs:-0}" -le "${known:-0}" ]; then
 			echo "$1: NOT FUZZED, because no new input was tried in $FUZZTIME"
 		else
 			echo "$1: $runs executions, $2"

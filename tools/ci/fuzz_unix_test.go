@@ -17,7 +17,8 @@ func TestFuzzReportsWhatItTried(t *testing.T) {
 		fakeGo = "#!/bin/sh\n[ \"$1\" = test ] || exit 0\nprintf %s \"$OUTPUT\"\nexit \"$STATUS\"\n"
 
 		seeds     = "fuzz: elapsed: 3s, gathering baseline coverage: 9/30 completed\n"
-		fuzzed    = "fuzz: elapsed: 3s, execs: 48 (16/sec), new interesting: 0 (total: 30)\n"
+		allSeeds  = "fuzz: elapsed: 3s, gathering baseline coverage: 30/30 completed, now fuzzing with 1 workers\n"
+		fuzzed    = allSeeds + "fuzz: elapsed: 3s, execs: 48 (16/sec), new interesting: 0 (total: 30)\n"
 		deadline  = "    context deadline exceeded\n"
 		finding   = "    Failing input written to testdata/fuzz/FuzzParse/1\n"
 		notFuzzed = ". FuzzParse: NOT FUZZED, because no new input was tried in 3s\n"
@@ -40,6 +41,8 @@ func TestFuzzReportsWhatItTried(t *testing.T) {
 	}{
 		{"new inputs", fuzzed, "0", ". FuzzParse: 48 executions, nothing found\n", false},
 		{"only seeds", seeds, "0", notFuzzed, false},
+		{"every seed", allSeeds + "fuzz: elapsed: 3s, execs: 30 (10/sec)\n", "0", notFuzzed, false},
+		{"one new input", allSeeds + "fuzz: elapsed: 3s, execs: 31 (10/sec)\n", "0", ". FuzzParse: 31 executions, nothing found\n", false},
 		{"deadline in a seed", seeds + deadline, "1", notFuzzed, false},
 		{"deadline in a new input", fuzzed + deadline, "1", ". FuzzParse: 48 executions, nothing found when the time ended in the middle of an input\n", false},
 		{"finding", deadline + finding, "1", ". FuzzParse FAILED\n" + deadline + finding, true},
