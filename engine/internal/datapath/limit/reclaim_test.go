@@ -300,6 +300,28 @@ func TestOnlyNewcomersWaitForAProbation(t *testing.T) {
 	}
 }
 
+// The exemptions of sites that need their memory end together, and a newcomer dials just after they have been freed.
+func TestNewcomerWaitsForSitesThatHaveGrownBackBefore(t *testing.T) {
+	h := newTestHub(32<<20, 41)
+	h.join(40)
+	for _, s := range h.sites[:13] {
+		s.shrinks = maxShrinks
+		s.hold(probationBytes)
+	}
+	if h.ends > 0 {
+		t.Fatalf("%d epochs have ended during the exemptions, want none", h.ends)
+	}
+
+	h.clock += minExemption
+	h.Expire(h.clock)
+	if h.ends == 0 {
+		t.Fatal("no epoch has ended after the exemptions, want some")
+	}
+	if h.sites[40].Admit() {
+		t.Errorf("the newcomer has got the memory that %d sites will take back, want a refusal: %+v", h.ends, h.Status())
+	}
+}
+
 func TestOnePeerAtATimeGetsAReprieve(t *testing.T) {
 	h := newTestHub(4<<20, 2)
 	h.join(2)
