@@ -83,6 +83,33 @@ func TestSteer(t *testing.T) {
 	}
 }
 
+func TestSpare(t *testing.T) {
+	const fromDevice6 = "2001:db8::2 from fd01::10 iif lan"
+	d := openSteering(t)
+	steering := steeringRuleCount(t)
+	must(t, d.Spare(adopted4, []netip.AddrPort{netip.MustParseAddrPort("10.1.0.10:4000")}))
+	must(t, d.Spare(adopted6, []netip.AddrPort{netip.MustParseAddrPort("[fd01::10]:4000")}))
+	must(t, d.Steer(adopted4, sources4, false))
+	if repaired, err := d.Restore(); err != nil || len(repaired) > 0 {
+		t.Errorf("Restore has repaired %v with error %v, want neither", repaired, err)
+	}
+	wantRoutes(t, map[string]string{
+		fromDevice + mqtt + " sport 4000":                         "vpn",
+		fromDevice + mqtt + " sport 4001":                         d.Name(),
+		"192.0.2.2 from 10.1.0.11 iif lan" + mqtt + " sport 4000": d.Name(),
+		fromDevice6 + mqtt + " sport 4000":                        "vpn",
+		fromDevice6 + mqtt + " sport 4001":                        d.Name(),
+	})
+
+	must(t, d.Spare(adopted6, nil))
+	must(t, d.Steer(adopted4, nil, false))
+	must(t, d.Spare(adopted4, []netip.AddrPort{netip.MustParseAddrPort("10.1.0.10:4000")}))
+	must(t, d.Steer(adopted4, sources4, false))
+	if got := steeringRuleCount(t); got != steering {
+		t.Errorf("without exempt clients, there are %d rules, want %d", got, steering)
+	}
+}
+
 // A listener in another namespace stands for the server, so a connection succeeds only if it avoids the interface.
 func TestDialDirect(t *testing.T) {
 	for name, sources := range map[string][]netip.Prefix{

@@ -59,11 +59,11 @@ func (s *Site) awaitLull(now time.Duration, v *server, rtt time.Duration) (deadl
 		w.hasAwaitedAnswers = true
 		isLull = now >= w.end(rtt)
 	}
+	w.open = clientsOf(l.open)
 	if isLull {
 		return 0
 	}
 
-	w.open = clientsOf(l.open)
 	w.attempts = clientsOf(l.attempts)
 	w.listAt = w.end(rtt)
 	return w.listAt
