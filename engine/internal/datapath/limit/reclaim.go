@@ -221,6 +221,7 @@ func (l *ProcessBudget) restore() {
 		}
 
 		if b.shrinks == 0 {
+			l.probation.update(b)
 			b.cancelLanes(errRestored, func(lane *laneUsage) bool { return lane.isShrunk })
 		}
 	}
