@@ -1,6 +1,9 @@
 package steer
 
 import (
+	"cmp"
+	"errors"
+	"io/fs"
 	"net/netip"
 	"slices"
 	"time"
@@ -19,8 +22,8 @@ import (
 //  3. After the next lull, the server enters a second time, which moves the latecomer like any direct connection.
 
 const (
-	// graceTime is how long the site watches for latecomers, and also how long it gives one to show up on the direct
-	// path again. It covers a retransmission over a satellite.
+	// graceTime is how long the site watches for latecomers, and also how long it gives the last one to show up on the
+	// direct path again. It covers a retransmission over a satellite.
 	graceTime = 4 * time.Second
 	// maxLatecomers bounds the rules that exempt the latecomers of one server. Further ones are reset.
 	maxLatecomers = 64
@@ -38,8 +41,10 @@ type grace struct {
 	noticed []netip.AddrPort
 }
 
-func (g *grace) isLate(now time.Duration, client netip.AddrPort) bool {
-	return now < g.until && !g.settled[client]
+// isLate reports whether a client's connection is a latecomer, given that it has not begun in the tunnel. No rule can
+// exempt a guest. The caller holds mu.
+func (s *server) isLate(now time.Duration, client netip.AddrPort) bool {
+	return s.phase.carries() && now < s.grace.until && !s.grace.settled[client] && !s.guests.Has(client.Addr())
 }
 
 // beginGrace starts to watch for the connections that are not settled, or stops watching if settled is nil. It must
@@ -64,34 +69,37 @@ func (s *Site) limitGrace(v *server) {
 // not be in the flow table. The caller holds mu.
 func (s *server) holdLate(now time.Duration, client netip.AddrPort, segment header.TCP) bool {
 	const state = header.TCPFlagAck | header.TCPFlagSyn | header.TCPFlagFin | header.TCPFlagRst
-	if !s.phase.carries() || segment.Flags()&state != header.TCPFlagAck {
+	if segment.Flags()&state != header.TCPFlagAck || !s.isLate(now, client) {
 		return false
 	}
-	g := &s.grace
-	if isHeld, isNoted := g.held[client]; isNoted {
-		return isHeld
+	// If either table may lack connections, an unknown one need not be new.
+	if s.old.hasUnlisted || s.flows.incomplete {
+		return false
 	}
 
-	// If either table may lack connections, an unknown one need not be new.
-	isUnexpected := !s.old.hasUnlisted && !s.flows.incomplete && !s.guests.Has(client.Addr())
-	if !isUnexpected || !g.isLate(now, client) || len(g.held) == maxLatecomers {
-		return false
+	g := &s.grace
+	isHeld, isNoted := g.held[client]
+	if !isNoted && len(g.held) < maxLatecomers {
+		isHeld = true
+		g.held[client] = true
 	}
-	g.held[client] = true
-	g.noticed = append(g.noticed, client)
-	return true
+	if isHeld && !slices.Contains(g.noticed, client) {
+		g.noticed = append(g.noticed, client)
+	}
+	return isHeld
 }
 
-// exemptListed reports whether a listed connection is a latecomer, and exempts it if so.
+// exemptListed exempts a listed connection if it is a latecomer, and reports whether it has done so.
 // The caller holds the site's lock.
 func (s *Site) exemptListed(now time.Duration, v *server, c hostconns.Conn) bool {
 	v.mu.Lock()
-	isLate := v.phase.carries() && v.grace.isLate(now, c.Client)
+	isLate := v.isLate(now, c.Client)
 	v.mu.Unlock()
 	return isLate && s.exempt(v, c.Client)
 }
 
-// exemptNoticed exempts the latecomers whose segments have reached the gateway. The caller holds the site's lock.
+// exemptNoticed exempts the latecomers whose segments have reached the gateway. It releases those that cannot stay
+// direct, so that their next segments are answered with a reset. The caller holds the site's lock.
 func (s *Site) exemptNoticed(v *server) {
 	v.mu.Lock()
 	noticed := v.grace.noticed
@@ -100,42 +108,50 @@ func (s *Site) exemptNoticed(v *server) {
 	v.mu.Unlock()
 
 	for _, sender := range noticed {
-		// A container's segment has the gateway's address. If the kernel does not tell the origin, it will not forget
-		// the connection either, whose packets would then leave the site without NAT.
-		client := s.cfg.Conns.Origin(sender, v.address)
-		if !client.IsValid() || settled[client] || !s.exempt(v, client) {
-			s.release(v, sender)
-			continue
+		client := cmp.Or(s.cfg.Conns.Origin(sender, v.address), sender) // A container's segment has the gateway's address.
+		if settled[client] || !s.restore(v, client) {
+			v.mu.Lock()
+			v.grace.held[sender] = false
+			v.mu.Unlock()
 		}
-		// The host has tracked the steered segment without the direct path's NAT. Once it has forgotten that,
-		// it translates the next segment like a first one, and normally chooses the same port as before.
-		_ = s.cfg.Conns.Untrack(hostconns.Conn{Client: client, Server: v.address}) // It may track no connections.
 	}
 }
 
-// release lets the gateway answer a client's next segment with a reset. The caller holds the site's lock.
-func (s *Site) release(v *server, client netip.AddrPort) {
-	if i := slices.Index(v.latecomers, client); i >= 0 {
-		v.latecomers = slices.Delete(v.latecomers, i, i+1)
-		s.setExemptions(v)
+// restore returns a latecomer to the direct path after a segment of it has been steered, and reports whether that has
+// worked. The caller holds the site's lock.
+func (s *Site) restore(v *server, client netip.AddrPort) bool {
+	if !s.exempt(v, client) {
+		return false
 	}
-
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.grace.held[client] = false
+	// The host has tracked the steered segment without the direct path's NAT. Once it has forgotten that,
+	// it translates the next segment like a first one, and normally chooses the same port as before.
+	err := s.cfg.Conns.Untrack(hostconns.Conn{Client: client, Server: v.address})
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, hostconns.ErrNotTracking) {
+		s.unexempt(v, client) // Its packets would leave the site with a private address.
+		return false
+	}
+	return true
 }
 
 // exempt lets a latecomer skip the rules, and reports whether that has worked. The caller holds the site's lock.
 func (s *Site) exempt(v *server, client netip.AddrPort) bool {
-	if slices.Contains(v.latecomers, client) {
-		return true
+	if !slices.Contains(v.latecomers, client) {
+		if len(v.latecomers) == maxLatecomers {
+			return false
+		}
+		v.latecomers = append(v.latecomers, client)
+		if !s.setExemptions(v) {
+			s.unexempt(v, client) // The host would otherwise try that rule again with every other change, and fail.
+			return false
+		}
 	}
-	if len(v.latecomers) == maxLatecomers {
-		return false
-	}
-	v.latecomers = append(v.latecomers, client)
 	v.movableAt = s.now() + graceTime
-	return s.setExemptions(v)
+	return true
+}
+
+func (s *Site) unexempt(v *server, client netip.AddrPort) {
+	v.latecomers = slices.DeleteFunc(v.latecomers, func(other netip.AddrPort) bool { return other == client })
+	s.setExemptions(v)
 }
 
 // endExemptions lets the rules take the latecomers. The caller holds the site's lock.

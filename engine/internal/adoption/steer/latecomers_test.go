@@ -2,8 +2,11 @@ package steer
 
 import (
 	"fmt"
+	"math"
 	"net/netip"
+	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -18,6 +21,9 @@ const (
 
 func (h testHost) Spare(_ netip.AddrPort, clients []netip.AddrPort) error {
 	h.site.note("spare:%v", clients)
+	if slices.ContainsFunc(clients, func(c netip.AddrPort) bool { return c.Port() == math.MaxUint16 }) {
+		return syscall.EINVAL // Linux has no rules for that port.
+	}
 	h.site.mu.Lock()
 	defer h.site.mu.Unlock()
 	return h.site.steerErr
@@ -68,6 +74,35 @@ func TestLatecomerThatWasDeflectedInVainFinishesItsHandshakes(t *testing.T) {
 	})
 }
 
+// The site can also delete the entry after the segment has been steered, so that the kernel knows nothing of it.
+func TestLatecomerWithoutAnEntryStaysDirect(t *testing.T) {
+	runSite(t, nil, func(s *testSite) {
+		s.untrackErr = syscall.ENOENT
+		s.startRacing(nil)
+		s.skip(sec)
+		s.send(device, ack, 7, 900, Taken)
+		s.want(2*stepInterval, exempts)
+	})
+}
+
+func TestIneffectiveExemptionEndsWithTheGrace(t *testing.T) {
+	runSite(t, nil, func(s *testSite) {
+		s.startRacing(nil)
+		s.skip(sec)
+		s.sendSteered(device)
+		s.want(graceTime-sec, exempts)
+		s.sendSteered(device)
+		s.want(0, resets)
+	})
+}
+
+func TestRefusedExemptionIsWithdrawn(t *testing.T) {
+	runSite(t, nil, func(s *testSite) {
+		s.startRacing(nil, tracked(netip.AddrPortFrom(device.Addr(), math.MaxUint16), ""))
+		s.want(stepInterval, "rules:2 spare:[10.1.0.10:65535] spare:[] SA>10.1.0.10")
+	})
+}
+
 func TestLatecomerAtTheEndOfALull(t *testing.T) {
 	runSite(t, nil, func(s *testSite) {
 		old := tracked(neighbour(1), "198.51.100.2:8")
@@ -115,23 +150,17 @@ func TestGraceEnds(t *testing.T) {
 }
 
 func TestLatecomerThatCannotStayIsReset(t *testing.T) {
-	for name, test := range map[string]struct {
-		obstruct func(*testSite)
-		want     string
-	}{
-		"without ctnetlink": {obstruct: func(s *testSite) { s.lacksCtnetlink = true }},
-		"rule refused": {
-			obstruct: func(s *testSite) { s.failSteering(errStuck) },
-			want:     "spare:[10.1.0.10:4000] spare:[]",
-		},
+	for name, obstruct := range map[string]func(*testSite){
+		"without ctnetlink": func(s *testSite) { s.lacksCtnetlink = true },
+		"rule refused":      func(s *testSite) { s.failSteering(errStuck) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			runSite(t, nil, func(s *testSite) {
 				s.startRacing(nil)
 				s.skip(sec)
-				test.obstruct(s)
+				obstruct(s)
 				s.sendSteered(device)
-				s.want(2*stepInterval, test.want)
+				s.want(2*stepInterval, "spare:[10.1.0.10:4000] spare:[]")
 				s.sendSteered(device)
 				s.want(2*stepInterval, resets)
 			})
