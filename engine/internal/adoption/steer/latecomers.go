@@ -179,7 +179,7 @@ func (s *Site) promptLatecomers(v *server, latecomers []netip.AddrPort) {
 	found := clientsOf(v.stale)
 	for _, client := range latecomers {
 		c := hostconns.Conn{Client: client, Server: v.address, Target: v.address}
-		if found[client] || v.knows(c) {
+		if found[client] || v.knows(c) || slices.Contains(v.latecomers, client) {
 			continue
 		}
 		_ = s.cfg.Conns.Untranslate(c) // Without an entry, the firewall may drop the prompt.
