@@ -107,14 +107,23 @@ func namesOf(leaf *x509.Certificate) []string {
 	return names
 }
 
+// undecodedName stands for a common name of a type that crypto/x509 does not decode, such as a UniversalString. Other
+// libraries may read any host's name in it, so this text is neither a host name nor a description.
+const undecodedName = "<undecoded>"
+
 // commonNames returns all common names of a subject. OpenSSL and mbedTLS try each, and crypto/x509 keeps the last.
 func commonNames(subject pkix.Name) []string {
 	commonName := asn1.ObjectIdentifier{2, 5, 4, 3}
 	names := []string{subject.CommonName}
 	for _, attribute := range subject.Names {
-		if attribute.Type.Equal(commonName) {
-			names = append(names, fmt.Sprint(attribute.Value))
+		if !attribute.Type.Equal(commonName) {
+			continue
 		}
+		name, isDecoded := attribute.Value.(string)
+		if !isDecoded {
+			name = undecodedName
+		}
+		names = append(names, name)
 	}
 	return names
 }

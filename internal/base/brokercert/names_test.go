@@ -82,6 +82,30 @@ func TestCheckNamesCountsWhatClientsAccept(t *testing.T) {
 	}
 }
 
+// crypto/x509 does not decode these types of string, but OpenSSL and mbedTLS may compare them with a host's name.
+func TestUndecodedCommonNameCounts(t *testing.T) {
+	const visibleString, universalString = 26, 28
+	key := certtest.NewKey(t)
+	for tag, value := range map[int]string{visibleString: "www.example.net", universalString: "\x00\x00\x00w"} {
+		template := &x509.Certificate{IPAddresses: []net.IP{net.ParseIP("192.0.2.3")}}
+		template.Subject.ExtraNames = []pkix.AttributeTypeAndValue{
+			{Type: asn1.ObjectIdentifier{2, 5, 4, 3}, Value: asn1.RawValue{Tag: tag, Bytes: []byte(value)}},
+		}
+		der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+		if err != nil {
+			t.Fatalf("tag %d: creating the certificate: %v", tag, err)
+		}
+		leaf, err := x509.ParseCertificate(der)
+		if err != nil {
+			t.Fatalf("tag %d: parsing the certificate: %v", tag, err)
+		}
+
+		if CheckNames(leaf, []string{"192.0.2.3:8883"}, nil) == nil {
+			t.Errorf("tag %d: the check passes, want the common name to count as a further name", tag)
+		}
+	}
+}
+
 func TestLoopbackNamesDoNotCount(t *testing.T) {
 	const own = "mqtt.example.net"
 	for name, isLoopback := range map[string]bool{
