@@ -47,7 +47,7 @@ func nameText(name pkix.Name) string {
 			return other.Type.Equal(asn1.ObjectIdentifier{2, 5, 4, a.arc})
 		})
 		if !hasKeyword {
-			value, _ := other.Value.(string) // Go 1.26 parses no certificate with another kind of value.
+			value, _ := other.Value.(string) // Any other type of value counts as empty, because the ID is only a hint.
 			parts = append(parts, fmt.Sprintf("%s=#%x", dotted(other.Type), encodeString(value)))
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"crypto/x509/pkix"
 	"encoding/asn1"
 	"fmt"
-	"runtime"
 	"strings"
 	"testing"
 )
@@ -47,22 +46,44 @@ func TestIssuerIDVectors(t *testing.T) {
 	}
 }
 
-// The released gateways use the text of Go 1.26.
-func FuzzNameText(f *testing.F) {
-	if !strings.HasPrefix(runtime.Version(), "go1.26") {
-		f.Skip("the reference is the name's text in Go 1.26")
-	}
-	f.Add([]byte{3, 5, 6, 7, 8, 9, 10, 11, 17, 3, 12, 4}, ` a|#b|c |"+,;<>\|=|ü|a&b|`+strings.Repeat("x", 200))
-	f.Add([]byte{3, 10, 1, 1, 1}, "||"+strings.Repeat("x", 128)+"|(a+b)?")
-	f.Fuzz(func(t *testing.T, arcs []byte, text string) {
-		values := strings.Split(strings.ToValidUTF8(text, ""), "|")
+// These texts are what pkix.Name.String returns in Go 1.26, which the wire format has adopted.
+func TestNameText(t *testing.T) {
+	x := func(n int) string { return strings.Repeat("x", n) }
+	for _, c := range []struct {
+		arcs         []int
+		values, want string
+	}{
+		{
+			[]int{3, 5, 6, 7, 8, 9, 10, 11, 17}, `cn|5|DE|l|st|street|o|ou|17`,
+			`SERIALNUMBER=5,CN=cn,OU=ou,O=o,POSTALCODE=17,STREET=street,L=l,ST=st,C=DE`,
+		},
+		{[]int{3, 3, 5, 5, 10, 10}, `a|b|1|2|c|d`, `SERIALNUMBER=2,CN=b,O=c+O=d`},
+		{[]int{3, 5, 10}, `||`, `O=`},
+		{[]int{3, 10, 11, 7, 8}, ` a|#b|c |a# b| `, `CN=\ a,OU=c\ ,O=\#b,L=a# b,ST=\ `},
+		{[]int{3, 10}, `"+,;<>\|=ü&`, `CN=\"\+\,\;\<\>\\,O==ü&`},
+		{[]int{12, 4, 42, 1}, `(a+b)?|a&b|ü|`, `2.5.4.1=#1300,2.5.4.42=#0c02c3bc,2.5.4.4=#0c03612662,2.5.4.12=#130628612b62293f`},
+		{[]int{12}, x(127), fmt.Sprintf("2.5.4.12=#137f%x", x(127))},
+		{[]int{12}, x(128), fmt.Sprintf("2.5.4.12=#138180%x", x(128))},
+		{[]int{12}, x(256), fmt.Sprintf("2.5.4.12=#13820100%x", x(256))},
+	} {
 		var attributes []pkix.AttributeTypeAndValue
-		for i, arc := range arcs {
-			attributes = append(attributes, pkix.AttributeTypeAndValue{Type: x520(int(arc)), Value: values[i%len(values)]})
+		for i, value := range strings.Split(c.values, "|") {
+			attributes = append(attributes, pkix.AttributeTypeAndValue{Type: x520(c.arcs[i]), Value: value})
 		}
-		name := parsedName(attributes...)
-		if got := nameText(name); got != name.String() {
-			t.Errorf("got %s, want %s", got, name)
+		if got := nameText(parsedName(attributes...)); got != c.want {
+			t.Errorf("the attributes %v with the values %s give %s, want %s", c.arcs, c.values, got, c.want)
 		}
-	})
+	}
+}
+
+func TestNameTextOfValuesThatAreNoStrings(t *testing.T) {
+	const want = "O=Pumps,2.5.4.45=#1300"
+	name := parsedName(
+		pkix.AttributeTypeAndValue{Type: x520(10), Value: "Pumps"},
+		pkix.AttributeTypeAndValue{Type: x520(3), Value: asn1.RawValue{Tag: 28, Bytes: []byte("\x00\x00\x00a")}},
+		pkix.AttributeTypeAndValue{Type: x520(45), Value: asn1.BitString{Bytes: []byte{1}, BitLength: 8}},
+	)
+	if got := nameText(name); got != want {
+		t.Errorf("the text is %s, want %s", got, want)
+	}
 }
