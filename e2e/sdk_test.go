@@ -5,6 +5,7 @@ package e2e
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
@@ -52,7 +53,9 @@ func joinCloudWithTLS(t *testing.T, l *deployment.Lab, first deployment.CloudIde
 // TestProviderSDKs connects the providers' own SDKs. Its hosts have no route out of the lab.
 func TestProviderSDKs(t *testing.T) {
 	l := deployment.New(t, deployment.Setup{IP: deployment.OverIPv4})
-	l.RequireProgram("node", "nodejs")
+	if _, err := exec.LookPath("node"); err != nil {
+		t.Fatalf("the SDKs need Node.js 26, which nodejs.org and conda-forge have: %v", err)
+	}
 	if _, err := os.Stat(lab.RepositoryPath(sdkDir + "/node_modules")); err != nil {
 		t.Fatalf("the SDKs are not installed; run make sdks: %v", err)
 	}
