@@ -17,8 +17,9 @@ import (
 	_ "sheaf/internal/testbed/testenv"
 )
 
-// apiPrefix starts every name in a merged package. Its capital letter makes the name exported.
-const apiPrefix = "API/"
+// One of these starts every name in a merged package. Only the first makes a name exported, and apidiff lets any other
+// type change its name.
+const publicPrefix, privatePrefix = "API/", "private/"
 
 // loadAPI merges the importable packages of a module into one, with names like "API/engine.Config".
 //
@@ -45,7 +46,11 @@ func (b *build) loadAPI(t *testing.T) *types.Package {
 	for _, object := range objects {
 		path := object.Pkg().Path()
 		public := object.Exported() && !strings.Contains(path+"/", "/internal/")
-		name := apiPrefix + strings.TrimPrefix(path, "sheaf/") + "." + object.Name()
+		prefix := privatePrefix
+		if public {
+			prefix = publicPrefix
+		}
+		name := prefix + strings.TrimPrefix(path, "sheaf/") + "." + object.Name()
 		switch o := object.(type) {
 		case *types.TypeName: // The type points back to this object, so it is changed in place.
 			*o = *types.NewTypeName(o.Pos(), merged, name, o.Type())
@@ -106,7 +111,7 @@ func define(o *types.TypeName) {
 var methodPackage = regexp.MustCompile(`^sheaf[\w/]*\.`)
 
 func checkAPI(t *testing.T, old, next *build) (breaks []string) {
-	tidy := strings.NewReplacer("merged."+apiPrefix, "", apiPrefix, "", " from ", detail+"from ")
+	tidy := strings.NewReplacer("merged.", "", publicPrefix, "", privatePrefix, "", " from ", detail+"from ")
 	before, after := old.loadAPI(t), next.loadAPI(t)
 	matchAliases(before, after)
 	for _, c := range apidiff.Changes(before, after).Changes {
@@ -121,7 +126,7 @@ func TestAPIFollowsAliases(t *testing.T) {
 	const declaration = "type T struct{ A int; B inner }\ntype inner struct{ C int }\nfunc (*T) M(int) {}\n"
 	module := func(public, internal string) *build {
 		dir := t.TempDir()
-		writeFile(t, dir, "go.mod", "module sheaf\ngo 1.26\n")
+		writeFile(t, dir, "go.mod", "module sheaf\ngo 1.27\n")
 		writeFile(t, dir, "p/p.go", "package p\n"+public)
 		writeFile(t, dir, "p/internal/q/q.go", "package q\n"+strings.ReplaceAll(internal, "T", "Renamed"))
 		writeFile(t, dir, "user/user.go", "package user\nimport \"sheaf/p\"\nfunc F(p.T) {}")
@@ -171,7 +176,7 @@ func TestAPIBetweenAliasAndDefinedType(t *testing.T) {
 	old, next := &build{source: t.TempDir()}, &build{source: t.TempDir()}
 	for i, c := range cases {
 		for b, declaration := range map[*build]string{old: c.from, next: c.to} {
-			writeFile(t, b.source, "go.mod", "module sheaf\ngo 1.26\n")
+			writeFile(t, b.source, "go.mod", "module sheaf\ngo 1.27\n")
 			writeFile(t, b.source, fmt.Sprintf("internal/q%d/q.go", i), "package q; type S struct{ A int }")
 			writeFile(t, b.source, fmt.Sprintf("p%d/p.go", i), fmt.Sprintf(
 				`package p; import ("time"; q "sheaf/internal/q%d"); var (_ q.S; _ time.Time); func F(T) []T { return nil }; type T %s`, i, declaration))

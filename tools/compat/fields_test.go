@@ -17,7 +17,7 @@ func taggedFields(api *types.Package) set {
 	facts := set{}
 	for _, name := range api.Scope().Names() {
 		if object, ok := api.Scope().Lookup(name).(*types.TypeName); ok {
-			addFields(facts, strings.TrimPrefix(name, apiPrefix), object.Type())
+			addFields(facts, strings.TrimPrefix(name, publicPrefix), object.Type())
 		}
 	}
 	return facts
