@@ -142,7 +142,7 @@ func TestNoDescriptors(t *testing.T) {
 }
 
 // outOfMemory matches the ways in which the Go runtime dies when mmap fails. The last one does
-// not mention memory: the garbage collector of Go 1.26 does not check the allocation of its
+// not mention memory: Go's garbage collector does not check the allocation of its
 // span queue (newSpanSPMC in runtime/mgcmark_greenteagc.go), and then writes to address zero.
 var outOfMemory = regexp.MustCompile(`out of memory|cannot allocate memory|pthread_create failed|` +
 	`addr=0x0\n\ngoroutine .*\nruntime\.\(\*spanQueue\)\.tryDrain`)

@@ -147,16 +147,6 @@ func TestWarningLine(t *testing.T) {
 	}
 }
 
-// withToolchain gives "make build" the variable that the README exports, because every step runs in a new shell.
-func withToolchain(t *testing.T, steps []instruction) []instruction {
-	for i, step := range steps {
-		if strings.HasPrefix(step.text, "make build") {
-			steps[i].text = packageToolchain(t) + " " + step.text
-		}
-	}
-	return steps
-}
-
 // withoutSystemd follows the sentence below the README's commands, which starts each gateway after invite or join.
 func withoutSystemd(t *testing.T, steps []instruction) (ordered []instruction) {
 	up := instruction{text: "sudo sheaf up"}
@@ -177,14 +167,14 @@ func withoutSystemd(t *testing.T, steps []instruction) (ordered []instruction) {
 // TestPagesReadme follows the README, whose commands must print no warning. A TLS client's message must then
 // reach the broker, and its TLS must end at the site.
 func TestPagesReadme(t *testing.T) {
-	fillBuildCache(t, packageToolchain(t)+" "+buildPrograms)
+	fillBuildCache(t, buildPrograms)
 	near, far := userhost.NewGateways(pagesLab(t))
 	secure := startFleet(near, far)
 	hosts := readmeHosts(near, far)
 	// The site needs the program too, which the README says in words.
-	install := withToolchain(t, pagesInstructions(t, "README.md#Install"))
+	install := pagesInstructions(t, "README.md#Install")
 	output := followSteps(t, map[string][]*userhost.Host{"": {near}}, install)
-	output += runSteps(t, hosts, withToolchain(t, withoutSystemd(t, pagesInstructions(t, "README.md"))))
+	output += runSteps(t, hosts, withoutSystemd(t, pagesInstructions(t, "README.md")))
 	device := connectFleetDevice(near, "device", secure, time.Minute)
 	device.SubscribeTo("hello")
 	device.Send("hello", 1, "through the tunnel")

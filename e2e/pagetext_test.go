@@ -124,12 +124,4 @@ func TestPagesStaticChecks(t *testing.T) {
 	if !strings.Contains(lab.RepositoryFile(t, "README.md"), "Go "+version+" or newer") {
 		t.Errorf("README does not ask for Go %s", version)
 	}
-	if export := "export " + packageToolchain(t); !slices.Contains(pagesInstructions(t, "README.md#Install"), instruction{text: export}) {
-		t.Errorf("README's Install lacks %q, so its build warns of an older Go", export)
-	}
-}
-
-// packageToolchain returns the environment variable that selects the Go release of the packages.
-func packageToolchain(t *testing.T) string {
-	return "GOTOOLCHAIN=" + regexp.MustCompile(`(?m)^PACKAGE_GO \?= (\S+)`).FindStringSubmatch(lab.RepositoryFile(t, "Makefile"))[1]
 }

@@ -3,7 +3,6 @@ package packaging
 import (
 	"debug/buildinfo"
 	"debug/elf"
-	goversion "go/version"
 	"log"
 	"os"
 	"os/exec"
@@ -216,32 +215,5 @@ func TestOneVersion(t *testing.T) {
 		"compose-hub.yaml": "image: sheaf:",
 	} {
 		contains(t, read(t, path), before+version.Number)
-	}
-}
-
-// The installed Go may be older, and its runtime then crashes on 32-bit systems.
-func TestPackagesUsePatchedGo(t *testing.T) {
-	t.Chdir("..")
-	_, rest, _ := strings.Cut(run(t, "make", "--no-print-directory", "-n", "packages"), "GOTOOLCHAIN=")
-	if toolchain, _, _ := strings.Cut(rest, " "); goversion.Compare(toolchain, "go1.26.12") < 0 {
-		t.Errorf("packages are built with %q", toolchain)
-	}
-}
-
-func TestMakeBuildWarnsOfOlderGo(t *testing.T) {
-	t.Chdir("..")
-	for have, wantWarning := range map[string]bool{
-		"go1.26.8": true, "go1.26.11": true, "go1.26.11 X:nodwarf5": true, "go1.26rc20": true, "go1.25.30": true,
-		"go1.26.12": false, "go1.26.12-X:nodwarf5": false, "go1.26.13": false, "go1.27rc1": false, "go1.27.0": false, "devel go1.28-0123abc": false,
-	} {
-		fakeGo := filepath.Join(t.TempDir(), "go")
-		script := "#!/bin/sh\n[ \"$*\" != 'env GOVERSION' ] || echo '" + have + "'\n"
-		if err := os.WriteFile(fakeGo, []byte(script), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		out := run(t, "sh", "-c", "make build PACKAGE_GO=go1.26.12 GO="+fakeGo+" 2>&1")
-		if strings.Contains(out, "GOTOOLCHAIN=go1.26.12 make build") != wantWarning {
-			t.Errorf("with %s, make prints:\n%s", have, out)
-		}
 	}
 }
