@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -16,10 +17,15 @@ import (
 
 // buildRelease returns the path of a release's program, which is built with the given tags.
 func buildRelease(t *testing.T, commit string, tags ...string) string {
+	download := func(cmd *exec.Cmd) error {
+		_, err := lab.Download(cmd)
+		return err
+	}
 	program := filepath.Join(t.TempDir(), "sheaf")
 	build := exec.Command("go", "build", "-buildvcs=false", "-tags="+strings.Join(tags, ","), "-o", program, "./tools/sheaf")
 	build.Dir = released.Checkout(t, commit)
-	if _, err := lab.Download(build); err != nil {
+	build.Env = append(os.Environ(), released.Toolchain(t, download))
+	if err := download(build); err != nil {
 		t.Fatal(err)
 	}
 	return program
@@ -44,6 +50,7 @@ func TestUpgradeAndRollBack(t *testing.T) {
 	for number, commit := range map[string]string{
 		"0.3.0": "03b5272", "0.4.0": "b2455ea", "0.5.0": commit050, "0.6.0": commit060, "0.7.0": commit070, "0.8.0": commit080,
 		"0.9.0": "3fa27bd4", "0.10.0": "440e4b96", "0.11.0": "ca211012", "0.12.0": "d03f318e", "0.13.0": "47684ea9",
+		"0.14.0": "1d4371eb",
 	} {
 		t.Run(number, func(t *testing.T) { testUpgradeAndRollBack(t, commit, number) })
 	}

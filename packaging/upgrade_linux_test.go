@@ -2,6 +2,7 @@ package packaging
 
 import (
 	"encoding/json"
+	"os/exec"
 	"path/filepath"
 	"runtime"
 	"testing"
@@ -17,7 +18,7 @@ type release struct{ commit, version string }
 var releases = []release{
 	{"7a216be", "0.2.0"}, {"03b5272", "0.3.0"}, {"b2455ea", "0.4.0"}, {"0b31ef2", "0.5.0"}, {"da02fac1", "0.6.0"}, {"ed8dd47a", "0.7.0"},
 	{"947bef49", "0.8.0"}, {"3fa27bd4", "0.9.0"}, {"440e4b96", "0.10.0"}, {"ca211012", "0.11.0"},
-	{"d03f318e", "0.12.0"}, {"47684ea9", "0.13.0"},
+	{"d03f318e", "0.12.0"}, {"47684ea9", "0.13.0"}, {"1d4371eb", "0.14.0"},
 }
 
 // built builds a release's packages with its own scripts, unless a test has done so before.
@@ -27,7 +28,7 @@ func (r release) built(t *testing.T) artifacts {
 	out := filepath.Join(packages, r.version)
 	if !finished[r.version] {
 		source := released.Checkout(t, r.commit)
-		run(t, "env", "XZ_OPT=-0", source+"/packaging/build.sh", out, runtime.GOARCH)
+		run(t, "env", "XZ_OPT=-0", released.Toolchain(t, (*exec.Cmd).Run), source+"/packaging/build.sh", out, runtime.GOARCH)
 		finished[r.version] = true
 	}
 	file := filepath.Join(out, "sheaf_"+r.version+"_"+runtime.GOARCH)

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"sheaf/internal/testbed/released"
 )
 
 // hangGuard bounds every wait for a gateway or a command.
@@ -34,17 +36,21 @@ type build struct {
 	release
 	source, program string
 	flags           []string // flags are passed to the go command.
+	goEnv           []string // goEnv is added to its environment.
 	dropsRoot       bool     // dropsRoot makes the program run as ordinaryUser.
 }
 
 func compile(t *testing.T, r release, source string, flags ...string) *build {
 	b := &build{release: r, source: source, program: filepath.Join(t.TempDir(), "sheaf"), flags: flags}
+	if r.commit != "" {
+		b.goEnv = []string{released.Toolchain(t, (*exec.Cmd).Run)}
+	}
 	b.goTool(t, "build", "-ldflags=-s -w", "-o", b.program, "./tools/sheaf")
 	return b
 }
 
 func (b *build) goTool(t *testing.T, verb string, args ...string) string {
-	out, err := run(t.Context(), b.source, "go", slices.Concat([]string{verb, "-buildvcs=false"}, b.flags, args)...)
+	out, err := run(t.Context(), b.source, "env", slices.Concat(b.goEnv, []string{"go", verb, "-buildvcs=false"}, b.flags, args)...)
 	must(t, err)
 	return out
 }

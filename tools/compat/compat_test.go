@@ -43,6 +43,7 @@ var releases = []release{
 	{commit: "ca211012", version: "0.11.0"},
 	{commit: "d03f318e", version: "0.12.0"},
 	{commit: "47684ea9", version: "0.13.0"},
+	{commit: "1d4371eb", version: "0.14.0"},
 }
 
 // firstWithEnrolment is the first release with enrolment, peer files and a state file. It shares its version with the one before.

@@ -30,6 +30,23 @@ func Checkout(t *testing.T, commit string) string {
 	return dir
 }
 
+// packagesGo selects the Go release with which the packages of the last release were built.
+const packagesGo = "GOTOOLCHAIN=go1.26.12"
+
+// Toolchain returns the environment variable that selects the Go release for an earlier release's source.
+// It selects the installed Go if that of the packages cannot be had. download runs a command that may need the network.
+func Toolchain(t *testing.T, download func(*exec.Cmd) error) string {
+	t.Helper()
+	probe := exec.Command("go", "version")
+	probe.Dir = t.TempDir() // This module's go.mod would refuse an older Go.
+	probe.Env = append(os.Environ(), packagesGo)
+	if err := download(probe); err != nil {
+		t.Logf("using the installed Go, because %s fails: %v", packagesGo, err)
+		return "GOTOOLCHAIN=local"
+	}
+	return packagesGo
+}
+
 // extract creates dir with all files of a commit, or not at all.
 func extract(commit, dir string) error {
 	partial := dir + "." + rand.Text()
