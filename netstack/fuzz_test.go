@@ -58,7 +58,7 @@ func withChecksums(p []byte) []byte {
 	if at == 0 || len(b) < at+2 {
 		return p
 	}
-	sum := header.PseudoHeaderChecksum(tcpip.TransportProtocolNumber(h.Proto), tcpip.AddrFromSlice(h.Src().AsSlice()), tcpip.AddrFromSlice(h.Dst().AsSlice()), uint16(len(b)))
+	sum := header.PseudoHeaderChecksum(tcpip.TransportProtocolNumber(h.Proto), h.Src(), h.Dst(), uint16(len(b)))
 	switch h.Proto {
 	case ip.ICMP:
 		sum = 0

@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"testing"
 
-	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/checksum"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
@@ -21,7 +20,7 @@ func TestDatagramChecksum(t *testing.T) {
 			binary.BigEndian.PutUint16(payload, uint16(i))
 			p := datagram(netip.AddrPortFrom(src, 53), netip.AddrPortFrom(dst, 4000), payload)
 			u := header.UDP(p[len(p)-12:])
-			sum := header.PseudoHeaderChecksum(header.UDPProtocolNumber, tcpip.AddrFromSlice(src.AsSlice()), tcpip.AddrFromSlice(dst.AsSlice()), 12)
+			sum := header.PseudoHeaderChecksum(header.UDPProtocolNumber, src, dst, 12)
 			if checksum.Checksum(u, sum) != 0xffff || u.Checksum() == 0 {
 				t.Fatalf("% x: checksum %x", payload, u.Checksum())
 			}

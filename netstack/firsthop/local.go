@@ -8,7 +8,6 @@ import (
 
 	"github.com/google/gopacket"
 	"github.com/google/gopacket/layers"
-	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/checksum"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
@@ -80,7 +79,5 @@ func appendEchoReply(dst []byte, h *ip.Header) []byte {
 // pseudoHeader returns the checksum of the pseudo-header for an ICMPv6 message of n bytes (RFC 8200 section 8.1).
 // Swapping source and destination does not change it, so it also serves for the reply.
 func pseudoHeader(h *ip.Header, n int) uint16 {
-	src, dst := h.Src().As16(), h.Dst().As16()
-	return header.PseudoHeaderChecksum(header.ICMPv6ProtocolNumber,
-		tcpip.AddrFrom16(src), tcpip.AddrFrom16(dst), uint16(n))
+	return header.PseudoHeaderChecksum(header.ICMPv6ProtocolNumber, h.Src(), h.Dst(), uint16(n))
 }

@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
 	"sheaf/engine/aggregate"
@@ -29,7 +29,7 @@ func udpPacket(end int, port uint16, text string) []byte {
 	ip := header.IPv4(p)
 	ip.Encode(&header.IPv4Fields{
 		TotalLength: uint16(len(p)), TTL: 64, Protocol: uint8(header.UDPProtocolNumber),
-		SrcAddr: tcpip.AddrFrom4([4]byte{10, 1, 0, byte(end)}), DstAddr: tcpip.AddrFrom4([4]byte{10, 2, 0, 1}),
+		SrcAddr: netip.AddrFrom4([4]byte{10, 1, 0, byte(end)}), DstAddr: netip.AddrFrom4([4]byte{10, 2, 0, 1}),
 	})
 	ip.SetChecksum(^ip.CalculateChecksum())
 	header.UDP(ip.Payload()).Encode(&header.UDPFields{SrcPort: port, DstPort: 4001, Length: uint16(len(ip.Payload()))})

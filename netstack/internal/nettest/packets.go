@@ -5,7 +5,6 @@ import (
 	"net/netip"
 	"testing"
 
-	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/checksum"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
@@ -53,7 +52,7 @@ func (s Segment) Bytes() []byte {
 		ipLength = header.IPv6MinimumSize
 	}
 	p := make([]byte, ipLength+tcpLength+len(s.Payload))
-	src, dst := tcpip.AddrFromSlice(s.Src.AsSlice()), tcpip.AddrFromSlice(s.Dst.AsSlice())
+	src, dst := s.Src, s.Dst
 	if s.Src.Is6() {
 		header.IPv6(p).Encode(&header.IPv6Fields{
 			TrafficClass:      s.TOS,
@@ -125,8 +124,8 @@ func ICMP(src, dst netip.Addr, kind byte, body []byte) []byte {
 			TotalLength: uint16(len(p)),
 			TTL:         64,
 			Protocol:    ip.ICMP,
-			SrcAddr:     tcpip.AddrFromSlice(src.AsSlice()),
-			DstAddr:     tcpip.AddrFromSlice(dst.AsSlice()),
+			SrcAddr:     src,
+			DstAddr:     dst,
 		})
 		header.IPv4(p).SetChecksum(^header.IPv4(p).CalculateChecksum())
 		i := header.ICMPv4(p[header.IPv4MinimumSize:])
@@ -138,8 +137,8 @@ func ICMP(src, dst netip.Addr, kind byte, body []byte) []byte {
 		PayloadLength:     uint16(len(message)),
 		TransportProtocol: header.ICMPv6ProtocolNumber,
 		HopLimit:          64,
-		SrcAddr:           tcpip.AddrFromSlice(src.AsSlice()),
-		DstAddr:           tcpip.AddrFromSlice(dst.AsSlice()),
+		SrcAddr:           src,
+		DstAddr:           dst,
 	})
 	i := header.ICMPv6(p[header.IPv6MinimumSize:])
 	i.SetChecksum(header.ICMPv6Checksum(header.ICMPv6ChecksumParams{

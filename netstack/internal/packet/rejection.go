@@ -3,7 +3,6 @@ package packet
 import (
 	"net/netip"
 
-	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
 	"sheaf/internal/base/tcpsegment"
@@ -38,11 +37,10 @@ func AppendRejection(dst, packet []byte) (report, reset []byte) {
 		syn.Flags()&(header.TCPFlagSyn|header.TCPFlagAck|header.TCPFlagRst) != header.TCPFlagSyn {
 		return report, nil
 	}
-	both := tcpsegment.Append(report, tcpip.AddrFromSlice(h.Dst().AsSlice()),
-		tcpip.AddrFromSlice(h.Src().AsSlice()), &header.TCPFields{
-			SrcPort: syn.DestinationPort(), DstPort: syn.SourcePort(), AckNum: syn.SequenceNumber() + 1,
-			DataOffset: header.TCPMinimumSize, Flags: header.TCPFlagRst | header.TCPFlagAck,
-		})
+	both := tcpsegment.Append(report, h.Dst(), h.Src(), &header.TCPFields{
+		SrcPort: syn.DestinationPort(), DstPort: syn.SourcePort(), AckNum: syn.SequenceNumber() + 1,
+		DataOffset: header.TCPMinimumSize, Flags: header.TCPFlagRst | header.TCPFlagAck,
+	})
 	return both[:len(report)], both[len(report):]
 }
 

@@ -4,7 +4,6 @@ import (
 	"net/netip"
 	"testing"
 
-	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
 	"sheaf/parsers/ip"
@@ -31,7 +30,7 @@ func TestAppendReset(t *testing.T) {
 			t.Errorf("%s: IP checksum", tt.from)
 		}
 		s := header.TCP(p[len(p)-header.TCPMinimumSize:])
-		src, dst := tcpip.AddrFromSlice(h.Src().AsSlice()), tcpip.AddrFromSlice(h.Dst().AsSlice())
+		src, dst := h.Src(), h.Dst()
 		if s.SourcePort() != from.Port() || s.DestinationPort() != to.Port() || s.SequenceNumber() != 0xfffffffe ||
 			s.Flags() != header.TCPFlagRst || !s.IsChecksumValid(src, dst, 0, 0) {
 			t.Errorf("%s: the packet is % x, want a bare reset with the given ports and sequence number, and a valid checksum", tt.from, p)

@@ -42,18 +42,13 @@ func (d Datagram) Packets(mtu int, nextID func() uint32) iter.Seq[[]byte] {
 	}
 }
 
-func (d Datagram) addresses() (src, dst tcpip.Address) {
-	return tcpip.AddrFromSlice(d.From.Addr().AsSlice()), tcpip.AddrFromSlice(d.To.Addr().AsSlice())
-}
-
 // encode returns the UDP header and the payload, after headroom bytes.
 func (d Datagram) encode(headroom int) []byte {
 	b := make([]byte, headroom+header.UDPMinimumSize+len(d.Payload))
 	u := header.UDP(b[headroom:])
 	u.Encode(&header.UDPFields{SrcPort: d.From.Port(), DstPort: d.To.Port(), Length: uint16(len(u))})
 	copy(u.Payload(), d.Payload)
-	src, dst := d.addresses()
-	sum := ^checksum.Checksum(u, header.PseudoHeaderChecksum(header.UDPProtocolNumber, src, dst, uint16(len(u))))
+	sum := ^checksum.Checksum(u, header.PseudoHeaderChecksum(header.UDPProtocolNumber, d.From.Addr(), d.To.Addr(), uint16(len(u))))
 	if sum == 0 { // Zero would mean that there is no checksum (RFC 768).
 		sum = 0xffff
 	}
@@ -79,8 +74,7 @@ func pieces(b []byte, headroom, mtu int) iter.Seq2[int, []byte] {
 // yieldIPv4 leaves DF clear on long packets, so that a router before a smaller MTU can fragment them further.
 func (d Datagram) yieldIPv4(mtu int, nextID func() uint32, yield func([]byte) bool) {
 	b := d.encode(ip.MinIPv4)
-	src, dst := d.addresses()
-	common := header.IPv4Fields{TTL: udpTTL, Protocol: ip.UDP, SrcAddr: src, DstAddr: dst}
+	common := header.IPv4Fields{TTL: udpTTL, Protocol: ip.UDP, SrcAddr: d.From.Addr(), DstAddr: d.To.Addr()}
 	if len(b) <= maxAtomic {
 		common.Flags = header.IPv4FlagDontFragment
 	} else {
@@ -127,12 +121,11 @@ func (d Datagram) yieldIPv6(mtu int, nextID func() uint32, yield func([]byte) bo
 }
 
 func (d Datagram) putIPv6(p header.IPv6, next tcpip.TransportProtocolNumber) {
-	src, dst := d.addresses()
 	p.Encode(&header.IPv6Fields{
 		PayloadLength:     uint16(len(p) - ip.MinIPv6),
 		TransportProtocol: next,
 		HopLimit:          udpTTL,
-		SrcAddr:           src,
-		DstAddr:           dst,
+		SrcAddr:           d.From.Addr(),
+		DstAddr:           d.To.Addr(),
 	})
 }

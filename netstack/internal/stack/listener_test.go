@@ -135,7 +135,7 @@ func TestSYNBehindAResetIsNotRefused(t *testing.T) {
 	}
 	old := s.findTCP(flow{server4, client4}).(*tcp.Endpoint)
 	segment := func(flags header.TCPFlags) []byte {
-		return tcpsegment.Append(nil, fullAddress(client4).Addr, fullAddress(server4).Addr, &header.TCPFields{
+		return tcpsegment.Append(nil, client4.Addr(), server4.Addr(), &header.TCPFields{
 			SrcPort: client4.Port(), DstPort: server4.Port(), DataOffset: header.TCPMinimumSize, Flags: flags,
 			SeqNum: uint32(*endpointQueues.of(old).receiveNext), WindowSize: 1000,
 		})
@@ -147,5 +147,14 @@ func TestSYNBehindAResetIsNotRefused(t *testing.T) {
 	s.Input([][]byte{segment(header.TCPFlagSyn)})
 	if endpointQueues.of(old).received.Load() != before {
 		t.Error("the SYN waits behind the reset")
+	}
+}
+
+// gVisor accepts no address with an IPv6 zone.
+func TestDialIgnoresZones(t *testing.T) {
+	withZone := func(a netip.AddrPort) netip.AddrPort { return netip.AddrPortFrom(a.Addr().WithZone("eth0"), a.Port()) }
+	s := newServer(t, func(r *Request) { r.Refuse(system.ECONNREFUSED) })
+	if _, err := newClient(t, s).Dial(t.Context(), withZone(client6), withZone(server6)); !errors.Is(err, system.ECONNREFUSED) {
+		t.Errorf("dialling with zones gives %v, want the server's refusal", err)
 	}
 }

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/checksum"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
@@ -82,7 +81,7 @@ func checkedUDP(t *testing.T, p []byte) []byte {
 	var h ip.Header
 	_ = h.Parse(p)
 	udp := header.UDP(h.Payload())
-	src, dst := tcpip.AddrFromSlice(h.Src().AsSlice()), tcpip.AddrFromSlice(h.Dst().AsSlice())
+	src, dst := h.Src(), h.Dst()
 	if h.Total() != len(p) || int(udp.Length()) != len(udp) || !udp.IsChecksumValid(src, dst, checksum.Checksum(udp.Payload(), 0)) ||
 		h.Version == 4 && !header.IPv4(p).IsChecksumValid() {
 		t.Fatalf("not finished: % x", p)

@@ -2,9 +2,9 @@ package msglog
 
 import (
 	"encoding/binary"
+	"net/netip"
 	"time"
 
-	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/checksum"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
@@ -20,7 +20,7 @@ const (
 // An endpoint is the TCP state of one end of a connection. Its segments arrive immediately.
 type endpoint struct {
 	peer     *endpoint
-	addr     tcpip.Address
+	addr     netip.Addr
 	port     uint16
 	id       uint16 // id is the next IPv4 identification.
 	seq      uint32

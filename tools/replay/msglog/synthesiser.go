@@ -4,10 +4,10 @@ import (
 	"container/list"
 	"math"
 	"math/rand/v2"
+	"net/netip"
 	"slices"
 	"time"
 
-	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
 	"sheaf/pcap"
@@ -164,7 +164,7 @@ func (s *Synthesiser) Connect(at time.Time, client string) {
 
 func (s *Synthesiser) newEndpoint(addr [4]byte, port uint16, peer *host) endpoint {
 	return endpoint{
-		peer: &peer.endpoint, addr: tcpip.AddrFrom4(addr), port: port,
+		peer: &peer.endpoint, addr: netip.AddrFrom4(addr), port: port,
 		id: uint16(s.random.Uint32()), seq: s.random.Uint32(), tsOffset: s.random.Uint32(),
 	}
 }

@@ -3,13 +3,13 @@ package msglog
 import (
 	"bytes"
 	"fmt"
+	"net/netip"
 	"reflect"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/eclipse/paho.mqtt.golang/packets"
-	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/checksum"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
@@ -37,13 +37,13 @@ type stream struct {
 }
 
 // reassemble checks that the packets are valid TCP, and returns the streams by their addresses.
-func reassemble(t *testing.T, s *Synthesiser) map[[2]tcpip.Address]*stream {
-	streams := map[[2]tcpip.Address]*stream{}
+func reassemble(t *testing.T, s *Synthesiser) map[[2]netip.Addr]*stream {
+	streams := map[[2]netip.Addr]*stream{}
 	var now time.Time
 	for p, err := s.Next(); err == nil; p, err = s.Next() {
 		ip := header.IPv4(p.Data)
 		tcp, src, dst := header.TCP(ip.Payload()), ip.SourceAddress(), ip.DestinationAddress()
-		data, key := tcp.Payload(), [2]tcpip.Address{src, dst}
+		data, key := tcp.Payload(), [2]netip.Addr{src, dst}
 		if p.Time.Before(now) || len(ip) > 1500 || !ip.IsChecksumValid() || !tcp.IsChecksumValid(src, dst, checksum.Checksum(data, 0), uint16(len(data))) {
 			t.Fatalf("invalid packet %+v", p)
 		}
@@ -57,7 +57,7 @@ func reassemble(t *testing.T, s *Synthesiser) map[[2]tcpip.Address]*stream {
 		}
 		streams[key].Write(data)
 		streams[key].next += uint32(len(data))
-		streams[[2]tcpip.Address{dst, src}].acked = tcp.AckNumber()
+		streams[[2]netip.Addr{dst, src}].acked = tcp.AckNumber()
 	}
 	return streams
 }

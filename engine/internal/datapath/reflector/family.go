@@ -183,7 +183,7 @@ func (r *Reflector) test(f *family, tries int) bool {
 	// several SYNs ignores its first rejection.
 	ignoresRejection := tries > 1
 	for range tries {
-		r.cfg.Write([][]byte{tcpsegment.Append(nil, addressOf(t.aliasEnd()), addressOf(t.socket), &header.TCPFields{
+		r.cfg.Write([][]byte{tcpsegment.Append(nil, t.aliasEnd().Addr(), t.socket.Addr(), &header.TCPFields{
 			SrcPort:    t.alias,
 			DstPort:    t.socket.Port(),
 			SeqNum:     t.isn,

@@ -45,7 +45,7 @@ var (
 )
 
 func segment(from, to netip.AddrPort, flags header.TCPFlags, seq, acked uint32) []byte {
-	return tcpsegment.Append(nil, addressOf(from), addressOf(to), &header.TCPFields{
+	return tcpsegment.Append(nil, from.Addr(), to.Addr(), &header.TCPFields{
 		SrcPort: from.Port(), DstPort: to.Port(), SeqNum: seq, AckNum: acked, DataOffset: header.TCPMinimumSize, Flags: flags,
 	})
 }

@@ -141,7 +141,7 @@ func (q *request) Refuse(reason error) {
 	switch {
 	case q.wanted.Err() != nil, errors.Is(reason, netstack.ErrNoAnswer):
 	case errors.Is(reason, system.ECONNREFUSED):
-		answer = tcpsegment.Append(nil, addressOf(f.local), addressOf(f.remote), &header.TCPFields{
+		answer = tcpsegment.Append(nil, f.local.Addr(), f.remote.Addr(), &header.TCPFields{
 			SrcPort: f.local.Port(), DstPort: f.remote.Port(), AckNum: f.isn + 1,
 			DataOffset: header.TCPMinimumSize, Flags: header.TCPFlagRst | header.TCPFlagAck,
 		})

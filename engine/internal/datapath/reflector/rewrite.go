@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"net/netip"
 
-	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/checksum"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
@@ -13,14 +12,6 @@ import (
 
 // quoteOffset is where an ICMP error quotes the original packet (RFC 792; RFC 4443 section 3).
 const quoteOffset = 8
-
-// addressOf returns the address of an end in gVisor's form, without an allocation.
-func addressOf(end netip.AddrPort) tcpip.Address {
-	if end.Addr().Is4() {
-		return tcpip.AddrFrom4(end.Addr().As4())
-	}
-	return tcpip.AddrFrom16(end.Addr().As16())
-}
 
 // segmentOf returns a packet's TCP segment, or nil if it has no whole header.
 func segmentOf(h *ip.Header) header.TCP {
@@ -43,8 +34,8 @@ func readdress(h *ip.Header, from, to netip.AddrPort) {
 	}
 	oldFrom, oldTo := setAddresses(h, from, to)
 	segment := header.TCP(h.Payload())
-	segment.UpdateChecksumPseudoHeaderAddress(oldFrom, addressOf(from), true)
-	segment.UpdateChecksumPseudoHeaderAddress(oldTo, addressOf(to), true)
+	segment.UpdateChecksumPseudoHeaderAddress(oldFrom, from.Addr(), true)
+	segment.UpdateChecksumPseudoHeaderAddress(oldTo, to.Addr(), true)
 	segment.SetSourcePortWithChecksumUpdate(from.Port())
 	segment.SetDestinationPortWithChecksumUpdate(to.Port())
 }
@@ -63,25 +54,24 @@ func readdressError(h *ip.Header, from, to netip.AddrPort) {
 	}
 	var sum uint16
 	if h.Proto == ip.ICMPv6 {
-		sum = header.PseudoHeaderChecksum(header.ICMPv6ProtocolNumber,
-			addressOf(from), addressOf(to), uint16(len(message)))
+		sum = header.PseudoHeaderChecksum(header.ICMPv6ProtocolNumber, from.Addr(), to.Addr(), uint16(len(message)))
 	}
 	binary.BigEndian.PutUint16(message[checksumOffset:], 0)
 	binary.BigEndian.PutUint16(message[checksumOffset:], ^checksum.Checksum(message, sum))
 }
 
 // setAddresses changes an IP header, and returns its previous addresses.
-func setAddresses(h *ip.Header, from, to netip.AddrPort) (oldFrom, oldTo tcpip.Address) {
+func setAddresses(h *ip.Header, from, to netip.AddrPort) (oldFrom, oldTo netip.Addr) {
 	if h.Version == 6 {
 		v6 := header.IPv6(h.Packet)
 		oldFrom, oldTo = v6.SourceAddress(), v6.DestinationAddress()
-		v6.SetSourceAddress(addressOf(from))
-		v6.SetDestinationAddress(addressOf(to))
+		v6.SetSourceAddress(from.Addr())
+		v6.SetDestinationAddress(to.Addr())
 		return oldFrom, oldTo
 	}
 	v4 := header.IPv4(h.Packet)
 	oldFrom, oldTo = v4.SourceAddress(), v4.DestinationAddress()
-	v4.SetSourceAddressWithChecksumUpdate(addressOf(from))
-	v4.SetDestinationAddressWithChecksumUpdate(addressOf(to))
+	v4.SetSourceAddressWithChecksumUpdate(from.Addr())
+	v4.SetDestinationAddressWithChecksumUpdate(to.Addr())
 	return oldFrom, oldTo
 }

@@ -1,9 +1,9 @@
 package split
 
 import (
+	"net/netip"
 	"testing"
 
-	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
 	"sheaf/parsers/ip"
@@ -29,7 +29,7 @@ func TestSequenceTableFindsKeepalives(t *testing.T) {
 		packet := make([]byte, header.IPv4MinimumSize+header.TCPMinimumSize+c.length)
 		header.IPv4(packet).Encode(&header.IPv4Fields{
 			TotalLength: uint16(len(packet)), Protocol: ip.TCP,
-			SrcAddr: tcpip.AddrFrom4([4]byte{10, 1, 0, 7}), DstAddr: tcpip.AddrFrom4([4]byte{10, 2, 0, 10}),
+			SrcAddr: netip.AddrFrom4([4]byte{10, 1, 0, 7}), DstAddr: netip.AddrFrom4([4]byte{10, 2, 0, 10}),
 		})
 		header.TCP(packet[header.IPv4MinimumSize:]).Encode(&header.TCPFields{
 			SrcPort: c.port, DstPort: 4222, SeqNum: c.start, DataOffset: header.TCPMinimumSize, Flags: header.TCPFlagAck,
