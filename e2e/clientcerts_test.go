@@ -104,7 +104,7 @@ func (l *certificateLab) addDevices() map[string]tls.Certificate {
 		"unknown": certtest.NewCA(l.T, "issuer").Issue(l.T, certtest.Leaf{Name: "unknown"}),
 	}
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
-		for _, name := range strings.Fields("pump valve revoked expired trusted unknown none") {
+		for name := range strings.FieldsSeq("pump valve revoked expired trusted unknown none") {
 			d := &certifiedDevice{name: name, address: netip.AddrFrom4([4]byte{10, 1, 0, byte(20 + len(l.devices))}), isCopied: name == "pump" || name == "valve"}
 			d.tls, err = (&lab.Credentials{Authority: l.chain.Authority, Max: version}).Config("")
 			l.OrFatal(err)

@@ -63,7 +63,7 @@ func TestReadOnlyCommands(t *testing.T) {
 	})
 	t.Run("all commands are listed", func(t *testing.T) {
 		site, _ := installedGateways(t)
-		for _, name := range strings.Fields(site.Sh(`sheaf __complete '' 2>/dev/null | grep -v ^: | cut -f 1`)) {
+		for name := range strings.FieldsSeq(site.Sh(`sheaf __complete '' 2>/dev/null | grep -v ^: | cut -f 1`)) {
 			isReadOnly := slices.ContainsFunc(readOnlyCommands, func(line string) bool { return strings.Fields(line)[0] == name })
 			if !isReadOnly && !slices.Contains(otherCommands, name) {
 				t.Errorf("add %q to readOnlyCommands or to otherCommands", name)

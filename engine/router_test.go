@@ -37,7 +37,7 @@ func hub(t testing.TB, subnets map[string]string) (*Gateway, *sink) {
 	out, cfg, log := &sink{}, &Config{}, slog.New(slog.DiscardHandler)
 	e, err := newEnv(cfg, tunnel.Key{}, log, networkFor(nil))
 	must(t, err)
-	g := &Gateway{parts: parts{env: e}}
+	g := &Gateway{env: e}
 	must(t, g.buildPath(newCurrentConfig(cfg, tunnel.Key{}, false, log), nil, out))
 	g.routing = &routing{roster: new(roster.Roster), editor: routes.NewEditor(cfg, g.path.peers, nil, nil, log)}
 	for name, list := range subnets {

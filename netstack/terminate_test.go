@@ -226,7 +226,7 @@ func TestTerminateConfig(t *testing.T) {
 	s := newTestStack(t, StackConfig{})
 	for _, p := range []string{"", "10.2.0.1/24", "127.0.0.0/8", "224.0.0.0/4", "10.0.0.0/8 10.2.0.0/24"} {
 		var cfg TerminateConfig
-		for _, f := range strings.Fields(p) {
+		for f := range strings.FieldsSeq(p) {
 			cfg.Prefixes = append(cfg.Prefixes, netip.MustParsePrefix(f))
 		}
 		if _, err := s.Terminate(cfg); !errors.Is(err, ErrAddress) {

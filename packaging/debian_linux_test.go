@@ -155,7 +155,7 @@ func bootTo(t *testing.T, root, target string) shell {
 	procs := group + "/payload/init.scope/cgroup.procs"
 	await(t, "grep", "-q", ".", procs)
 	var init string
-	for _, pid := range strings.Fields(read(t, procs)) { // its children pass through there too
+	for pid := range strings.FieldsSeq(read(t, procs)) { // its children pass through there too
 		if status, _ := os.ReadFile("/proc/" + pid + "/status"); regexp.MustCompile(`NSpid:.*\t1\n`).Match(status) {
 			init = pid
 		}

@@ -75,7 +75,7 @@ type framerOf[F any] interface {
 // NewCutter returns a Cutter that starts at a message boundary, with a zero Framer. maxHeader is the longest
 // prefix of a message that Framer.Front needs. budget is what each Scan may spend in Framer.Resync.
 func NewCutter[F any, P framerOf[F]](id ProtocolID, maxHeader, budget uint16) *Cutter[F, P] {
-	return &Cutter[F, P]{cutter: cutter{protocol: id, maxHeader: maxHeader, budget: budget}}
+	return &Cutter[F, P]{protocol: id, maxHeader: maxHeader, budget: budget}
 }
 
 // Lost implements Scanner.

@@ -109,7 +109,7 @@ func linkTable(cells []*linkCell) *results.Table {
 
 func TestLinkTableNamesMisses(t *testing.T) {
 	result := func(bytes int, latencies ...time.Duration) linkResult {
-		return linkResult{Result: links.Result{Bytes: bytes, Duration: time.Hour, Expected: 1, Latencies: latencies}}
+		return linkResult{Bytes: bytes, Duration: time.Hour, Expected: 1, Latencies: latencies}
 	}
 	plain := result(1000, time.Second)
 	for want, sheaf := range map[string]linkResult{
@@ -127,7 +127,7 @@ func TestLinkTableNamesMisses(t *testing.T) {
 
 func TestLinkTableJudgesTheMedianDownload(t *testing.T) {
 	result := func(downloaded int) linkResult {
-		return linkResult{Result: links.Result{Downloaded: downloaded, Duration: time.Second, Expected: 1, Latencies: []time.Duration{time.Second}}}
+		return linkResult{Downloaded: downloaded, Duration: time.Second, Expected: 1, Latencies: []time.Duration{time.Second}}
 	}
 	for median, want := range map[int]string{850: "", 849: "download"} {
 		var rounds []*linkCell

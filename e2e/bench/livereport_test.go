@@ -138,11 +138,11 @@ func publishTable(t *testing.T, table *results.Table, page, name string) {
 
 func TestBenchReport(t *testing.T) {
 	r := newBenchReport([]*cost{
-		{cell: cell{Workload: "telemetry-200", Way: "plain"}, Seconds: 20, Each: 327.4},
-		{cell: cell{Workload: "telemetry-200", Way: "sheaf"}, Seconds: 20, Each: 90},
-		{cell: cell{Workload: "telemetry-200", Way: "sheaf"}, Seconds: 20, Each: 60},
-		{cell: cell{Workload: "telemetry-200", Way: "sheaf"}, Seconds: 20, Each: 50},
-		{cell: cell{Workload: "nothing", Way: "metered"}, Seconds: 600, BytesUp: 300, BytesDown: 200},
+		{Workload: "telemetry-200", Way: "plain", Seconds: 20, Each: 327.4},
+		{Workload: "telemetry-200", Way: "sheaf", Seconds: 20, Each: 90},
+		{Workload: "telemetry-200", Way: "sheaf", Seconds: 20, Each: 60},
+		{Workload: "telemetry-200", Way: "sheaf", Seconds: 20, Each: 50},
+		{Workload: "nothing", Way: "metered", Seconds: 600, BytesUp: 300, BytesDown: 200},
 	}, []lab.Sample{{What: "bytes", Value: 1, Baseline: 7, Limit: 2}, {What: "bytes", Value: 3, Baseline: 8, Limit: 2}, {What: "bytes", Value: 4, Baseline: 9, Limit: 2}}, 0)
 	var out strings.Builder
 	r.print(&out)
@@ -163,8 +163,8 @@ func TestBenchReport(t *testing.T) {
 
 func TestReportOfCPUAndMemory(t *testing.T) {
 	table := newBenchReport([]*cost{
-		{cell: cell{Workload: "throughput", Way: "sheaf"}, Seconds: 5, Delivered: 500_000, CPUTime: 4, Anonymous: 50e6},
-		{cell: cell{Workload: "lone-message", Way: "sheaf"}, Anonymous: 20e6, FileBacked: 30e6},
+		{Workload: "throughput", Way: "sheaf", Seconds: 5, Delivered: 500_000, CPUTime: 4, Anonymous: 50e6},
+		{Workload: "lone-message", Way: "sheaf", Anonymous: 20e6, FileBacked: 30e6},
 	}, nil, 0).workloadTable()
 	for row, want := range map[string]string{
 		"throughput, CPU seconds per GB": "8.00",

@@ -204,7 +204,7 @@ func TestSparseByteLimits(t *testing.T) {
 func TestLimitEvaluation(t *testing.T) {
 	// A ping in seconds 10 and 70, and more bytes in one second.
 	pings := func(way string, seconds, at int, more uint64) *cost {
-		m := &cost{cell: cell{Workload: "idle-1", Way: way}, until: []uint64{0}}
+		m := &cost{Workload: "idle-1", Way: way, until: []uint64{0}}
 		for s := range seconds {
 			m.until = append(m.until, m.until[s]+map[int]uint64{10: 160, 70: 160}[s]+map[int]uint64{at: more}[s])
 		}
@@ -231,7 +231,7 @@ func TestLimitEvaluation(t *testing.T) {
 		t.Errorf("without plain: %v", r)
 	}
 	rate := func(workload string, each float64) *cost {
-		return &cost{cell: cell{Workload: workload, Way: "sheaf"}, Each: each}
+		return &cost{Workload: workload, Way: "sheaf", Each: each}
 	}
 	for each, want := range map[float64]bool{8: true, 8.1: false} {
 		if r := verdicts([]*cost{rate("rate-6000", 4), rate("rate-12000", each)}); len(r) != 1 || r[0].Holds != want {

@@ -63,7 +63,7 @@ func TestTLS(t *testing.T) {
 	l := newSecureLab(t, subscribers, false)
 	defer lab.WantNothingLost(t, l.gateways...)
 	wan := l.Broker().CaptureOn("wan0", 2048)
-	f := lab.Trial{FanOut: lab.FanOut{Protocol: "mqtt", Subscribers: subscribers, Rate: 20, Length: lab.Seconds(8, 5)}, Delivery: stateKey, Typical: 1.3}
+	f := lab.Trial{Protocol: "mqtt", Subscribers: subscribers, Rate: 20, Length: lab.Seconds(8, 5), Delivery: stateKey, Typical: 1.3}
 	s := tlsEndpoint{l.TLSBrokerAddress(), l.known}
 	compareTLS(l.Lab, l.gateways, f, s)
 	for _, name := range l.names {

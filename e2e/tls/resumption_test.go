@@ -67,7 +67,7 @@ func resumeMany(a resumeArgs) (*resumeResult, error) {
 		}
 		config.ClientSessionCache = tls.NewLRUClientSessionCache(1)
 		config.CurvePreferences = []tls.CurveID{tls.X25519} // An ML-KEM key share would add 1,184 incompressible bytes.
-		visitors[i] = &resumingClient{Caller: pubsub.Caller{Broker: a.Broker, Dial: lab.DialerFrom(from).DialContext, TLS: config, Name: name}}
+		visitors[i] = &resumingClient{Broker: a.Broker, Dial: lab.DialerFrom(from).DialContext, TLS: config, Name: name}
 		return visitors[i].visit()
 	}); err != nil {
 		return nil, err

@@ -167,7 +167,7 @@ func TestHitsAreCounted(t *testing.T) {
 	g := codec.Group{}
 	for h := range Hit(NumHits) + 2 {
 		for range h + 1 {
-			g.Spans = append(g.Spans, codec.Span{Advice: codec.Advice{Hit: h}})
+			g.Spans = append(g.Spans, codec.Span{Hit: h})
 		}
 	}
 	a.hits(&g)
@@ -183,7 +183,7 @@ func TestHitsAreCounted(t *testing.T) {
 
 // spanIn returns a span of a topic and template that begins at offset at of its message.
 func spanIn(template uint32, key uint64, at int, event string) *codec.Span {
-	s := &codec.Span{Advice: codec.Advice{Key: key, At: at, Event: []byte(event), Protocol: 1, Template: template}}
+	s := &codec.Span{Key: key, At: at, Event: []byte(event), Protocol: 1, Template: template}
 	return s
 }
 
@@ -343,7 +343,7 @@ func TestEventsAreCountedByProtocolNameAndEvent(t *testing.T) {
 	for _, protocol := range []parsers.ProtocolID{1, 2} {
 		for _, name := range []uint8{1, 2} {
 			for _, event := range []string{"", "a", "b"} {
-				sp := &codec.Span{Advice: codec.Advice{Protocol: protocol, Name: name, Event: []byte(event)}}
+				sp := &codec.Span{Protocol: protocol, Name: name, Event: []byte(event)}
 				e := s.event(sp)
 				if seen[e] || s.event(sp) != e || s.Messages[EventKey{Protocol: protocol, Name: name, Event: event}] != e {
 					t.Errorf("protocol %d, name %d, event %q is counted elsewhere", protocol, name, event)

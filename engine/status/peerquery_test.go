@@ -8,8 +8,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"sheaf/engine/bill"
 )
 
 func subnets(s string) []netip.Prefix { return []netip.Prefix{netip.MustParsePrefix(s)} }
@@ -118,7 +116,7 @@ func FuzzCompareNatural(f *testing.F) {
 func TestQueriesOnBills(t *testing.T) {
 	of := func(link uint64, saved int64, forecast, budget uint64, cost float64, currency string) Bill {
 		return Bill{
-			Usage: Usage{Link: link, Saved: saved, Forecast: forecast}, Tariff: bill.Tariff{Currency: currency, Budget: budget},
+			Link: link, Saved: saved, Forecast: forecast, Currency: currency, Budget: budget,
 			Cost: cost, OverBudget: budget > 0 && forecast > budget,
 		}
 	}

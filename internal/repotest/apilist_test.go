@@ -30,7 +30,7 @@ func TestPublicAPIIsListed(t *testing.T) {
 		}
 	}
 	listed := map[string]bool{}
-	for _, name := range strings.Fields(read(t, apiFile)) {
+	for name := range strings.FieldsSeq(read(t, apiFile)) {
 		listed[name] = true
 		if !list.names[name] {
 			t.Errorf("%s is no longer public: restore it or, if it was never released, run: make api", name)

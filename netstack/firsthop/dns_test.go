@@ -18,7 +18,7 @@ import (
 // dnsQuery returns a query for the address of name.
 func dnsQuery(id uint16, name string) []byte {
 	m := dnsmessage.Message{
-		Header:    dnsmessage.Header{ID: id, RecursionDesired: true},
+		ID: id, RecursionDesired: true,
 		Questions: []dnsmessage.Question{{Name: dnsmessage.MustNewName(name), Type: dnsmessage.TypeA, Class: dnsmessage.ClassINET}},
 	}
 	b, err := m.Pack()

@@ -42,7 +42,7 @@ type held struct{ goroutines, files, mappings int }
 
 func count(t testing.TB) (h held) {
 	buf := make([]byte, 1<<20)
-	for _, g := range strings.Split(string(buf[:runtime.Stack(buf, true)]), "\n\n") {
+	for g := range strings.SplitSeq(string(buf[:runtime.Stack(buf, true)]), "\n\n") {
 		if strings.Contains(g, "sheaf/netstack") && !strings.Contains(g, "testing.tRunner") {
 			h.goroutines++
 		}

@@ -55,7 +55,7 @@ func noLeaks(t testing.TB) {
 // held returns the number of goroutines in these packages, and of open descriptors.
 func held(t testing.TB) (n [2]int) {
 	buf := make([]byte, 4<<20)
-	for _, g := range strings.Split(string(buf[:runtime.Stack(buf, true)]), "\n\n") {
+	for g := range strings.SplitSeq(string(buf[:runtime.Stack(buf, true)]), "\n\n") {
 		if strings.Contains(g, "sheaf/netstack") && !strings.Contains(g, "testing.tRunner") {
 			n[0]++
 		}

@@ -9,7 +9,7 @@ const maxCommand = 32
 // separate words, and are not listed.
 var commands = func() map[string]Name {
 	m := make(map[string]Name)
-	for _, word := range strings.Fields(`
+	for word := range strings.FieldsSeq(`
 		acl append asking bf.add bf.exists bgrewriteaof bgsave bitcount bitfield bitfield_ro bitop bitpos
 		blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin client cluster command config copy
 		dbsize debug decr decrby del discard dump echo eval eval_ro evalsha evalsha_ro exec exists expire

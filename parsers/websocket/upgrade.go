@@ -61,12 +61,11 @@ func parseUpgrade(b []byte, u *upgrade) fault {
 
 // field records an Upgrade or Sec-WebSocket-Protocol header line, and ignores others.
 func (u *upgrade) field(line []byte) {
-	i := bytes.IndexByte(line, ':')
-	if i < 0 {
+	name, value, ok := bytes.Cut(line, []byte{':'})
+	if !ok {
 		return
 	}
-	name := line[:i]
-	value := bytes.TrimSpace(line[i+1:])
+	value = bytes.TrimSpace(value)
 	switch {
 	case bytes.EqualFold(name, []byte("Upgrade")):
 		u.websocket = u.websocket || bytes.EqualFold(value, []byte("websocket"))

@@ -122,7 +122,7 @@ func sealingRuns(cfg capgen.Config) ([]*sealingRun, error) {
 }
 
 func newSealingRun(name string, t *trace, known secrets) (*sealingRun, error) {
-	r := &sealingRun{Sealing: Sealing{Name: name, Opened: known != nil}, trace: t}
+	r := &sealingRun{Name: name, Opened: known != nil, trace: t}
 	var err error
 	if r.schedule, err = newSchedule(t.packets, known); err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)

@@ -191,8 +191,7 @@ func TestFault(t *testing.T) {
 		}
 	}
 	err = errors.Join(err, r.Finish())
-	var fault *FaultError
-	if !errors.As(err, &fault) {
+	if _, ok := errors.AsType[*FaultError](err); !ok {
 		t.Fatalf("error %v, want a FaultError", err)
 	}
 	p := r.Report("x", err)

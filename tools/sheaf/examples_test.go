@@ -20,8 +20,7 @@ var optional = regexp.MustCompile(`(?m)^#(\S.*)$`)
 
 // keysOf adds the paths of all keys that a configuration can have.
 func keysOf(t reflect.Type, under string, add func(string)) {
-	for i := range t.NumField() {
-		f := t.Field(i)
+	for f := range t.Fields() {
 		name, _, _ := strings.Cut(f.Tag.Get("toml"), ",")
 		if name == "" || name == "-" {
 			continue

@@ -120,7 +120,7 @@ func TestEditBudget(t *testing.T) {
 	g := c.group(0)
 	n := c.template
 	body := func(b []byte) {
-		c.chooseLiteral(g, &Span{template: n, known: true, Body: b, Advice: Advice{Protocol: 2}})
+		c.chooseLiteral(g, &Span{template: n, known: true, Body: b, Protocol: 2})
 	}
 	body(textOf(100, 1))
 	if c.editBytes != 100 {

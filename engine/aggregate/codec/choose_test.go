@@ -40,7 +40,7 @@ func (c *testEncoder) group(members ...int) *Group {
 		Body: []byte("x"), Holes: []Hole{{kind: parsers.HoleDecimal}}, template: c.template,
 	}}}
 	for i, m := range members {
-		g.Members = append(g.Members, Member{Flow: &c.flows[m], Fields: Fields{layout: &layout{}, seq: uint32(i)}})
+		g.Members = append(g.Members, Member{Flow: &c.flows[m], layout: &layout{}, seq: uint32(i)})
 		g.Values = append(g.Values, uint64(m))
 	}
 	g.CountHoles()

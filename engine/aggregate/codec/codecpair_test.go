@@ -57,7 +57,7 @@ func (p *codecPair) see(i int, v view) {
 func (p *codecPair) group(x *codec) *Group {
 	g := &Group{Kind: TCP4, Flags: parsers.FlagACK}
 	for i, f := range x.contexts {
-		g.Members = append(g.Members, Member{context: f, cid: cidAt(uint32(i)), Fields: Fields{layout: f.layout}})
+		g.Members = append(g.Members, Member{context: f, cid: cidAt(uint32(i)), layout: f.layout})
 	}
 	return g
 }

@@ -25,7 +25,7 @@ func TestPacketTooLong(t *testing.T) {
 			tt.s.Payload = make([]byte, tt.most-3)
 			x.add(0, tt.s.Packet())
 			g := &x.gateways[0].groups[0]
-			g.Spans = append(g.Spans, Span{Body: make([]byte, 3+more), Advice: Advice{Key: 1}})
+			g.Spans = append(g.Spans, Span{Body: make([]byte, 3+more), Key: 1})
 			r := x.encoder(0).Encode(Frame{Groups: x.gateways[0].groups, Reuse: x.gateways[0].reuse()}, nil, nil)
 			got, err := x.decoder(0).Decode(r.Control, r.Literals)
 			f := &forger{Encoder: x.encoder(0), d: x.decoder(0)}

@@ -93,7 +93,7 @@ func (x *exchange) addSpans(d int, packet []byte, spans []parsers.Span) {
 	}
 	g.digest.AddVerbatim(packet)
 	g.groups = append(g.groups, Group{Kind: Verbatim, Spans: []Span{{
-		Body: packet, Advice: Advice{Key: uint64(len(packet))},
+		Body: packet, Key: uint64(len(packet)),
 	}}})
 	g.barrier = len(g.groups)
 }

@@ -85,7 +85,7 @@ func (j *matcher) isNew(what string, got Span) {
 func TestChooseTemplateOfAMessage(t *testing.T) {
 	j := newMatcher(t, ByAll, 99)
 	g := j.group(0, 1)
-	span := func(key uint64, name uint8) Span { return Span{Advice: Advice{Key: key, Protocol: 2, Name: name}} }
+	span := func(key uint64, name uint8) Span { return Span{Key: key, Protocol: 2, Name: name} }
 
 	j.isNew("the first", j.ask(g, span(1, 3), "12345"))
 	one := j.give(g, span(1, 3), "12345")
@@ -105,7 +105,7 @@ func TestChooseTemplateOfAMessage(t *testing.T) {
 
 // If topics are not compared, messages share a template by type or length.
 func TestChooseTemplateByCriteria(t *testing.T) {
-	span := func(key uint64, name uint8) Span { return Span{Advice: Advice{Key: key, Protocol: 2, Name: name}} }
+	span := func(key uint64, name uint8) Span { return Span{Key: key, Protocol: 2, Name: name} }
 	for _, tt := range []struct {
 		by   Similarity
 		same string // whether each of three later spans gets the first one's template
@@ -133,7 +133,7 @@ func TestChooseTemplateByCriteria(t *testing.T) {
 func TestChooseTemplateOfEncrypted(t *testing.T) {
 	j := newMatcher(t, ByAll, 99)
 	g := j.group(0, 1)
-	span := Span{Advice: Advice{Key: 5, Protocol: 2, Name: 3, Encrypted: true}}
+	span := Span{Key: 5, Protocol: 2, Name: 3, Encrypted: true}
 	one := j.give(g, span, "12345")
 	if one.Hit != NoHit {
 		t.Errorf("the first was found by %v", one.Hit)
@@ -158,7 +158,7 @@ func TestChooseTemplateOfEncrypted(t *testing.T) {
 func TestEvictedTemplatesAreNotFound(t *testing.T) {
 	j := newMatcher(t, ByAll, 2)
 	g := j.group(0, 1)
-	span := func(key uint64, name uint8) Span { return Span{Advice: Advice{Key: key, Protocol: 2, Name: name}} }
+	span := func(key uint64, name uint8) Span { return Span{Key: key, Protocol: 2, Name: name} }
 	one := j.give(g, span(1, 1), "a")
 	two := j.give(g, span(2, 2), "bb")
 	three := j.give(g, span(3, 3), "ccc")
@@ -181,7 +181,7 @@ func TestEvictedTemplatesAreNotFound(t *testing.T) {
 func TestNotesOfTemplates(t *testing.T) {
 	j := newMatcher(t, ByAll, 3)
 	g := j.group(0, 1)
-	span := func(key uint64, name uint8) Span { return Span{Advice: Advice{Key: key, Protocol: 2, Name: name}} }
+	span := func(key uint64, name uint8) Span { return Span{Key: key, Protocol: 2, Name: name} }
 	j.give(g, span(1, 1), "aa")
 	two := j.give(g, span(2, 1), "bb") // This has the same type and length.
 	j.give(g, span(3, 3), "c")
@@ -219,10 +219,10 @@ func TestMatchContentOff(t *testing.T) {
 func TestMatchContentVerbatim(t *testing.T) {
 	j := newMatcher(t, ByAll, 99)
 	g := &Group{Kind: Verbatim}
-	a := Span{Advice: Advice{Key: 5}}
+	a := Span{Key: 5}
 	one := j.give(g, a, "packet")
 	j.is("the same key", j.ask(g, a, "another"), Unasked, one, false)
-	j.is("another key, as long", j.ask(g, Span{Advice: Advice{Key: 6}}, "locket"), HitNameLength, one, true)
+	j.is("another key, as long", j.ask(g, Span{Key: 6}, "locket"), HitNameLength, one, true)
 }
 
 // Unknown payloads with the same first bytes and service port share a template across flows.
@@ -327,7 +327,7 @@ func TestMatchNoise(t *testing.T) {
 // Expected returns the number of flows that received the last similar message.
 func TestExpectedOfAGroup(t *testing.T) {
 	j := newMatcher(t, ByAll, 99)
-	span := Span{Advice: Advice{Key: 1, Protocol: 2, Name: 3}}
+	span := Span{Key: 1, Protocol: 2, Name: 3}
 	one := j.give(j.group(0, 1), span, "12345")
 	j.templates.at(one.template).set = make([]setMember, 7)
 	j.ackSet = make([]setMember, 5)

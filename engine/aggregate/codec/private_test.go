@@ -56,7 +56,7 @@ func TestTemplatesStayInTheirDomain(t *testing.T) {
 			r := hashKey(0, n, 0)
 			g := j.group(int(r&1), 1+int(r>>1&1))
 			g.Domain = Domain(1 + r>>8%3)
-			like := Span{Advice: Advice{Key: r >> 2 & 3, Protocol: parsers.ProtocolID(r >> 4 & 1), Encrypted: r>>5&7 == 0}}
+			like := Span{Key: r >> 2 & 3, Protocol: parsers.ProtocolID(r >> 4 & 1), Encrypted: r>>5&7 == 0}
 			body := fmt.Sprint("a body of domain ", g.Domain)
 			s := j.ask(g, like, body)
 			for _, at := range []templateNumber{s.template, s.base} {

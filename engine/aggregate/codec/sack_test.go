@@ -61,7 +61,7 @@ func sacked(t tester, blocks ...block) (*state, *Member) {
 	p.see(0, view{count: 3, edges: [4]edge{{120, 130, 7}, {100, 110, 6}, {85, 90, 5}}})
 	f := p.w.contexts[0]
 	new(state).rareFieldsOf(f).sack = sack{n: 3, blocks: [maxBlocks]block{{100, 110}, {80, 90}, {60, 70}}}
-	mb := &Member{context: f, Fields: Fields{ack: 50, sack: &sack{n: len(blocks)}}}
+	mb := &Member{context: f, ack: 50, sack: &sack{n: len(blocks)}}
 	copy(mb.sack.blocks[:], blocks)
 	return &p.w.state, mb
 }

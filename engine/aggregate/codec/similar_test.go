@@ -99,7 +99,7 @@ func TestSimilarityHit(t *testing.T) {
 
 // The enabled similarity criteria decide which spans have the same template key.
 func TestTemplateKeys(t *testing.T) {
-	span := Span{Body: []byte("12345"), Advice: Advice{Key: 77, Protocol: 2, Name: 3}}
+	span := Span{Body: []byte("12345"), Key: 77, Protocol: 2, Name: 3}
 	with := func(change func(*Span)) *Span {
 		s := span
 		change(&s)
@@ -148,7 +148,7 @@ func TestTemplateKeys(t *testing.T) {
 // The enabled criteria decide the keys under which a new template's base is sought. Encrypted spans and random
 // bytes of unknown protocols have none.
 func TestBaseKeys(t *testing.T) {
-	span := Span{Body: []byte("12345"), Advice: Advice{Protocol: 2, Name: 3}}
+	span := Span{Body: []byte("12345"), Protocol: 2, Name: 3}
 	has := func(by Similarity, s *Span) (keys string) {
 		e := &Encoder{similarity: by}
 		for k, key := range e.baseKeys(s) {

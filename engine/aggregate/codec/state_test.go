@@ -112,8 +112,8 @@ func TestStateIsPlain(t *testing.T) {
 		case reflect.Slice, reflect.Array:
 			look(path+"[]", of.Elem())
 		case reflect.Struct:
-			for i := range of.NumField() {
-				look(path+"."+of.Field(i).Name, of.Field(i).Type)
+			for field := range of.Fields() {
+				look(path+"."+field.Name, field.Type)
 			}
 		}
 	}

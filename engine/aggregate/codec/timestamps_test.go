@@ -219,7 +219,7 @@ func TestPredictTSecr(t *testing.T) {
 		tt.context.reverse, tt.context.key, tt.context.layout = f.reverse, f.key, f.layout
 		*f = tt.context
 		for i, want := range tt.want {
-			got, ok := s.predictTSecr(&Member{context: f, Fields: Fields{ack: tt.ack}}, i)
+			got, ok := s.predictTSecr(&Member{context: f, ack: tt.ack}, i)
 			if ok != want.ok || ok && got != want.v {
 				t.Errorf("%s, selector %d: %d, %v; expected %v", tt.name, i, got, ok, want)
 			}

@@ -50,7 +50,7 @@ func New(cfg codec.Config) *Peer {
 
 // span returns a span for the template with the given key.
 func span(key int, body []byte, holes ...parsers.Hole) codec.Span {
-	s := codec.Span{Body: body, Advice: codec.Advice{Protocol: 1, Key: uint64(key)}}
+	s := codec.Span{Body: body, Protocol: 1, Key: uint64(key)}
 	for i := range holes {
 		s.Holes = append(s.Holes, codec.HoleOf(&holes[i], 0))
 	}

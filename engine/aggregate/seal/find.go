@@ -3,6 +3,7 @@ package seal
 import (
 	"crypto/aes"
 	"encoding/binary"
+	"slices"
 )
 
 // Find searches from <= number < to for the sequence number under which a complete record decrypts. Each wrong
@@ -51,9 +52,9 @@ func (k *Keys) likely(record []byte, number uint64) bool {
 	var buf [aes.BlockSize]byte
 	last := buf[:len(text)-off]
 	k.XOR(last, text[off:], number, nil, off)
-	for i := len(last) - 1; i >= 0; i-- {
-		if last[i] != 0 {
-			return alert <= last[i] && last[i] <= applicationData
+	for _, b := range slices.Backward(last) {
+		if b != 0 {
+			return alert <= b && b <= applicationData
 		}
 	}
 	return true // The whole block may be padding.

@@ -56,7 +56,7 @@ func TestMemoryMetrics(t *testing.T) {
 }
 
 func TestSplitMetrics(t *testing.T) {
-	split := &status.Split{Active: true, Connections: 3, SplitCounters: status.SplitCounters{Opened: 5, PingsAnswered: 40, Resent: 2, AvoidedSent: 900}}
+	split := &status.Split{Active: true, Connections: 3, Opened: 5, PingsAnswered: 40, Resent: 2, AvoidedSent: 900}
 	text := get(metricsHandler(&fixedReporter{status: status.Gateway{Peers: []status.Peer{{Name: "a", Split: split}, {Name: "b"}}}}, false))
 	got := regexp.MustCompile(`(?m)^sheaf_split_.* [1-9].*|^sheaf_split_.*"b".*`).FindAllString(text, -1)
 	want := []string{

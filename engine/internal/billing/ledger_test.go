@@ -147,7 +147,7 @@ func TestBillsAndTheirSum(t *testing.T) {
 	h.Count(h.meters["b"], status.Totals{Plain: 3, Link: 9}) // This caller is late.
 	h.pass(oneDay)
 	a := status.Bill{
-		Month: "2030-06", Usage: status.Usage{Link: 100, Plain: 300, Saved: 200, Forecast: 200},
+		Month: "2030-06", Link: 100, Plain: 300, Saved: 200, Forecast: 200,
 		Rate: 30 * 100, Tariff: euro, Cost: 200, ForecastCost: 400, OverBudget: true,
 	}
 	if b := h.bill("b"); h.bill("a") != a || b.Saved != -6 || b.Forecast != 20 || b.OverBudget {
@@ -364,7 +364,7 @@ func TestBillsFollowTheirSites(t *testing.T) {
 func TestRemovedPeersAreBounded(t *testing.T) {
 	s := sheet{Peers: map[string]*entry{"present": {present: true}}}
 	for n := range uint64(4) {
-		s.Peers[fmt.Sprint(n)] = &entry{Counts: [keptMonths]count{{volume: volume{Link: n}}}}
+		s.Peers[fmt.Sprint(n)] = &entry{Counts: [keptMonths]count{{Link: n}}}
 	}
 	if dropped := s.prune(3); dropped != 0 || len(s.Peers) != 4 {
 		t.Errorf("at the limit: dropped %d, kept %v", dropped, s.Peers)

@@ -7,7 +7,7 @@ import (
 )
 
 func addresses(text string) (all []netip.Addr) {
-	for _, word := range strings.Fields(text) {
+	for word := range strings.FieldsSeq(text) {
 		all = append(all, netip.MustParseAddr(word))
 	}
 	return all

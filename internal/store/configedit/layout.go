@@ -1,6 +1,7 @@
 package configedit
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
@@ -144,9 +145,9 @@ func (l *layout) find(path string) *entry {
 
 // last returns the last entry that matches, or nil.
 func (l *layout) last(match func(*entry) bool) *entry {
-	for i := len(l.entries) - 1; i >= 0; i-- {
-		if match(l.entries[i]) {
-			return l.entries[i]
+	for _, e := range slices.Backward(l.entries) {
+		if match(e) {
+			return e
 		}
 	}
 	return nil

@@ -113,7 +113,7 @@ func (l *Lab) remove() {
 // removeNamespace kills the processes in a test namespace and deletes the namespace.
 func removeNamespace(ns string) {
 	out, _ := exec.Command("ip", "netns", "pids", ns).Output()
-	for _, f := range strings.Fields(string(out)) {
+	for f := range strings.FieldsSeq(string(out)) {
 		if pid, err := strconv.Atoi(f); err == nil && pid > 1 {
 			_ = syscall.Kill(pid, syscall.SIGKILL)
 		}

@@ -27,7 +27,7 @@ func newListener(addr net.Addr, mu *sync.Mutex, unbind func()) *Listener {
 	return &Listener{
 		addr:    addr,
 		unbind:  unbind,
-		monitor: monitor{changed: sync.NewCond(mu)},
+		changed: sync.NewCond(mu),
 	}
 }
 

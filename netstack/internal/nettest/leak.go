@@ -31,7 +31,7 @@ func Goroutines() []string {
 	buf := make([]byte, 8<<20)
 	buf = buf[:runtime.Stack(buf, true)]
 	var own []string
-	for _, g := range strings.Split(string(buf), "\n\n") {
+	for g := range strings.SplitSeq(string(buf), "\n\n") {
 		if (strings.Contains(g, "sheaf/netstack") || strings.Contains(g, "gvisor.dev")) &&
 			!strings.Contains(g, "testing.tRunner") {
 			own = append(own, g)

@@ -29,7 +29,7 @@ type firstFlight struct {
 // ends. The settings are those with which the hello's methods compare it.
 func readFirstFlight(ctx context.Context, own *tls.Config, client relay.Stream) (f firstFlight) {
 	defer context.AfterFunc(ctx, client.Reset)()
-	reader := &helloReader{streamConn: streamConn{stream: client, handshaking: true}}
+	reader := &helloReader{stream: client, handshaking: true}
 	var first [1]byte
 	if _, err := io.ReadFull(reader, first[:]); err == nil && first[0] == tlshello.ContentType {
 		reader.unread = first[:]

@@ -313,7 +313,7 @@ func goroutines() []string {
 	buf := make([]byte, 4<<20)
 	buf = buf[:runtime.Stack(buf, true)]
 	var own []string
-	for _, g := range strings.Split(string(buf), "\n\n") {
+	for g := range strings.SplitSeq(string(buf), "\n\n") {
 		if strings.Contains(g, "sheaf/netstack") &&
 			!strings.Contains(g, "testing.tRunner") &&
 			!strings.Contains(g, "linktest.within") {

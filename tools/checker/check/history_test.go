@@ -26,10 +26,10 @@ func logOf(script string, from int) (l Log) {
 
 // historyOf builds a history with one client for each space-separated script.
 func historyOf(sent, got string) (h History) {
-	for _, s := range strings.Split(sent, " ") {
+	for s := range strings.SplitSeq(sent, " ") {
 		h.Publishers = append(h.Publishers, logOf(s, 0))
 	}
-	for _, s := range strings.Split(got, " ") {
+	for s := range strings.SplitSeq(got, " ") {
 		h.Subscribers = append(h.Subscribers, logOf(s, 1))
 	}
 	return h

@@ -21,7 +21,7 @@ func vectors(out io.Writer, dir string) error {
 			return err
 		}
 		text, err := os.ReadFile(path)
-		for _, block := range bytes.Split(text, []byte("\n\n")) {
+		for block := range bytes.SplitSeq(text, []byte("\n\n")) {
 			name := field(block, "name: ")
 			hex := field(block, "hex:")
 			if len(name) == 1 && len(hex) > 0 {

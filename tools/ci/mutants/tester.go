@@ -73,8 +73,7 @@ func (t *tester) test(m *mutant) (v verdict, err error) {
 		return v, err
 	}
 	binary, err := t.build(pkg, "-overlay="+overlay)
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
+	if _, ok := errors.AsType[*exec.ExitError](err); ok {
 		v.fault = errors.New("it does not compile")
 		return v, nil
 	}

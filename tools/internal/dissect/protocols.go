@@ -45,7 +45,7 @@ type message struct {
 type extent struct{ from, to int }
 
 func newMessage(kind string, length int) message {
-	return message{Layer: Layer{Summary: kind}, length: length}
+	return message{Summary: kind, length: length}
 }
 
 func (m *message) setBody(offset, length int) { m.body = extent{offset, offset + length} }

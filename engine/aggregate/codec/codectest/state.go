@@ -174,8 +174,7 @@ func flat(t reflect.Type) bool {
 		return flat(t.Elem())
 	case reflect.Struct:
 		size := uintptr(0)
-		for i := range t.NumField() {
-			f := t.Field(i)
+		for f := range t.Fields() {
 			if !flat(f.Type) {
 				return false
 			}

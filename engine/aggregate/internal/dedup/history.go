@@ -58,7 +58,7 @@ type History struct {
 }
 
 // New returns an empty history that may grow to limit bytes, a multiple of 8 KiB.
-func New(limit int) History { return History{window: window{limit: limit}} }
+func New(limit int) History { return History{limit: limit} }
 
 // Code codes a body whose length both ends know. A writer passes the body and its copies, in
 // order and without overlap. A reader passes no copies and a buffer, which Code fills.

@@ -30,7 +30,7 @@ func (d dns) lookup(ctx context.Context, network, _ string) (all []netip.Addr, _
 	case "fails":
 		return nil, &net.DNSError{Err: "server misbehaving", IsTemporary: true}
 	}
-	for _, text := range strings.Fields(d[network]) {
+	for text := range strings.FieldsSeq(d[network]) {
 		all = append(all, netip.MustParseAddr(text))
 	}
 	return all, nil

@@ -13,7 +13,7 @@ import (
 func TestQuestionOnTheWire(t *testing.T) {
 	transcript := strings.Repeat("h", 32)
 	q := &Question{
-		Offer: Offer{ServerName: "b", Protocols: []string{"h2", "mqtt"}, HasTLS13: true}, Chain: ChainID([]byte("12345678")),
+		ServerName: "b", Protocols: []string{"h2", "mqtt"}, HasTLS13: true, Chain: ChainID([]byte("12345678")),
 		Protocol: "mqtt", ToSign: ToSign{Message: []byte(verifyPrefix + transcript), Hash: 4, IsPSS: true},
 	}
 	want := "\x07" + "12345678" + "\x01b" + "\x08\x02h2\x04mqtt" + "\x02\x04" + transcript
@@ -23,7 +23,7 @@ func TestQuestionOnTheWire(t *testing.T) {
 		t.Errorf("got %q, %v, which parses as %+v, %v", got, err, parsed, parseErr)
 	}
 	for size, fits := range map[int]bool{254: true, 255: false} {
-		if _, err := AppendQuestion(nil, &Question{Offer: Offer{Protocols: []string{strings.Repeat("p", size)}}}); (err == nil) != fits {
+		if _, err := AppendQuestion(nil, &Question{Protocols: []string{strings.Repeat("p", size)}}); (err == nil) != fits {
 			t.Errorf("a protocol of %d bytes: %v", size, err)
 		}
 	}
@@ -31,7 +31,7 @@ func TestQuestionOnTheWire(t *testing.T) {
 
 func TestProfileOnTheWire(t *testing.T) {
 	profile := &Profile{StopsAtTLS12: true, SendsTickets: true}
-	q := &Question{Offer: Offer{HasTLS13: true, WantsStaple: true}, Chain: ChainID([]byte("12345678")), Profile: profile}
+	q := &Question{HasTLS13: true, WantsStaple: true, Chain: ChainID([]byte("12345678")), Profile: profile}
 	const rest = "12345678\x00\x00\x00\x00"
 	got, _ := AppendQuestion(nil, q)
 	if parsed, err := ParseQuestion(got); string(got) != "\x79"+rest || !reflect.DeepEqual(parsed, q) {

@@ -49,7 +49,7 @@ func (s *signingTrial) want(when string, expected tls.Certificate, name, message
 	s.t.Helper()
 	const sha256 = 4
 	question, err := keyless.AppendQuestion(nil, &keyless.Question{
-		Offer: keyless.Offer{ServerName: name, HasTLS13: true}, Chain: keyless.IDOf(expected.Certificate),
+		ServerName: name, HasTLS13: true, Chain: keyless.IDOf(expected.Certificate),
 		ToSign: keyless.ToSign{Message: []byte(message), Hash: sha256},
 	})
 	if err != nil {

@@ -260,7 +260,7 @@ func TestReplyIsUntrusted(t *testing.T) {
 
 func TestLargestGrantFits(t *testing.T) {
 	name := strings.Repeat("n", 200)
-	g := Grant{Assignment: Assignment{Name: name}, Hub: name, Transports: []string{"quic", "tls"}}
+	g := Grant{Name: name, Hub: name, Transports: []string{"quic", "tls"}}
 	a := netip.MustParseAddr("fdff:ffff:ffff:ffff:ffff:ffff:ffff:f000")
 	g.Addresses = []netip.Addr{a, a.Prev()}
 	for range config.MaxEnrolPrefixes {
@@ -311,7 +311,7 @@ func TestServerOfAForward(t *testing.T) {
 	} {
 		g, err := parseReply(grantWith(`"name":"a"`))
 		must(t, err)
-		for _, broker := range strings.Fields(c.brokers) {
+		for broker := range strings.FieldsSeq(c.brokers) {
 			g.Brokers = append(g.Brokers, netip.MustParseAddrPort(broker))
 		}
 		text, err := g.render(sampleToken, tunnel.Key{}, layout{}, []config.Forward{{From: "tcp::1883", To: c.to}})

@@ -28,7 +28,7 @@ func must(t *testing.T, err error) {
 }
 
 func prefixes(text string) (all []netip.Prefix) {
-	for _, s := range strings.Fields(text) {
+	for s := range strings.FieldsSeq(text) {
 		all = append(all, netip.MustParsePrefix(s))
 	}
 	return all
@@ -242,7 +242,7 @@ func TestHostAddressesAreBounded(t *testing.T) {
 		wantError(t, err, want)
 	}
 	for n, want := range map[int]string{maxHostAddresses: "lies inside", maxHostAddresses + 1: "malformed"} {
-		message, _ := json.Marshal(request{Secret: token.secret[:], siteHost: siteHost{LANs: slices.Repeat(prefixes("10.2.0.0/16"), n)}})
+		message, _ := json.Marshal(request{Secret: token.secret[:], LANs: slices.Repeat(prefixes("10.2.0.0/16"), n)})
 		_, err := parseReply(h.server.Handle(netip.IPv6Loopback(), tunnel.Fingerprint{1}, message))
 		wantError(t, err, want)
 	}

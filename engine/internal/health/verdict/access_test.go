@@ -14,7 +14,7 @@ var otherSite = netip.MustParseAddrPort("10.5.0.10:1883")
 
 func refusal(role settings.Role, result monitor.Result, d tunnel.Direction, server netip.AddrPort) Reachability {
 	return Reachability{
-		Attempts: []monitor.Attempt{{Path: monitor.Path{Direction: d, Client: device.Addr(), Server: server}, Result: result}},
+		Attempts: []monitor.Attempt{{Direction: d, Client: device.Addr(), Server: server, Result: result}},
 		Access: Access{
 			Peer: "far", Role: role,
 			IsBroker:     func(port uint16) bool { return port == broker.Port() },

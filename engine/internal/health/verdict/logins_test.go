@@ -15,7 +15,7 @@ import (
 // login returns a client at 10.1.0.7 whose login had the result at the time 0.
 func login(r logins.Result, transport logins.Transport, port uint16) logins.Client {
 	session := logins.Session{Server: netip.AddrPortFrom(broker.Addr(), port)}
-	return logins.Client{Login: logins.Login{Session: session, Address: device.Addr(), Result: r, Transport: transport}}
+	return logins.Client{Session: session, Address: device.Addr(), Result: r, Transport: transport}
 }
 
 func judged(clients ...logins.Client) Reachability {

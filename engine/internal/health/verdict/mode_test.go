@@ -24,7 +24,7 @@ func TestCauseOfPacketModeNeedsEvidence(t *testing.T) {
 
 func TestOldShortageOfMemoryIsNotBlamed(t *testing.T) {
 	const overflow = time.Hour
-	s := &status.Split{Active: true, Connections: 1, SplitCounters: status.SplitCounters{Overflowed: 1}}
+	s := &status.Split{Active: true, Connections: 1, Overflowed: 1}
 	for _, c := range []struct {
 		began, now time.Duration
 		want       bool

@@ -13,7 +13,7 @@ import (
 func TestReachedNeedsAClientThatHasNotFailedSince(t *testing.T) {
 	connected, hidden := attemptAt(broker, monitor.Connected, time.Second), login(logins.Unseen, logins.TLS, mqttPort)
 	probe := func(r monitor.Result) monitor.Attempt {
-		return monitor.Attempt{Path: monitor.Path{Server: broker}, Result: r, At: 2 * time.Second}
+		return monitor.Attempt{Server: broker, Result: r, At: 2 * time.Second}
 	}
 	with := func(e Reachability, clients ...logins.Client) Reachability {
 		e.Logins.Clients = clients

@@ -21,7 +21,7 @@ func atHub(attempts ...monitor.Attempt) Reachability {
 }
 
 func attemptAt(server netip.AddrPort, r monitor.Result, at time.Duration) monitor.Attempt {
-	return monitor.Attempt{Path: monitor.Path{Client: device.Addr(), Server: server}, Result: r, At: at}
+	return monitor.Attempt{Client: device.Addr(), Server: server, Result: r, At: at}
 }
 
 func TestSiteFailsOnlyIfNoClientGetsIn(t *testing.T) {

@@ -16,16 +16,16 @@ import (
 var device, broker = netip.MustParseAddrPort("10.1.0.7:40000"), netip.MustParseAddrPort("10.2.0.10:1883")
 
 func attempt(client netip.Addr, r monitor.Result, at time.Duration) monitor.Attempt {
-	return monitor.Attempt{Path: monitor.Path{Client: client, Server: broker}, Result: r, At: at}
+	return monitor.Attempt{Client: client, Server: broker, Result: r, At: at}
 }
 
 func TestVerdicts(t *testing.T) {
 	tried := func(all ...monitor.Attempt) Reachability { return Reachability{Attempts: all} }
 	used := func(plain, link, keepalives uint64, length time.Duration) Savings {
-		return Savings{Period: monitor.Period{Reading: monitor.Reading{Plain: plain, Link: link, Keepalives: keepalives}, Length: length, Busiest: broker}}
+		return Savings{Plain: plain, Link: link, Keepalives: keepalives, Length: length, Busiest: broker}
 	}
 	client, probe := device.Addr(), netip.Addr{}
-	idle, busy := &status.Split{Active: true}, &status.Split{Active: true, Connections: 1, SplitCounters: status.SplitCounters{Opened: 1, Overflowed: 1, Resent: 1}}
+	idle, busy := &status.Split{Active: true}, &status.Split{Active: true, Connections: 1, Opened: 1, Overflowed: 1, Resent: 1}
 	missed := conntrack.Missed{Count: 2, Client: device, Server: broker}
 	for name, c := range map[string]struct {
 		evidence interface{ Judge() []status.Verdict }

@@ -41,7 +41,7 @@ func Handshake(
 	case client.IsValid() && g.Router.PeerRoute(client) == nil:
 		return status.Trial{}, fmt.Errorf("%v is not in the subnets of a peer", client)
 	}
-	t := trial{Trial: status.Trial{Server: server}}
+	t := trial{Server: server}
 	if client.IsValid() {
 		t.From = []netip.Addr{client}
 		if err := g.Hosts.Start(); err != nil {

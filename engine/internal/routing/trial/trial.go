@@ -50,7 +50,7 @@ type Gateway struct {
 
 // Run tests the path to a server, and adds the outcome to the evidence for the peers' verdicts.
 func Run(ctx context.Context, g Gateway, server netip.AddrPort) status.Trial {
-	t := trial{Trial: status.Trial{Server: server}, Gateway: g}
+	t := trial{Server: server, Gateway: g}
 	switch route, hub := g.Router.Locate(server.Addr()).Route, g.Adopted(server); {
 	case hub != nil:
 		t.tryThrough(ctx, hub)

@@ -41,7 +41,7 @@ func TestUDPCompletesTheOutcomeForTCP(t *testing.T) {
 		case closed:
 			socket.Close()
 		}
-		tr := trial{Trial: status.Trial{Server: server, Outcome: c.tcp}}
+		tr := trial{Server: server, Outcome: c.tcp}
 		tr.Bindings = []string{parsers.Binding{Name: c.protocol, Port: server.Port()}.String()}
 		tr.tryUDP(t.Context(), timeout, netip.Addr{})
 		if tr.Outcome != c.want || tr.UDP != (c.want != c.tcp) {

@@ -31,7 +31,7 @@ func openHost(enter func() (netns.NsHandle, error)) (*Host, error) {
 		if err != nil {
 			return fmt.Errorf("%w: %w", ErrRefused, explainClone(err))
 		}
-		return netlink.LinkSetUp(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: "lo"}})
+		return netlink.LinkSetUp(&netlink.Device{Name: "lo"})
 	})
 	return h, err
 }

@@ -80,7 +80,7 @@ func TestJudgeGuard(t *testing.T) {
 		{slices.Concat(all, unflagged), true, "as new ones"}, {slices.Concat(renaming, unflagged), true, ""},
 		{all, true, ""}, {renaming, false, ""}, {all[1:], false, ""}, {renaming, true, "renames"}, {all, false, "can replace"},
 	} {
-		b := hostsetup.Bridge{Bridge: mosquitto.Bridge{Options: c.options}, IsRelayed: true}
+		b := hostsetup.Bridge{Options: c.options, IsRelayed: true}
 		if got, _ := judgeGuard(b, status.Bridge{Port: 1, GuardsCommands: c.isGuarded}); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("%+v: got %q", c, got)
 		}

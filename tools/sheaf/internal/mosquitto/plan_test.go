@@ -35,7 +35,7 @@ func configOf(t *testing.T, files map[string]string) *Config {
 }
 
 func addresses(text string) (all []netip.AddrPort) {
-	for _, word := range strings.Fields(text) {
+	for word := range strings.FieldsSeq(text) {
 		all = append(all, netip.MustParseAddrPort(word))
 	}
 	return all

@@ -16,7 +16,7 @@ func TestSummaryOfSplitMode(t *testing.T) {
 	}
 	p.Split = &status.Split{Why: "the peer has no [split] table"}
 	clitest.WantWords(t, summary(p), "split mode not in use")
-	p.Split = &status.Split{Active: true, Connections: 3, SplitCounters: status.SplitCounters{Opened: 5, PingsAnswered: 40}}
+	p.Split = &status.Split{Active: true, Connections: 3, Opened: 5, PingsAnswered: 40}
 	clitest.WantWords(t, summary(p), "without sheaf 9.6 kB (estimated)", "split mode 3 connections, 40 pings answered locally")
 	clitest.WantWords(t, summary(p, p), "split mode 6 connections, 80 pings answered locally")
 }

@@ -28,7 +28,7 @@ func TestNamedPeersShowTheirOwnMonth(t *testing.T) {
 	}
 	s := &engine.Status{
 		Peers: []engine.PeerStatus{peer("idle", 0), peer("a", 1e9), peer("b", 2e9), peer("c", 4e9)},
-		Month: &engine.MonthStatus{Tariff: euro, MonthCost: engine.MonthCost{Name: "2026-03", Cost: bill.Cost{Bytes: 8e9}}},
+		Month: &engine.MonthStatus{Tariff: euro, Name: "2026-03", Bytes: 8e9},
 		Bills: &status.Bills{Current: status.FleetBill{Usage: status.Usage{Link: 7e9}, Unidentified: 1e9}},
 		Saved: bill.Savings{Month: bill.Period{Plain: 9e9, Link: 8e9}},
 	}
@@ -135,7 +135,7 @@ func TestSummaryShowsAddresses(t *testing.T) {
 }
 
 func TestMonthWithABillingDayIsAligned(t *testing.T) {
-	s := &engine.Status{Month: &engine.MonthStatus{MonthCost: engine.MonthCost{Name: "2026-03-15", Cost: bill.Cost{Bytes: 8e9}}}}
+	s := &engine.Status{Month: &engine.MonthStatus{Name: "2026-03-15", Bytes: 8e9}}
 	var out strings.Builder
 	WriteStatus(&out, s, nil, &Options{Sort: "in"})
 	for _, want := range []string{"\n  with sheaf     0 B\n", "\n  month          from 2026-03-15: 8.0 GB\n"} {

@@ -20,7 +20,6 @@ import (
 
 	"sheaf/internal/store/configedit"
 	"sheaf/netstack/certtest"
-	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
 	"sheaf/tools/sheaf/internal/hostsetup"
@@ -58,7 +57,7 @@ func siteConfig(mode, brokers, managed string) string {
 func newFixture(t *testing.T, changes files) *fixture {
 	all := files{siteFile: siteConfig(tun, "10.2.0.10:1883", ""), "/pw": "a #b\r\n", "/proc/net/tcp": "", "mosquitto -h": "mosquitto version 2.0.13"}
 	maps.Copy(all, changes)
-	f := &fixture{T: t, host: &hostsetup.Host{Machine: machine.Machine{Root: t.TempDir()}}, stdin: strings.NewReader("")}
+	f := &fixture{T: t, host: &hostsetup.Host{Root: t.TempDir()}, stdin: strings.NewReader("")}
 	f.host.Run = func(_ context.Context, command string) (string, error) {
 		return all[command], nil
 	}

@@ -57,7 +57,7 @@ func TestJoinSaysWhatTLSDevicesNeed(t *testing.T) {
 	} {
 		h := newTestHost(t)
 		h.writeSite(tables, "broker.test:4747")
-		c := joinCommand{target: target{host: h.Host, config: h.DefaultConfig()}}
+		c := joinCommand{host: h.Host, config: h.DefaultConfig()}
 		var out strings.Builder
 		clitest.Must(t, c.explainTLS(&out, &g))
 		clitest.WantWords(t, out.String(), wants...)

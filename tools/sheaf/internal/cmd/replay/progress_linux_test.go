@@ -54,7 +54,7 @@ func TestProgress(t *testing.T) {
 			}
 			time.Sleep(time.Minute)
 			if line.due() {
-				line.show(replay.Counts{Packets: 20, BytesIn: 3000, Carried: replay.Carried{BytesWire: 100}}, 7)
+				line.show(replay.Counts{Packets: 20, BytesIn: 3000, BytesWire: 100}, 7)
 			}
 			clitest.WantWords(t, out.String(), "1 min 1 s: 20 packets, 7 dropped, 3.0 kB without sheaf, 100 B with sheaf, 30x less")
 			line.ClearLine()

@@ -44,7 +44,7 @@ func TestGoldenTable(t *testing.T) {
 	p.OddPorts = []replay.OddPort{{Proto: 6, Port: 8883, Bytes: 8_900_000}, {Proto: 17, Port: 5683, Bytes: 100_000}}
 	p.Known = []string{"mqtt", "nats", "redis"}
 	var out bytes.Buffer
-	writeResult(&out, result{Report: p}, &options{events: 3, window: 5 * time.Millisecond, given: func(string) bool { return false }, linkOptions: linkOptions{gateway: new(config.Config)}})
+	writeResult(&out, result{Report: p}, &options{events: 3, window: 5 * time.Millisecond, given: func(string) bool { return false }, gateway: new(config.Config)})
 	clitest.Golden(t, "report.golden", out.String())
 }
 
