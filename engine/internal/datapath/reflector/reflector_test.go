@@ -60,7 +60,7 @@ func parse(packet []byte) *ip.Header {
 func hasValidChecksums(h *ip.Header) bool {
 	var pseudo uint16
 	if h.Proto != ip.ICMP {
-		from, to := addressOf(netip.AddrPortFrom(h.Src(), 0)), addressOf(netip.AddrPortFrom(h.Dst(), 0))
+		from, to := h.Src(), h.Dst()
 		pseudo = header.PseudoHeaderChecksum(header.TCPProtocolNumber, from, to, uint16(len(h.Payload())))
 		pseudo = checksum.Combine(pseudo, uint16(h.Proto-ip.TCP))
 	}
