@@ -129,8 +129,7 @@ func (r *forwardRig) sleep(d time.Duration) {
 func (r *forwardRig) settle(d time.Duration) {
 	defer r.clients.ip.PauseTCP()()
 	defer r.brokers.ip.PauseTCP()()
-	time.Sleep(d)
-	synctest.Wait()
+	synctest.Sleep(d)
 }
 
 // A clientState is what a client has got in return for its first byte.

@@ -77,8 +77,7 @@ func (c *rawClient) segment(s nettest.Segment) []byte {
 // sleep advances virtual time, and waits until all goroutines are blocked.
 func (r *rig) sleep(d time.Duration) {
 	resume := r.ip.PauseTCP()
-	time.Sleep(d)
-	synctest.Wait()
+	synctest.Sleep(d)
 	resume()
 }
 

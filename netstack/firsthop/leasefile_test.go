@@ -81,8 +81,7 @@ func TestRestart(t *testing.T) {
 			l.plug("b", PortConfig{})
 			time.Sleep(leaseTime - time.Second)
 			l.wantSent("b", macB, a4, "spoofed.ipv4=1")
-			time.Sleep(time.Second)
-			synctest.Wait()
+			synctest.Sleep(time.Second)
 			l.wantSent("b", macB, a4, "passed=1")
 		},
 	} {

@@ -210,8 +210,7 @@ func TestRouterAdvertisesByItself(t *testing.T) {
 			if got := only(t, w.take()); !bytes.Equal(got, want) {
 				t.Errorf("number %d: %x, want %x", i, got, want)
 			}
-			time.Sleep(advertiseEvery - time.Second)
-			synctest.Wait()
+			synctest.Sleep(advertiseEvery - time.Second)
 			if n := len(w.take()); n != 0 {
 				t.Errorf("%d too early", n)
 			}

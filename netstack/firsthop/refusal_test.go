@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"testing"
 	"testing/synctest"
-	"time"
 )
 
 // A refusal is named until it is old and the guest works.
@@ -22,8 +21,7 @@ func TestRefusal(t *testing.T) {
 		inLab(t, Config{}, func(l *lab) {
 			a, _ := l.two()
 			a.send(frame)
-			time.Sleep(refusalTime)
-			synctest.Wait()
+			synctest.Sleep(refusalTime)
 			if got := l.Ports()[0].Refusal; got != want {
 				t.Errorf("%q, want %q", got, want)
 			}

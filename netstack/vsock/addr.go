@@ -44,9 +44,9 @@ func ParseAddr(s string) (Addr, error) {
 		return Addr{}, fmt.Errorf("%q: %w: expected vsock: first", s, ErrAddress)
 	}
 	var guest string
-	if i := strings.LastIndexByte(rest, ':'); i >= 0 {
-		guest = rest[:i]
-		rest = rest[i+1:]
+	if before, after, ok := strings.CutLast(rest, ":"); ok {
+		guest = before
+		rest = after
 		if guest == "" {
 			return Addr{}, fmt.Errorf("%q: %w: expected a guest, as in vsock:GUEST:PORT", s, ErrAddress)
 		}

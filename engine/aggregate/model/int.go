@@ -33,13 +33,13 @@ type lengthBits [1 << modelled]Bit
 
 func (m *Int) length(c *Coder, n int) *lengthBits {
 	if n < shortLengths {
-		return &allocated(c, &m.short)[n]
+		return &c.allocate(&m.short)[n]
 	}
-	return &allocated(c, &m.long)[n-shortLengths]
+	return &c.allocate(&m.long)[n-shortLengths]
 }
 
-// allocated returns *p, which it allocates and counts on first use.
-func allocated[T any](c *Coder, p **T) *T {
+// allocate returns *p, which it allocates and counts on first use.
+func (c *Coder) allocate[T any](p **T) *T {
 	if *p == nil {
 		*p = new(T)
 		c.allocated += int(unsafe.Sizeof(**p))

@@ -48,8 +48,7 @@ func start(t *testing.T, run func(context.Context)) {
 }
 
 func awaitPolls(n time.Duration) {
-	time.Sleep(n * pollInterval)
-	synctest.Wait()
+	synctest.Sleep(n * pollInterval)
 }
 
 // startMember returns a member that has met the earlier ones.

@@ -70,16 +70,16 @@ func describeHeader(l *Layer, header gopacket.DecodingLayer) (n int, more bool) 
 	switch h := header.(type) {
 	case *layers.IPv4:
 		l.Summary = addresses(h.SrcIP, h.DstIP)
-		addNumber(l, "identification", h.Id)
-		addNumber(l, "TTL", h.TTL)
+		l.addNumber("identification", h.Id)
+		l.addNumber("TTL", h.TTL)
 		if h.NextLayerType() == gopacket.LayerTypeFragment {
-			addNumber(l, "fragment offset", 8*int(h.FragOffset))
+			l.addNumber("fragment offset", 8*int(h.FragOffset))
 		}
 		return len(h.Contents), true
 	case *layers.IPv6:
 		l.Summary = addresses(h.SrcIP, h.DstIP)
-		addNumber(l, "flow label", h.FlowLabel)
-		addNumber(l, "hop limit", h.HopLimit)
+		l.addNumber("flow label", h.FlowLabel)
+		l.addNumber("hop limit", h.HopLimit)
 		if h.HopByHop != nil {
 			return len(h.Contents) + h.HopByHop.ActualLength, true
 		}
@@ -111,14 +111,14 @@ func addresses(src, dst net.IP) string {
 func describeTCP(l *Layer, h *layers.TCP) {
 	l.Summary = fmt.Sprintf("%d > %d", h.SrcPort, h.DstPort)
 	l.addText("flags", []byte(Flags(h.Contents[13])))
-	addNumber(l, "seq", h.Seq)
+	l.addNumber("seq", h.Seq)
 	if h.ACK {
-		addNumber(l, "ack", h.Ack)
+		l.addNumber("ack", h.Ack)
 	}
-	addNumber(l, "window", h.Window)
+	l.addNumber("window", h.Window)
 	for _, o := range h.Options {
 		if o.OptionType == layers.TCPOptionKindTimestamps && len(o.OptionData) == 8 {
-			addNumber(l, "timestamp", binary.BigEndian.Uint32(o.OptionData))
+			l.addNumber("timestamp", binary.BigEndian.Uint32(o.OptionData))
 		}
 	}
 }

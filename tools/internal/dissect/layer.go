@@ -38,7 +38,7 @@ const (
 )
 
 // addNumber adds a numeric field.
-func addNumber[N ~uint8 | ~uint16 | ~uint32 | ~int](l *Layer, name string, n N) {
+func (l *Layer) addNumber[N ~uint8 | ~uint16 | ~uint32 | ~int](name string, n N) {
 	l.Fields = append(l.Fields, Field{name, fmt.Sprintf("%d", n)})
 }
 

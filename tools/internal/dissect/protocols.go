@@ -76,14 +76,14 @@ func mqttOf(level uint8) decoder {
 		err := l.DecodeFromBytes(data, noFeedback)
 		m := newMessage(l.Name.String(), l.Length)
 		if l.Name == mqtt.PUBLISH {
-			addNumber(&m.Layer, "QoS", l.QoS())
+			m.addNumber("QoS", l.QoS())
 		}
 		for _, f := range l.Fields {
 			switch f.Kind {
 			case mqtt.FieldTopic:
 				m.Topic = f.Bytes(data)
 			case mqtt.FieldPacketID:
-				addNumber(&m.Layer, "packet identifier", binary.BigEndian.Uint16(f.Bytes(data)))
+				m.addNumber("packet identifier", binary.BigEndian.Uint16(f.Bytes(data)))
 			case mqtt.FieldClientID:
 				m.addText("client", f.Bytes(data))
 			case mqtt.FieldFilter:
@@ -100,7 +100,7 @@ func decodeAMQP(data []byte) (message, error) {
 	var l amqp.Layer
 	err := l.DecodeFromBytes(data, noFeedback)
 	m := newMessage(l.Name.String(), l.Length)
-	addNumber(&m.Layer, "channel", l.Channel)
+	m.addNumber("channel", l.Channel)
 	for _, f := range l.Fields {
 		switch f.Name {
 		case "exchange", "routing-key", "queue", "consumer-tag":
@@ -116,7 +116,7 @@ func decodeAMQP10(data []byte) (message, error) {
 	var l amqp10.Layer
 	err := l.DecodeFromBytes(data, noFeedback)
 	m := newMessage(l.Name.String(), l.Length)
-	addNumber(&m.Layer, "channel", l.Channel)
+	m.addNumber("channel", l.Channel)
 	m.addText("address", l.Address.Bytes(data))
 	if f, ok := l.Field("payload"); ok {
 		m.setBody(f.Off, f.Len)
@@ -177,7 +177,7 @@ func decodeCoAP(data []byte) (message, error) {
 	var l coap.Layer
 	err := l.DecodeFromBytes(data, noFeedback)
 	m := newMessage(l.Name.String(), len(data))
-	addNumber(&m.Layer, "message ID", l.ID)
+	m.addNumber("message ID", l.ID)
 	var path [][]byte
 	for _, o := range l.Options {
 		if o.Number == uriPath {
@@ -215,7 +215,7 @@ func kafkaOf(fromBroker bool) decoder {
 		err := l.DecodeFromBytes(data, noFeedback)
 		m := newMessage(l.Name.String(), l.Length)
 		m.Topic = l.Topic.Bytes(data)
-		addNumber(&m.Layer, "correlation ID", l.Correlation)
+		m.addNumber("correlation ID", l.Correlation)
 		m.addText("client", l.Client.Bytes(data))
 		if l.Name == kafka.Produce || l.Name == kafka.Response {
 			m.setBody(l.Body, l.Length-l.Body)
@@ -230,9 +230,9 @@ func decodeMQTTSN(data []byte) (message, error) {
 	m := newMessage(l.Name.String(), len(data))
 	m.addText("name", []byte(l.Text))
 	if l.Name == mqttsn.PUBLISH {
-		addNumber(&m.Layer, "topic ID", l.Topic)
-		addNumber(&m.Layer, "QoS", l.QoS())
-		addNumber(&m.Layer, "message ID", l.ID)
+		m.addNumber("topic ID", l.Topic)
+		m.addNumber("QoS", l.QoS())
+		m.addNumber("message ID", l.ID)
 	}
 	m.setBody(l.Body, len(l.Payload))
 	return m, err

@@ -63,8 +63,7 @@ func TestWritesAreRare(t *testing.T) {
 		go b.Run(t.Context(), func(string) bool { return true })
 		want := func(after time.Duration, port uint16) {
 			t.Helper()
-			time.Sleep(after)
-			synctest.Wait()
+			synctest.Sleep(after)
 			if got := Open(path, slog.Default()).Get("site"); got != at(port) {
 				t.Errorf("the file has %v, want port %d", got, port)
 			}

@@ -51,8 +51,7 @@ func TestRepeat(t *testing.T) {
 				clear(b)
 				clear(oob)
 				for _, n := range []int{c.count, c.copies} {
-					time.Sleep(time.Second - 1)
-					synctest.Wait()
+					synctest.Sleep(time.Second - 1)
 					if len(out.packets) != n {
 						t.Fatalf("%s: %d packets, not %d", name, len(out.packets), n)
 					}

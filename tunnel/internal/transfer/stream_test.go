@@ -266,8 +266,7 @@ func TestDatagramsCountOnceAndOnlyAtThePeer(t *testing.T) {
 		a.locked(func() { a.fault = func(p []byte) []time.Duration { chunk = p; return []time.Duration{0} } })
 		b.locked(func() { b.fault = func(p []byte) []time.Duration { receipt = p; return []time.Duration{0} } })
 		transfer(t, a, b, 50e3)
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		got := []Kind{b.Receive(chunk), a.Receive(chunk), a.Receive(receipt), b.Receive(receipt), b.Receive(chunk[:overhead])}
 		if want := []Kind{Repeated, Invalid, Invalid, Invalid, Invalid}; !slices.Equal(got, want) {
 			t.Errorf("got %v, want %v", got, want)

@@ -33,7 +33,7 @@ func (c *cursor) inEncodedData() bool {
 // mixLight codes a byte under two contexts.
 func (m *Model) mixLight(coder *model.Coder, c *cursor, p *prediction, first, second uint32, v byte) byte {
 	if m.light == nil {
-		m.light = newPart[lightMixer](m)
+		m.light = m.newPart[lightMixer]()
 		m.light.init()
 	}
 	first, second = hash(first, 2), hash(second, 4)

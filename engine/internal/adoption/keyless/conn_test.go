@@ -242,8 +242,7 @@ func TestStalledHandshakeEnds(t *testing.T) {
 		_ = c.Send(clientHello())
 		time.Sleep(handshakeTimeout - time.Nanosecond)
 		isEarly := hub.IsAbandoned()
-		time.Sleep(time.Nanosecond)
-		synctest.Wait()
+		synctest.Sleep(time.Nanosecond)
 		c.Close()
 		if isEarly || !hub.IsAbandoned() || !errors.Is(r.failure, system.ETIMEDOUT) || r.reserved != 0 {
 			t.Errorf("reset early: %v, in time: %v, with %v", isEarly, hub.IsAbandoned(), r.failure)

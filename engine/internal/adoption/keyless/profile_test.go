@@ -97,8 +97,7 @@ func TestOnlyASilentDevicesHandshakeIsReported(t *testing.T) {
 			r.hasClientBegun.Store(true)
 			device, raw, _ := r.establish()
 			defer raw.site.Close()
-			time.Sleep(c.silence)
-			synctest.Wait()
+			synctest.Sleep(c.silence)
 			_, _ = device.Write([]byte("login"))
 			time.Sleep(time.Minute)
 			if got := raw.site.Stream.(*keylesstest.End).HasReported(); got != c.want {

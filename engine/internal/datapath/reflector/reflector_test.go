@@ -357,8 +357,7 @@ func TestFirewallRefusesNoClient(t *testing.T) {
 			}
 			h.want("", false)
 			h.locked(func() { h.firewall = accepts })
-			time.Sleep(retestInterval + synInterval)
-			synctest.Wait()
+			synctest.Sleep(retestInterval + synInterval)
 			if !h.CanAccept(h.broker.Addr()) || h.CanAccept(ipv6.broker.Addr()) {
 				t.Error("exactly the IP version that is open must take clients again")
 			}

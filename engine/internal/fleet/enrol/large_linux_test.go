@@ -6,7 +6,6 @@ import (
 	"os"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"sheaf/engine/internal/host/tabledir"
 	"sheaf/tunnel"
@@ -91,8 +90,7 @@ func TestOtherReplicasFollowOnlyFilesByHand(t *testing.T) {
 		defer stop()
 		go b.Watch(ctx)
 		follows := func(name string) bool {
-			time.Sleep(3 * leaseLogPoll)
-			synctest.Wait()
+			synctest.Sleep(3 * leaseLogPoll)
 			b.mu.Lock()
 			defer b.mu.Unlock()
 			return b.leaseLog.wasUsed(name)

@@ -118,8 +118,7 @@ func TestIdleSiteDoesNotPoll(t *testing.T) {
 			t.Error("the guard has woken up without a cause")
 		}
 		g.Add(prefix("10.1.0.0/24"), "a")
-		time.Sleep(pollInterval)
-		synctest.Wait()
+		synctest.Sleep(pollInterval)
 		start(t, path, "", "").want("10.1.0.0/24")
 	})
 }

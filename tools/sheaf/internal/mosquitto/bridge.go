@@ -38,9 +38,9 @@ func (b Bridge) Addresses() (all []string) {
 		if word[0] == '#' {
 			break
 		}
-		host, port := word, strconv.Itoa(Port)
-		if i := strings.LastIndexByte(word, ':'); i >= 0 { // An IPv6 address has no brackets, and always a port.
-			host, port = word[:i], word[i+1:]
+		host, port, hasPort := strings.CutLast(word, ":") // An IPv6 address has no brackets, and always a port.
+		if !hasPort {
+			port = strconv.Itoa(Port)
 		}
 		all = append(all, net.JoinHostPort(host, port))
 	}

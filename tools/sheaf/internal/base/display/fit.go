@@ -167,8 +167,8 @@ var leadingFingerprint = lazyregexp.New(`^[^ ]*[0-9A-Z]{7}(?:-[0-9A-Z]{7}){7}[^ 
 func wrapCell(cell string, width int) (lines []string) {
 	for columns(cell) > width {
 		line := prefix(cell, width)
-		if at := strings.LastIndexByte(prefix(cell, width+1), ' '); at > 0 {
-			line = cell[:at]
+		if words, _, ok := strings.CutLast(prefix(cell, width+1), " "); ok && words != "" {
+			line = words
 		} else if word := leadingFingerprint().FindString(cell); word != "" {
 			line = word
 		}

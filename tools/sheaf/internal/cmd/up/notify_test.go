@@ -18,8 +18,7 @@ func TestWatchdogHearsOnlyOfAGatewayThatAnswers(t *testing.T) {
 			answers <- true
 			go keepNotifying(ctx, timeout, func() { <-answers }, func(s string) { said += s + " " })
 			for _, wait := range []time.Duration{20 * time.Second, time.Hour} {
-				time.Sleep(wait)
-				synctest.Wait()
+				synctest.Sleep(wait)
 				if said != want {
 					t.Errorf("timeout %v, after %v: %q, want %q", timeout, wait, said, want)
 				}
