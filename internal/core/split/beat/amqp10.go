@@ -17,9 +17,17 @@ var amqp10 = &dialect{
 	beat:       amqp10Beat,
 }
 
+// These are the descriptors of some performatives (section 2.7).
+const transferCode, detachCode, endCode, closeCode = 0x14, 0x16, 0x17, 0x18
+
+// maxPerformative is how much of a transfer or a detach is read. That holds a transfer's fields with the longest delivery
+// tag and the state of a transaction.
+const maxPerformative = 160
+
 // An amqp10Scanner reads the frames of AMQP 1.0 (section 2.3.1).
 type amqp10Scanner struct {
-	head head
+	head     head
+	partials partials
 }
 
 func (s *amqp10Scanner) scan(b []byte) (int, part) {
@@ -28,7 +36,6 @@ func (s *amqp10Scanner) scan(b []byte) (int, part) {
 		usualOffset              = 2
 		saslFrame                = 1
 		shortDescriptor          = "\x00\x53"
-		closeCode                = 0x18
 	)
 	n, isFull := s.head.fill(b, headerLen)
 	if !isFull {
@@ -51,7 +58,7 @@ func (s *amqp10Scanner) scan(b []byte) (int, part) {
 	}
 	if k != incomplete {
 		s.head.take()
-		return n, part{kind: k}
+		return n, part{kind: k, isMidMessage: s.partials.any()}
 	}
 
 	more, isFull := s.head.fill(b[n:], headerLen+descriptorLen)
@@ -61,9 +68,52 @@ func (s *amqp10Scanner) scan(b []byte) (int, part) {
 	}
 
 	// Not even an empty frame may follow a close. A descriptor in a longer encoding could be one.
-	descriptor := s.head.take()[headerLen:]
-	if string(descriptor[:2]) != shortDescriptor || descriptor[2] == closeCode {
+	code := s.head[headerLen+descriptorLen-1]
+	if string(s.head[headerLen:][:len(shortDescriptor)]) != shortDescriptor || code == closeCode {
 		return n, part{kind: last}
 	}
-	return n, part{kind: message, skip: size - headerLen - descriptorLen}
+
+	if code == transferCode || code == detachCode {
+		more, isFull = s.head.fill(b[n:], int(min(size, headerLen+maxPerformative)))
+		n += more
+	}
+	if !isFull {
+		return n, part{}
+	}
+
+	h := s.head.take()
+	s.followDelivery(binary.BigEndian.Uint16(h[6:]), code, h[headerLen+descriptorLen:])
+	return n, part{kind: message, skip: size - int64(len(h)), isMidMessage: s.partials.any()}
+}
+
+// followDelivery takes a performative and the start of its list, which is borrowed for the call. A message goes on while
+// its link's last transfer has the flag "more" and lacks "aborted" (section 2.6.14), unless its link or session ends.
+func (s *amqp10Scanner) followDelivery(channel uint16, code byte, list []byte) {
+	if code == endCode {
+		s.partials.dropChannel(channel)
+	}
+	if code != transferCode && code != detachCode {
+		return
+	}
+
+	fields := newAMQP10List(list)
+	r := route{channel: channel, handle: fields.readUint()}
+	hasMore := false
+	if code == transferCode {
+		fields.skip(4) // These are delivery-id, delivery-tag, message-format and settled.
+		hasMore = fields.readBool()
+	}
+	if fields.hasFailed {
+		s.partials.isUnsure = true
+		return
+	}
+
+	s.partials.take(r)
+	if !hasMore {
+		return
+	}
+	fields.skip(3) // These are rcv-settle-mode, state and resume.
+	if isAborted := fields.readBool(); !isAborted {
+		s.partials.add(partial{route: r})
+	}
 }

@@ -11,6 +11,8 @@ type cutter struct {
 
 	part     part // part is the scanner's last result. Its skip counts down.
 	isInside bool // isInside is set if a unit has begun, and has not ended.
+	// isMidMessage is that of the last complete unit.
+	isMidMessage bool
 }
 
 func (c *cutter) isLost() bool { return c.part.kind == last }
@@ -50,6 +52,7 @@ func (c *cutter) advance(b []byte) (n int, done part) {
 	done = c.part
 	c.part = part{}
 	c.isInside = false
+	c.isMidMessage = done.isMidMessage
 	return n, done
 }
 

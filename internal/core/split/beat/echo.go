@@ -21,7 +21,13 @@ type echo struct {
 	// ignoresPayload is set for good if the host seems to answer the gateway's WebSocket pings without their payload.
 	// Such pongs cannot be removed, so the host gets only real pings from then on.
 	ignoresPayload bool
+	// declines is set if the host gets only real pings until the next of those. It changes with a real ping, because the
+	// answer to that takes the hint to the other gateway before that gateway can take out another.
+	declines bool
 }
+
+// repeats reports whether the host gets beats at the pace.
+func (e *echo) repeats() bool { return !e.ignoresPayload && !e.declines }
 
 // setPace takes the pace from the other gateway's hint.
 func (e *echo) setPace(now time.Duration, p pace) {
@@ -60,7 +66,7 @@ func (e *echo) settle(now time.Duration, token string) (isOwn bool) {
 
 // dueAt returns when the next beat is due, or Never.
 func (e *echo) dueAt() time.Duration {
-	if e.pace == 0 || e.size == 0 || e.isDue || e.ignoresPayload {
+	if e.pace == 0 || e.size == 0 || e.isDue || !e.repeats() {
 		return Never
 	}
 	return e.givenAt + e.pace.duration()

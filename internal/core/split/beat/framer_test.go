@@ -2,6 +2,7 @@ package beat
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -90,6 +91,9 @@ func FuzzBoundaries(f *testing.F) {
 			f.Add([]byte(s.login[side]+s.message[side]+s.beat[side]+s.answer[side]), side == client, uint8(0))
 		}
 	}
+	for _, c := range longMessages {
+		f.Add([]byte(c.login[client]+strings.Join(c.burst(rand.New(rand.NewPCG(1, 8)), client), "")), true, uint8(0))
+	}
 	f.Fuzz(func(t *testing.T, b []byte, isClient bool, step uint8) {
 		follow := func(size int) (found []string) {
 			f := newFramer(isClient)
@@ -100,7 +104,7 @@ func FuzzBoundaries(f *testing.F) {
 					if e.kind != beat && e.kind != answer {
 						e = event{}
 					}
-					found = append(found, fmt.Sprint(at, e, f.hasRoom(outer), f.hasRoom(inner)))
+					found = append(found, fmt.Sprint(at, e, f.hasRoom(outer), f.hasRoom(inner), f.cutters[outer].isMidMessage, f.cutters[inner].isMidMessage))
 				}
 			}
 			return found

@@ -32,7 +32,7 @@ var samples = map[string]sample{
 	},
 	"amqp10": {
 		login:   both(amqp10SASLHeader + amqp10Header),
-		message: both("\x00\x00\x00\x13\x02\x00\x00\x00\x00\x53\x14" + amqp10Beat),
+		message: both("\x00\x00\x00\x17\x02\x00\x00\x00\x00\x53\x14\xc0\x02\x01\x43" + amqp10Beat),
 		beat:    both(amqp10Beat),
 	},
 	"stomp": {
@@ -88,6 +88,8 @@ type end struct {
 	load      Load
 	heartbeat time.Duration
 	isBroken  bool
+	// lacksFlag hides the flag of the gateway's heartbeats, as if it could take them out inside a message.
+	lacksFlag bool
 	// answersLast makes the host answer only the latest of the pings that it reads together.
 	answersLast bool
 	// ignoresPayload makes the host answer every WebSocket ping with an empty pong.
@@ -102,6 +104,13 @@ type end struct {
 
 func (e *end) Heartbeat() time.Duration      { return e.heartbeat }
 func (*end) Vouches(_, _ time.Duration) bool { return true }
+
+func (e *end) hint() uint16 {
+	if e.lacksFlag {
+		return e.Hint() &^ (hintFlag | hintFlag<<8)
+	}
+	return e.Hint()
+}
 
 func newPair(s sample) *pair {
 	p := &pair{sample: s, now: time.Hour}
@@ -151,7 +160,7 @@ func (p *pair) wait(d time.Duration) {
 func (p *pair) step(side int) {
 	e := &p.ends[side]
 	if !p.isCut {
-		e.SetHint(p.now, p.ends[1-side].Hint())
+		e.SetHint(p.now, p.ends[1-side].hint())
 	}
 	if p.now >= e.Deadline() {
 		e.Tick(p.now)

@@ -19,6 +19,8 @@ type part struct {
 	// skip is the number of further bytes that the scanner need not see. Unless kind is incomplete, they end the unit.
 	skip int64
 	kind kind
+	// isMidMessage is set if a message of several units is unfinished after this one.
+	isMidMessage bool
 
 	// The remaining fields are WebSocket's.
 	token        string      // token is the payload of a ping or pong.

@@ -1,0 +1,104 @@
+package beat
+
+import "time"
+
+// This file has the direction towards the host: the other host's bytes, and the beats and answers between them.
+
+// ToHost takes bytes from the link, and returns how many of them the host gets now. That is fewer
+// than len(b) if a beat may be due in between. Call Insert first. It borrows b for the call.
+func (c *Conn) ToHost(now time.Duration, b []byte) (n int) {
+	for n < len(b) {
+		size, e := c.received.advance(b[n:])
+		n += size
+		switch e.kind {
+		case answer:
+			c.sources[e.layer].crossed.settle(e.token)
+		case beat:
+			c.passBeat(now, e)
+		case message, last:
+			c.passMessage(now)
+		}
+		if c.HasDueBeat() {
+			break
+		}
+	}
+	return n
+}
+
+// Messages returns a number that grows with each unit for the host, except with beats and answers.
+func (c *Conn) Messages() uint64 { return c.messages }
+
+// passMessage follows any other unit than a beat or an answer on its way to the host.
+func (c *Conn) passMessage(now time.Duration) {
+	c.messages++
+	for l := range Layers {
+		if c.mayLackBeats(l) && c.isMidMessage(&c.received) {
+			c.echoes[l].gave(now)
+		}
+	}
+}
+
+// mayLackBeats reports whether the other gateway may take out a layer's heartbeats inside a message. A message that
+// pauses for a whole pace then gets a beat between its frames after all, because the host would otherwise time out.
+func (c *Conn) mayLackBeats(l layer) bool { return c.received.hasHeartbeats(l) && !c.peerFlags[l] }
+
+// passBeat follows a real beat on its way to the host.
+func (c *Conn) passBeat(now time.Duration, e event) {
+	echo := &c.echoes[e.layer]
+	if c.received.cutters[e.layer].dialect.hasPings() {
+		echo.asked.add(e.token, false)
+	}
+	if c.received.cutters[e.layer].dialect == webSocket {
+		echo.declines = c.isMidMessage(&c.received)
+	}
+	if e.isWhole {
+		echo.gave(now)
+		echo.size = int(e.size)
+		echo.opcode = c.received.frame.first & maskOpcode
+	}
+}
+
+// HasDueBeat reports whether a beat waits for Insert. That can also begin when the host answers a ping.
+func (c *Conn) HasDueBeat() bool { return c.mayInsert(outer) || c.mayInsert(inner) }
+
+// mayInsert reports whether a beat of the layer is due, and can go in now.
+func (c *Conn) mayInsert(l layer) bool {
+	e := &c.echoes[l]
+	if !e.isDue || e.pace == 0 || !e.repeats() || !c.received.hasRoom(l) {
+		return false
+	}
+	if c.isMidMessage(&c.received) && !c.mayLackBeats(l) {
+		return false
+	}
+	// The answer to a ping must be found again. A WebSocket host may answer only its latest ping, so no ping may follow
+	// an unanswered real one. The other host's pings cross meanwhile.
+	return !c.received.cutters[l].dialect.hasPings() || (c.dialect(l) != nil && !e.asked.hasHosts())
+}
+
+// Insert copies to b what the host must get before further bytes from the link. It also reports whether that begins
+// with a new beat. Beats are only repeated while the other gateway is known to be alive.
+func (c *Conn) Insert(now time.Duration, b []byte, alive bool) (n int, isBeat bool) {
+	for l := range Layers {
+		if alive && len(c.owed) == 0 && c.mayInsert(l) {
+			c.repeat(now, l)
+			isBeat = true
+		}
+	}
+
+	n = copy(b, c.owed)
+	c.owed = append(c.owed[:0], c.owed[n:]...)
+	return n, isBeat
+}
+
+// repeat makes a beat the next thing that the host gets.
+func (c *Conn) repeat(now time.Duration, l layer) {
+	e := &c.echoes[l]
+	c.owed = c.received.appendBeat(c.owed, l, e.opcode)
+	e.gave(now)
+	switch d := c.received.cutters[l].dialect; {
+	case d == webSocket:
+		e.ask(now, ownToken)
+	case d.hasPings():
+		e.ask(now, "")
+	}
+}
