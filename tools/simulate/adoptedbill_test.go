@@ -100,7 +100,7 @@ var dayBroker = brokerSpec{TLS: tlsEndsAtSite}.address()
 func (s *simulator) simulateAdoptedDay(t *testing.T, name string, d adoptedDay) (b dayBill) {
 	r := &dayRun{adoptedDay: d, test: t, counter: &messageCounter{waiting: map[string]bool{}}}
 	p := scripted(number(t, "SEED", 0), newLink(sites.RTT, 10e6))
-	p.profile, p.ownBroker, p.delayedAcks, p.setUp = config.ProfileMetered, true, true, r.setUp
+	p.profile, p.ownBroker, p.setUp = config.ProfileMetered, true, r.setUp
 	p.nat = nat{timeout: sites.Cellular.NATTimeout, beyondLink: true}
 	p.link.Loss, p.link.Delay, p.link.Tail = sites.Cellular.Loss, sites.LeastDelay, sites.Cellular.Jitter
 	p.plain, p.adopts, p.configure = d.isPlain, true, r.configure
@@ -131,7 +131,6 @@ func (r *dayRun) setUp(w *world) {
 		newSiteRouter(devices, centre, false).onInstall = func() {}
 		w.sites[1].lanHost = centre.boot(relayAddr(false))
 	}
-	devices.route, centre.route = w.plan.sender(devices.route), w.plan.sender(centre.route)
 	leaf := r.issue()
 	r.copyToHub(leaf)
 	r.broker.machine, r.broker.counter = centre.boot(dayBroker.Addr()), r.counter
@@ -235,7 +234,7 @@ func (r *dayRun) switchOn(ctx context.Context, running *sync.WaitGroup) {
 
 // runDevice is [thriftyClient.run] on a machine of its own.
 func (r *dayRun) runDevice(ctx context.Context, number int, client *thriftyClient) {
-	const firstPort, ports = 2000, 2000 // The delayed ACKs tell the connections apart by their ports.
+	const firstPort, ports = 2000, 2000 // Each attempt has a port of its own.
 	m := r.w.sites[0].lan.boot(lanAddr(0, number, false))
 	defer m.powerOff()
 	for dials := 0; ctx.Err() == nil; dials++ {

@@ -78,7 +78,6 @@ func (b beatSite) bill(t *testing.T, s *simulator, way way, oldWire ...int) (bil
 	if way == plainWay {
 		p = run.plainPlan()
 	}
-	p.delayedAcks = true
 	s.judge(t, run, p, replayOf(t))
 	return bill
 }

@@ -134,13 +134,6 @@ func (t *beatTrial) configure(s *site, c *engine.Config) {
 	}
 }
 
-// boot starts a machine that delays its ACKs as Linux does.
-func (t *beatTrial) boot(site int, addrs ...netip.Addr) *machine {
-	m := t.fleet.lans[site].boot(addrs...)
-	m.send = delayingAcks(m.send)
-	return m
-}
-
 func (t *beatTrial) run(w *world) {
 	w.note("RUN with the plain link: %v", w.plan.plain)
 	var addrs []netip.Addr
@@ -149,7 +142,7 @@ func (t *beatTrial) run(w *world) {
 		addrs = append(addrs, c.server().Addr())
 		ports = append(ports, c.server().Port())
 	}
-	devices, servers := t.boot(0, lanAddr(0, 0, false)), t.boot(1, addrs...)
+	devices, servers := t.fleet.lans[0].boot(lanAddr(0, 0, false)), t.fleet.lans[1].boot(addrs...)
 	defer devices.powerOff()
 	defer servers.powerOff()
 	slices.Sort(ports)

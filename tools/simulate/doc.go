@@ -200,7 +200,6 @@
 // Computation takes no virtual time, so only a queue can stand for overload. On the stock runtime,
 // time does not advance while a goroutine waits for a mutex. Flags such as -race do not reach the
 // overlay build. Functions started by [time.AfterFunc] are not affected by sigstop or clock-jump.
-// gVisor's TCP does not delay ACKs, so outside the months the baseline sends more bytes than Linux
-// would. There is no TUN interface, guest or connection tracking at a site, and the tunnel uses IPv4.
+// There is no TUN interface, guest or connection tracking at a site, and the tunnel uses IPv4.
 // In a case of adoption, the link loses no packets by chance.
 package simulate

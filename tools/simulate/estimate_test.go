@@ -11,7 +11,6 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
-	"sheaf/internal/core/estimate"
 	"sheaf/tunnel"
 )
 
@@ -42,7 +41,7 @@ func plainBytes(t *testing.T, s *simulator, p *plan, devices []device) (shown [2
 		}
 		for i, site := range w.sites {
 			peer := site.status()
-			shown[i] = float64(peer.Sent.Bytes + peer.Received.Bytes + undelayedAcks(w))
+			shown[i] = float64(peer.Sent.Bytes + peer.Received.Bytes)
 			var ofDevices uint64
 			for _, d := range peer.Devices {
 				ofDevices += d.Bytes
@@ -55,22 +54,6 @@ func plainBytes(t *testing.T, s *simulator, p *plan, devices []device) (shown [2
 	}
 	s.check(t, p)
 	return shown
-}
-
-// undelayedAcks returns the bytes of the bare ACKs that the simulator's hosts send before each PUBACK
-// and PINGRESP. Split mode's estimate assumes Linux, where the answer carries that ACK.
-func undelayedAcks(w *world) uint64 {
-	split := w.sites[0].status().Split
-	if split == nil || !split.Active {
-		return 0
-	}
-	answers := split.PingsAnswered
-	w.locked(func() {
-		for _, c := range w.connections {
-			answers += uint64(len(c.ackedAt))
-		}
-	})
-	return answers * estimate.TCPHeaders
 }
 
 // TestWithoutSheafIsTrue compares both gateways' figure with a run without gateways.

@@ -117,7 +117,7 @@ type pingSite struct {
 
 func (s *pingSite) plan(t *testing.T, rtt time.Duration) *plan {
 	p := scripted(number(t, "SEED", 0), newLink(rtt, 10e6))
-	p.profile, p.ownBroker, p.delayedAcks, p.split, p.script = "metered", true, true, &config.Split{}, s.run
+	p.profile, p.ownBroker, p.split, p.script = "metered", true, &config.Split{}, s.run
 	p.configure = func(at *site, c *engine.Config) {
 		if !at.isHub {
 			c.Split = &config.Split{Window: optional(s.window), ConfirmWindow: optional(s.window)}

@@ -159,7 +159,7 @@ func (s *simulator) simulateMonth(t *testing.T, c sites.Case, way way, seed uint
 		}
 	}
 	p := scripted(seed, newLink(sites.RTT, 10e6))
-	p.profile, p.ownBroker, p.delayedAcks = "metered", true, true
+	p.profile, p.ownBroker = "metered", true
 	p.nat, p.link.Loss = nat{timeout: c.Condition.NATTimeout, beyondLink: true}, c.Condition.Loss
 	if jitter := c.Condition.Jitter; jitter > 0 {
 		p.link.Delay, p.link.Tail = sites.LeastDelay, jitter

@@ -63,7 +63,7 @@ func newUplink(ctx context.Context, s *site) *uplink {
 		u.up, u.down, u.nat = line(1), line(2), plan.nat
 	}
 	u.udp = u.lan.AddHost(memnet.HostConfig{Addr: addr, Uplink: u.sendUDP, ReceiveQueue: socketQueue})
-	u.kernel = newHost(plan.sender(u.sendTCP), addr)
+	u.kernel = newHost(u.sendTCP, addr)
 	// As on Linux, the timeout stays 200 ms above the round trip. gVisor's would sink to the round trip of a steady
 	// link, and each segment would then be sent twice.
 	u.kernel.configure(new(tcpip.TCPMinRTOOption(plan.link.RTT() + 200*ms)))
