@@ -13,6 +13,8 @@ type cutter struct {
 	isInside bool // isInside is set if a unit has begun, and has not ended.
 	// isMidMessage is that of the last complete unit.
 	isMidMessage bool
+	// announcesBeats is set for good by a part that has it.
+	announcesBeats bool
 }
 
 func (c *cutter) isLost() bool { return c.part.kind == last }
@@ -37,6 +39,7 @@ func (c *cutter) advance(b []byte) (n int, done part) {
 
 	if c.part.skip == 0 {
 		n, c.part = c.scanner.scan(b)
+		c.announcesBeats = c.announcesBeats || c.part.announcesBeats
 	}
 	skipped := min(c.part.skip, int64(len(b)-n))
 	c.part.skip -= skipped

@@ -5,6 +5,20 @@ import "time"
 // stallTime is how long a host may leave a gateway's ping unanswered before the other host's pings cross again.
 const stallTime = 5 * time.Second
 
+// A supply says which WebSocket pings a host gets. In every state but the first, the hint asks for the real ones.
+//
+// The repeating only stops at a real ping or at a pong that crosses. That pong takes the hint to the other gateway, which
+// takes out no ping while one is unanswered. No ping is therefore left without a replacement.
+type supply uint8
+
+const (
+	repeating   supply = iota
+	handingOver        // The gateway repeats pings until a real one comes.
+	realForNow         // The next real ping decides again.
+	// The host seems to answer the gateway's pings without their payload. Such pongs cannot be removed.
+	realForGood
+)
+
 // An echo repeats one layer's beats of the other host.
 type echo struct {
 	pace    pace
@@ -18,16 +32,11 @@ type echo struct {
 	asked     ledger        // asked has the pings that the host has yet to answer.
 	askedAt   time.Duration // askedAt is since when it has owed this gateway an answer without giving one.
 	isStalled bool
-	// ignoresPayload is set for good if the host seems to answer the gateway's WebSocket pings without their payload.
-	// Such pongs cannot be removed, so the host gets only real pings from then on.
-	ignoresPayload bool
-	// declines is set if the host gets only real pings until the next of those. It changes with a real ping, because the
-	// answer to that takes the hint to the other gateway before that gateway can take out another.
-	declines bool
+	supply    supply
 }
 
 // repeats reports whether the host gets beats at the pace.
-func (e *echo) repeats() bool { return !e.ignoresPayload && !e.declines }
+func (e *echo) repeats() bool { return e.supply <= handingOver }
 
 // setPace takes the pace from the other gateway's hint.
 func (e *echo) setPace(now time.Duration, p pace) {
@@ -55,7 +64,7 @@ func (e *echo) ask(now time.Duration, token string) {
 func (e *echo) settle(now time.Duration, token string) (isOwn bool) {
 	isOwn = e.asked.settle(token)
 	if !isOwn && e.asked.hasOwn() {
-		e.ignoresPayload = true
+		e.supply = realForGood
 	}
 	if isOwn || !e.asked.hasOwn() {
 		e.askedAt = now

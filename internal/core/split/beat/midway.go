@@ -78,7 +78,7 @@ func (w *Warmup) Prepare(now time.Duration) {
 		d := c.dialect(l)
 		layer.beatAt = s.beatAt
 		layer.hadPace = layer.hadPace || s.pace != 0
-		layer.mustCross = d == nil || s.crossed.hasHosts() || (d.isBarrier && s.hasSent)
+		layer.mustCross = d == nil || s.crossed.hasHosts() || (d.isBarrier && s.hasSent) || c.mustStayReal(l)
 		layer.isWorthIt = s.isWorthIt(now, c.load, c.gateway.Heartbeat())
 	}
 }

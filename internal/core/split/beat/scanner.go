@@ -21,6 +21,8 @@ type part struct {
 	kind kind
 	// isMidMessage is set if a message of several units is unfinished after this one.
 	isMidMessage bool
+	// announcesBeats is set for a STOMP header that asks for heartbeats, and for a WebSocket subprotocol that has them.
+	announcesBeats bool
 
 	// The remaining fields are WebSocket's.
 	token        string      // token is the payload of a ping or pong.

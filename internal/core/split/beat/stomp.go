@@ -83,6 +83,8 @@ func (s *stompScanner) header(line []byte) part {
 		}
 		s.length = int64(length)
 		s.state = stompFurtherHeaders
+	case bytes.HasPrefix(line, []byte("heart-beat:")):
+		return part{announcesBeats: string(line) != "heart-beat:0,0"}
 	}
 	return part{}
 }

@@ -31,6 +31,7 @@ func (c *Conn) Messages() uint64 { return c.messages }
 // passMessage follows any other unit than a beat or an answer on its way to the host.
 func (c *Conn) passMessage(now time.Duration) {
 	c.messages++
+	c.messageAt = now
 	for l := range Layers {
 		if c.mayLackBeats(l) && c.isMidMessage(&c.received) {
 			c.echoes[l].gave(now)
@@ -49,12 +50,23 @@ func (c *Conn) passBeat(now time.Duration, e event) {
 		echo.asked.add(e.token, false)
 	}
 	if c.received.cutters[e.layer].dialect == webSocket {
-		echo.declines = c.isMidMessage(&c.received)
+		c.passPing(now)
 	}
 	if e.isWhole {
 		echo.gave(now)
 		echo.size = int(e.size)
 		echo.opcode = c.received.frame.first & maskOpcode
+	}
+}
+
+// passPing decides at a real WebSocket ping whether the host gets repeated ones after it.
+func (c *Conn) passPing(now time.Duration) {
+	switch e := &c.echoes[outer]; {
+	case e.supply == realForGood:
+	case c.isMidMessage(&c.received), c.mayHush(now):
+		e.supply = realForNow
+	default:
+		e.supply = repeating
 	}
 }
 
