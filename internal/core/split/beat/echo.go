@@ -28,11 +28,14 @@ type echo struct {
 	// size is that of the last real beat, or 0 before the first. opcode is that of the WebSocket frame around it.
 	size   int
 	opcode byte
+	// token is the payload of the last real WebSocket ping that could have stayed local. A host may cope with no other.
+	token string
 
 	asked     ledger        // asked has the pings that the host has yet to answer.
 	askedAt   time.Duration // askedAt is since when it has owed this gateway an answer without giving one.
 	isStalled bool
 	supply    supply
+	merging   merging
 }
 
 // repeats reports whether the host gets beats at the pace.
@@ -53,23 +56,25 @@ func (e *echo) gave(now time.Duration) {
 }
 
 // ask records that the host gets a ping of the gateway's own.
-func (e *echo) ask(now time.Duration, token string) {
+func (e *echo) ask(now time.Duration) {
 	if !e.asked.hasOwn() {
 		e.askedAt = now
 	}
-	e.asked.add(token, true)
+	e.asked.add(e.token, true)
+	e.merging.ping()
 }
 
 // settle takes an answer of the host, and reports whether it belongs to a ping of the gateway's own.
 func (e *echo) settle(now time.Duration, token string) (isOwn bool) {
-	isOwn = e.asked.settle(token)
-	if !isOwn && e.asked.hasOwn() {
+	isOwn, fits := e.asked.settle(token)
+	if !fits && e.asked.hasOwn() {
 		e.supply = realForGood
+		return false
 	}
-	if isOwn || !e.asked.hasOwn() {
-		e.askedAt = now
-		e.isStalled = false
-	}
+
+	e.askedAt = now
+	e.isStalled = false
+	e.merging.pong(isOwn)
 	return isOwn
 }
 

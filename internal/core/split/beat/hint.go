@@ -24,7 +24,7 @@ func (c *Conn) hasFlag(l layer) bool {
 		return c.sources[l].pace != 0
 	}
 	e := &c.echoes[l]
-	return e.isStalled || e.supply != repeating
+	return e.isStalled || e.supply != repeating || e.asked.hasOverflowed
 }
 
 // SetHint takes the other gateway's hint.

@@ -2,8 +2,7 @@ package beat
 
 import "slices"
 
-// maxRuns bounds the runs of a host's pings in a ledger. Only the payloads of WebSocket's pings can make more than one.
-// The run of the gateway's own pings is extra, so the far gateway's ledger never overflows before the near one's.
+// maxRuns bounds the runs of pings in a ledger. Only WebSocket's pings can make more than two.
 const maxRuns = 16
 
 // A ledger lists unanswered pings in order. The zero value is empty.
@@ -22,26 +21,22 @@ type run struct {
 }
 
 func (l *ledger) add(token string, isOwn bool) {
-	limit := maxRuns
-	if l.hasOwn() {
-		limit++
-	}
-
 	switch n := len(l.runs); {
 	case n > 0 && l.runs[n-1].token == token && l.runs[n-1].isOwn == isOwn:
 		l.runs[n-1].count++
-	case n >= limit:
+	case n >= maxRuns:
 		l.hasOverflowed = true
 	default:
 		l.runs = append(l.runs, run{token: token, isOwn: isOwn, count: 1})
 	}
 }
 
-// settle removes the first ping that an answer fits, and all earlier ones. It reports whether that ping was the gateway's.
-func (l *ledger) settle(token string) (isOwn bool) {
+// settle removes the first ping that an answer fits, and all earlier ones. It reports whether that ping was the gateway's,
+// and whether there was one.
+func (l *ledger) settle(token string) (isOwn, fits bool) {
 	i := slices.IndexFunc(l.runs, func(r run) bool { return r.token == token })
 	if i < 0 {
-		return false
+		return false, false
 	}
 
 	r := &l.runs[i]
@@ -51,13 +46,33 @@ func (l *ledger) settle(token string) (isOwn bool) {
 		i++
 	}
 	l.runs = slices.Delete(l.runs, 0, i)
-	return isOwn
+	return isOwn, true
 }
 
-// hasOwn reports whether a gateway's ping is unanswered. A gateway adds its pings only before those of a host.
-func (l *ledger) hasOwn() bool { return len(l.runs) > 0 && l.runs[0].isOwn }
+// count returns the number of pings.
+func (l *ledger) count() (n int64) {
+	for _, r := range l.runs {
+		n += r.count
+	}
+	return n
+}
+
+// hasOwn reports whether a gateway's ping is unanswered.
+func (l *ledger) hasOwn() bool {
+	return slices.ContainsFunc(l.runs, func(r run) bool { return r.isOwn })
+}
 
 // hasHosts reports whether a host's ping may be unanswered.
 func (l *ledger) hasHosts() bool {
-	return l.hasOverflowed || (len(l.runs) > 0 && !l.runs[len(l.runs)-1].isOwn)
+	return l.hasOverflowed || slices.ContainsFunc(l.runs, func(r run) bool { return !r.isOwn })
+}
+
+// mayFollow reports whether a further ping fits in, and has the token of the latest ping that a host has left unanswered.
+func (l *ledger) mayFollow(token string) bool {
+	for _, r := range slices.Backward(l.runs) {
+		if !r.isOwn {
+			return r.token == token && len(l.runs) < maxRuns && !l.hasOverflowed
+		}
+	}
+	return false
 }

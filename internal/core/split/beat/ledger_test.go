@@ -11,7 +11,7 @@ func TestLedgerMatchesAnswersInOrder(t *testing.T) {
 	l.add("", true)
 	l.add("", false)
 	for i, want := range []bool{true, true, false, false} {
-		if got := l.settle(""); got != want {
+		if got, _ := l.settle(""); got != want {
 			t.Errorf("answer %d belongs to the gateway: %v, want %v", i, got, want)
 		}
 	}

@@ -92,6 +92,8 @@ type end struct {
 	lacksFlag bool
 	// answersLast makes the host answer only the latest of the pings that it reads together.
 	answersLast bool
+	// answersFirst makes it answer only the first of those, as libwebsockets does.
+	answersFirst bool
 	// ignoresPayload makes the host answer every WebSocket ping with an empty pong.
 	ignoresPayload bool
 
@@ -99,7 +101,7 @@ type end struct {
 	got, unread              []byte
 	gotAt, longest           time.Duration
 	beats, answers, messages int
-	owes                     []string
+	owes, tokens             []string
 }
 
 func (e *end) Heartbeat() time.Duration      { return e.heartbeat }
@@ -184,6 +186,7 @@ func (p *pair) step(side int) {
 		switch {
 		case event.kind == beat && event.isWhole:
 			e.beats++
+			e.tokens = append(e.tokens, event.token)
 			reply := p.answer[side]
 			if event.token != "" && !e.ignoresPayload {
 				reply = frame(side, opPong, event.token)
@@ -197,6 +200,9 @@ func (p *pair) step(side int) {
 	}
 	if e.answersLast && len(e.owes) > 1 {
 		e.owes = e.owes[len(e.owes)-1:]
+	}
+	if e.answersFirst && len(e.owes) > 1 {
+		e.owes = e.owes[:1]
 	}
 	for ; len(e.owes) > 0 && !e.isBusy; e.owes = e.owes[1:] {
 		p.send(side, e.owes[0])

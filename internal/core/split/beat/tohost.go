@@ -32,6 +32,7 @@ func (c *Conn) Messages() uint64 { return c.messages }
 func (c *Conn) passMessage(now time.Duration) {
 	c.messages++
 	c.messageAt = now
+	c.echoes[outer].merging.message()
 	for l := range Layers {
 		if c.mayLackBeats(l) && c.isMidMessage(&c.received) {
 			c.echoes[l].gave(now)
@@ -50,7 +51,7 @@ func (c *Conn) passBeat(now time.Duration, e event) {
 		echo.asked.add(e.token, false)
 	}
 	if c.received.cutters[e.layer].dialect == webSocket {
-		c.passPing(now)
+		c.passPing(now, e.token)
 	}
 	if e.isWhole {
 		echo.gave(now)
@@ -59,9 +60,15 @@ func (c *Conn) passBeat(now time.Duration, e event) {
 	}
 }
 
-// passPing decides at a real WebSocket ping whether the host gets repeated ones after it.
-func (c *Conn) passPing(now time.Duration) {
-	switch e := &c.echoes[outer]; {
+// passPing decides at a real WebSocket ping whether the host gets repeated ones after it, and with which payload.
+func (c *Conn) passPing(now time.Duration, token string) {
+	e := &c.echoes[outer]
+	e.merging.ping()
+	if !c.mayHaveData(token) {
+		e.token = token[:min(len(token), maxToken)]
+	}
+
+	switch {
 	case e.supply == realForGood:
 	case c.isMidMessage(&c.received), c.mayHush(now):
 		e.supply = realForNow
@@ -76,15 +83,19 @@ func (c *Conn) HasDueBeat() bool { return c.mayInsert(outer) || c.mayInsert(inne
 // mayInsert reports whether a beat of the layer is due, and can go in now.
 func (c *Conn) mayInsert(l layer) bool {
 	e := &c.echoes[l]
-	if !e.isDue || e.pace == 0 || !e.repeats() || !c.received.hasRoom(l) {
+	isDue := e.isDue && e.pace != 0 && e.repeats()
+	asksAgain := e.merging.mustAskAgain(&e.asked, e.token) && c.dialect(l) == webSocket
+	switch {
+	case !isDue && !asksAgain, !c.received.hasRoom(l):
 		return false
-	}
-	if c.isMidMessage(&c.received) && !c.mayLackBeats(l) {
+	case c.isMidMessage(&c.received) && !c.mayLackBeats(l):
 		return false
+	case asksAgain, c.received.hasHeartbeats(l):
+		return true
 	}
-	// The answer to a ping must be found again. A WebSocket host may answer only its latest ping, so no ping may follow
-	// an unanswered real one. The other host's pings cross meanwhile.
-	return !c.received.cutters[l].dialect.hasPings() || (c.dialect(l) != nil && !e.asked.hasHosts())
+	// The answer to a ping must be found again. A WebSocket host may answer only its latest ping, so no other ping may
+	// follow an unanswered real one. The other host's pings cross meanwhile.
+	return c.dialect(l) != nil && !e.asked.hasHosts()
 }
 
 // Insert copies to b what the host must get before further bytes from the link. It also reports whether that begins
@@ -105,12 +116,9 @@ func (c *Conn) Insert(now time.Duration, b []byte, alive bool) (n int, isBeat bo
 // repeat makes a beat the next thing that the host gets.
 func (c *Conn) repeat(now time.Duration, l layer) {
 	e := &c.echoes[l]
-	c.owed = c.received.appendBeat(c.owed, l, e.opcode)
+	c.owed = c.received.appendBeat(c.owed, l, e.opcode, e.token)
 	e.gave(now)
-	switch d := c.received.cutters[l].dialect; {
-	case d == webSocket:
-		e.ask(now, ownToken)
-	case d.hasPings():
-		e.ask(now, "")
+	if !c.received.hasHeartbeats(l) {
+		e.ask(now)
 	}
 }

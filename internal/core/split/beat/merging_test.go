@@ -1,0 +1,108 @@
+package beat
+
+import (
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// Some devices close their connection at a ping whose payload they do not expect.
+func TestRepeatedPingsHaveTheRealPayload(t *testing.T) {
+	longest := strings.Repeat("x", maxToken)
+	for token, want := range map[string]string{"": "", "12:00": "12:00", longest: longest, longest + "y": longest} {
+		s := samples["mqtt in websocket"].withPings()
+		s.beat = [2]string{server: frame(server, opPing, token)}
+		p := newPair(s)
+		p.random = rand.New(rand.NewPCG(1, 9))
+		p.idle(10)
+
+		got := p.ends[client].tokens
+		isOdd := func(payload string) bool { return payload != want && payload != token }
+		if len(got) <= 10 || slices.ContainsFunc(got, isOdd) || p.ends[server].answers != 10 {
+			t.Errorf("10 pings got %d pongs, and the client got %q, want 10 pongs and further pings with %q", p.ends[server].answers, got, want)
+		}
+	}
+}
+
+func TestPayloadWithDataIsNotRepeated(t *testing.T) {
+	p := newPair(pingingClient("", "", ""))
+	p.idle(5)
+	p.send(client, frame(client, opPing, "open"))
+	p.idle(5)
+	if got := strings.Join(p.ends[server].tokens, ""); got != "open" {
+		t.Errorf("the server's pings had the payloads %q, want one with data", got)
+	}
+}
+
+// A host that wakes up finds repeated pings and perhaps a real one, and answers each of them or only one. The real ping
+// must get exactly one pong, and the pings must stay local afterwards.
+func TestHostThatMergesPongs(t *testing.T) {
+	for name, prepare := range map[string]func(*end){
+		"each":      func(*end) {},
+		"the last":  func(e *end) { e.answersLast = true },
+		"the first": func(e *end) { e.answersFirst = true },
+	} {
+		for repeated := 1; repeated <= 3; repeated++ {
+			for real := range 2 {
+				p := newPair(pingingClient("", "", ""))
+				c, s := &p.ends[client], &p.ends[server]
+				prepare(s)
+				p.idle(5)
+				s.isFrozen = true
+				p.isCut = true
+				for s.echoes[outer].asked.count() < int64(repeated) {
+					p.wait(tick)
+				}
+				p.isCut = false
+				p.send(client, strings.Repeat(p.message[client]+p.beat[client], real))
+				p.wait(tick)
+				s.isFrozen = false
+				p.wait(time.Second)
+				answers := c.answers - 5
+
+				p.idle(5)
+				if n := p.idle(5); answers != real || n != 0 || c.answers != 15+real || s.echoes[outer].asked.hasOwn() {
+					t.Errorf("the host answers %s of %d repeated and %d real pings: the client got %d pongs, then %d for 10 pings, and %d bytes crossed, want one pong each and 0 bytes",
+						name, repeated, real, answers, c.answers-5-answers, n)
+				}
+			}
+		}
+	}
+}
+
+// The pong for a repeated ping looks like that for a real one, but must not confirm the messages between the two.
+func TestSlowHostConfirmsNothingEarly(t *testing.T) {
+	p := newPair(pingingClient("", "", ""))
+	c, s := &p.ends[client], &p.ends[server]
+	p.idle(5)
+	s.isBusy = true
+	for s.echoes[outer].asked.count() < 2 {
+		p.send(client, p.message[client])
+		p.wait(time.Second)
+	}
+	answerOne := func() {
+		p.send(server, s.owes[0])
+		s.owes = s.owes[1:]
+	}
+
+	answerOne()
+	p.wait(stallTime + tick)
+	repeated := len(s.owes)
+	p.send(client, p.message[client]+p.beat[client])
+	for range repeated {
+		p.wait(time.Minute)
+		answerOne()
+	}
+	p.wait(time.Minute)
+	if c.answers != 5 {
+		t.Errorf("the client got %d pongs before the server had read its ping, want 0", c.answers-5)
+	}
+
+	s.isBusy = false
+	p.wait(time.Second)
+	if c.answers != 6 {
+		t.Errorf("the client's ping got %d pongs, want 1", c.answers-5)
+	}
+}
