@@ -27,6 +27,10 @@
 //   - A DISCONNECT that blames a packet: The relay finds that packet by sending the unacknowledged messages and
 //     subscriptions one at a time. It drops the one that makes the broker close the connection again. During that
 //     search, it also drops messages at QoS 0 (blame.go).
+//   - A close without a DISCONNECT: If the same messages are unanswered at two such closes, the relay paces them until
+//     the broker's refusal of one of them arrives. If a close follows a refusal, the relay drops the copies of that
+//     message until a connection has caught up. A retained message at QoS 0 gets no refusal, so the relay drops it
+//     after three closes at which it was the largest unconfirmed message (hangup.go).
 //   - Retain Available: The relay clears the retain flag for a broker that has no retained messages.
 //   - Maximum QoS: If the central broker accepts only QoS 0, the relay sends the messages at QoS 0. The site's broker
 //     still stores them while the bridge is disconnected.
@@ -50,8 +54,8 @@
 // # Limitations
 //
 //   - A bridge with TLS is not relayed. The hub learns of its delays only if the gateway can decrypt its connection.
-//   - MQTT 3.1.1 has no way to refuse a message. If a broker closes the connection without a reason code, the relay
-//     cannot find the packet that has caused it.
+//   - MQTT 3.1.1 has no way to refuse a message. If a broker closes the connection without a refusal or a reason code,
+//     the relay drops no message at QoS 1 or 2, so the message that has caused the close blocks the queue.
 //   - A stall is noticed only after the site's broker has accepted another message at QoS 1 or 2.
 //   - Until a new connection has caught up, a device's retained message is taken for a copy if it equals an earlier
 //     command on the same topic. It then counts as dropped (witness.go).

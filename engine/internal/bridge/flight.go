@@ -21,14 +21,21 @@ type request struct {
 	isState bool
 	// isAlone is set for a suspect (see [blame]), which must be the only request in flight.
 	isAlone bool
+	// isPaced is set for a message at which the broker may have hung up (hangup.go).
+	isPaced bool
 	// message identifies the topic and the payload. key also depends on the properties, because a broker may reject a
 	// message for those.
 	message, key fingerprint
 	topic        string // topic holds at most maxTopic bytes.
+	size         int
 	sentAt       time.Time
 }
 
 // A flight holds the requests that one broker has yet to answer, oldest first. Only one goroutine adds requests.
+//
+// Paced messages are sent as in TCP's slow start. Nothing follows the first one until it is answered, and each answer
+// makes room for two more. If the broker hangs up at one of them, the next connection therefore begins closer to
+// that message, until it is the first, and its refusal arrives. Otherwise the pacing costs only a few round trips.
 type flight struct {
 	// window limits the messages in flight. Once their number reaches saturation, further messages may be waiting in
 	// mosquitto's queue.
@@ -38,7 +45,12 @@ type flight struct {
 	changed  sync.Cond
 	requests []request
 	messages int
-	isClosed bool
+	// paced counts the paced messages in flight, and pacedAnswers counts those that have been answered.
+	paced, pacedAnswers int
+	// largestRetained is the largest retained message at QoS 0 that no later request's answer has confirmed. Its size is 0
+	// if there is none.
+	largestRetained request
+	isClosed        bool
 	// fullAt is when the flight was last seen to be saturated.
 	fullAt time.Time
 	// fastest is the shortest round-trip time, and mean is a moving average.
@@ -54,6 +66,9 @@ func newFlight(window, saturation int, roundTrip time.Duration) *flight {
 // hasRoom reports whether a request may be sent. The caller holds mu.
 func (f *flight) hasRoom(q request) bool {
 	if len(f.requests) > 0 && (q.isAlone || f.requests[0].isAlone) {
+		return false
+	}
+	if f.paced > f.pacedAnswers {
 		return false
 	}
 	return q.id == 0 || q.isSubscription || f.messages < f.window
@@ -83,6 +98,13 @@ func (f *flight) close() {
 	f.changed.Broadcast()
 }
 
+// isOpen reports whether close has yet to be called.
+func (f *flight) isOpen() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return !f.isClosed
+}
+
 // add records a request that is being sent. Beyond the number of packet identifiers, the oldest one is forgotten.
 func (f *flight) add(q request) {
 	f.mu.Lock()
@@ -95,6 +117,27 @@ func (f *flight) add(q request) {
 	if !q.isSubscription {
 		f.messages++
 	}
+	if q.isPaced {
+		f.paced++
+	}
+}
+
+// addRetained records a retained message that is being sent at QoS 0.
+func (f *flight) addRetained(q request) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	q.sentAt = time.Now()
+	isStale := q.sentAt.Sub(f.largestRetained.sentAt) >= catchUpTime
+	if isStale || q.size > f.largestRetained.size {
+		f.largestRetained = q
+	}
+}
+
+// unconfirmed returns the largest retained message at QoS 0 that the broker is not known to have read, if there is one.
+func (f *flight) unconfirmed() (request, bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.largestRetained, f.largestRetained.size > 0
 }
 
 // settle removes and returns the request that has been answered. It reports false if the answer is for a request of an
@@ -110,6 +153,12 @@ func (f *flight) settle(id uint16, isSubscription bool) (request, bool) {
 	now := time.Now()
 	f.noteSaturation(now)
 	f.remove(i)
+	if q.isPaced {
+		f.pacedAnswers++
+	}
+	if q.sentAt.After(f.largestRetained.sentAt) {
+		f.largestRetained = request{}
+	}
 	f.fastest = min(f.fastest, now.Sub(q.sentAt))
 	f.mean += (now.Sub(q.sentAt) - f.mean) / roundTripWeight
 	f.changed.Broadcast()
@@ -120,12 +169,15 @@ func (f *flight) remove(i int) {
 	if !f.requests[i].isSubscription {
 		f.messages--
 	}
+	if f.requests[i].isPaced {
+		f.paced--
+	}
 	copy(f.requests[1:], f.requests[:i]) // Most answers are for the first request.
 	f.requests = f.requests[1:]
 }
 
 func (f *flight) noteSaturation(now time.Time) {
-	if f.messages >= f.saturation || (len(f.requests) > 0 && f.requests[0].isAlone) {
+	if f.messages >= f.saturation || f.paced > 0 || (len(f.requests) > 0 && f.requests[0].isAlone) {
 		f.fullAt = now
 	}
 }

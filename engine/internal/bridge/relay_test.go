@@ -274,7 +274,6 @@ func TestOnlyARepeatedObjectionDropsAMessage(t *testing.T) {
 }
 
 func TestFilterThatEndsConnectionsIsRefused(t *testing.T) {
-	const notAuthorized = 0x87
 	good, bad := subscribe(1, "good", noLocal), subscribe(2, "bad", noLocal)
 	withRig(t, noLimits, func(g *rig) {
 		g.connect("")

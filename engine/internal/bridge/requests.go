@@ -22,7 +22,13 @@ const (
 
 func newRequest(p mqttpacket.Publish) request {
 	message := fingerprintOf(p)
-	return request{id: p.ID, message: message, key: message + fingerprint(len(p.Properties)), topic: cutTopic(p.Topic)}
+	return request{
+		id:      p.ID,
+		message: message,
+		key:     message + fingerprint(len(p.Properties)),
+		topic:   cutTopic(p.Topic),
+		size:    p.Header().Size(),
+	}
 }
 
 func cutTopic(topic string) string { return strings.Clone(topic[:min(len(topic), maxTopic)]) }
@@ -42,6 +48,7 @@ func (r *relay) forwardMessage(h mqttpacket.Header, arrival time.Time) error {
 	if code := r.object(&r.centre, p, &q); code != 0 {
 		return r.discardMessage(p, q, code)
 	}
+	q.isPaced = r.centreBlame.needsPacing(q)
 	if !r.centre.flight.await(q, func() { r.centre.send(nil) }) {
 		return io.ErrClosedPipe
 	}
@@ -127,11 +134,14 @@ func (r *relay) object(to *receiver, p mqttpacket.Publish, q *request) uint8 {
 
 // take sends a message to the broker. The rest of the payload is read from the side from.
 func (to *receiver) take(from *side, p mqttpacket.Publish, q request) error {
+	switch h := p.Header(); {
+	case h.QoS() > 0:
+		to.flight.add(q)
+	case h.IsRetained():
+		to.flight.addRetained(q)
+	}
 	if to.lacksRetain {
 		p.Flags &^= mqttpacket.FlagRetain
-	}
-	if p.Header().QoS() > 0 {
-		to.flight.add(q)
 	}
 	return from.pass(mqttpacket.AppendPublish(nil, p), p.Unread)
 }
@@ -256,6 +266,7 @@ func (r *relay) evidence(now time.Time) (Connection, load) {
 	l := r.centre.flight.load()
 	if now.Sub(r.connectedAt) >= catchUpTime && now.Sub(l.fullAt) >= catchUpTime && r.backlogged.Load() == 0 {
 		r.hasCaughtUp.Store(true)
+		r.centreBlame.forgetHangUps()
 	}
 	switch {
 	case now.Sub(l.fullAt) < copyLag:
