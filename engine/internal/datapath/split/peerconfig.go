@@ -7,6 +7,7 @@ import (
 	"sheaf/engine/internal/datapath/prefixmap"
 	"sheaf/engine/internal/observe/monitor"
 	"sheaf/internal/core/estimate"
+	"sheaf/tunnel"
 )
 
 // PeerConfig connects a Peer to the rest of the gateway.
@@ -19,6 +20,8 @@ type PeerConfig struct {
 	Wake func()
 	// IsDown reports whether the peer has stopped responding. It must not block.
 	IsDown func() bool
+	// Received, if set, returns what the tunnel has received from the peer. It is called with the peer's lock held.
+	Received func() tunnel.Volume
 	// ServesSitePorts reports whether the peer is known to accept streams to the ports in Ports.ForSites.
 	ServesSitePorts func() bool
 	// OnAvoided, if set, receives the bytes of a client that split mode has kept off the link. It must not block.
