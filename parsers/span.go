@@ -12,6 +12,7 @@ type Span struct {
 	Encrypted bool       // the bytes from Body on are ciphertext, so searching for matches is useless
 	Front     Front      // whether the message's header is split across spans
 	Rescanned bool       // the bytes are resent or late, so what looks like a topic may be a piece of a password
+	Retained  bool       // the message is an MQTT PUBLISH that its broker keeps as the topic's last value
 	Event     []byte     // the topic, subject or channel, or nil; borrowed until the flow's next Scan
 	Key       uint64     // hash of protocol, type and topic; equal keys mean comparable messages; 0 if opaque
 	Body      int        // offset of the message body in the span; Len if the span has no body bytes

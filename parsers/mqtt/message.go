@@ -57,8 +57,11 @@ func (m *Message) QoS() uint8 { return m.Flags >> 1 & 3 }
 // Dup reports whether a PUBLISH has the DUP flag.
 func (m *Message) Dup() bool { return m.Flags&8 != 0 }
 
+// flagRetain marks a retained message in the first byte of a PUBLISH (3.3.1.3).
+const flagRetain = 0x01
+
 // Retain reports whether a PUBLISH is marked as retained.
-func (m *Message) Retain() bool { return m.Flags&1 != 0 }
+func (m *Message) Retain() bool { return m.Flags&flagRetain != 0 }
 
 // Field returns the first field with the given kind.
 func (m *Message) Field(kind FieldKind) (Field, bool) {

@@ -51,6 +51,7 @@ func (fr *framer) Front(b []byte, whole *parsers.Span) parsers.Outcome {
 	}
 	var topic []byte
 	if hdr.name == PUBLISH {
+		whole.Retained = b[0]&flagRetain != 0
 		topic = b[hdr.topicAt:min(hdr.topicAt+hdr.topicLen, len(b))]
 		if hdr.alias != 0 {
 			fr.alias(topic, &hdr, whole)
