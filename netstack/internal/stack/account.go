@@ -5,6 +5,7 @@ import (
 	"math/bits"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -33,6 +34,9 @@ type account struct {
 	nic    *nic // nic is nil unless the connection has acquired one, which the account then releases.
 
 	collapsed collapsed
+
+	isDialled bool                     // isDialled is set if the stack has opened the connection.
+	handover  atomic.Pointer[handover] // handover is nil until the other side has sent a retained message.
 
 	// mu guards the fields below. Take it after the endpoint's lock, whose holder may be waiting for Stack.Read.
 	// Never block while holding it, because Stack.Input takes it.
@@ -85,10 +89,15 @@ func (t *accounts) hasRoom(h *ip.Header) bool {
 	if h.Proto != ip.TCP {
 		return true
 	}
-	t.mu.RLock()
-	a := t.byFlow[flowOf(h)]
-	t.mu.RUnlock()
+	a := t.find(flowOf(h))
 	return a == nil || a.arrive(int64(len(h.Packet)))
+}
+
+// find returns the account of a flow, or nil.
+func (t *accounts) find(f flow) *account {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.byFlow[f]
 }
 
 // flowOf returns the flow of an arriving segment.
