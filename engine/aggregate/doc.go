@@ -18,6 +18,7 @@
 //	validate.go   checks the spans that a protocol parser returns
 //	isolation.go  decides which flows may be compared
 //	groups.go     finds a group of equal payloads
+//	retained.go   keeps retained messages on one topic in order
 //	schedule.go   describes the packet to the scheduler
 //	bounds.go     decides when a frame is full
 //	literals.go   compresses the bytes that no model covers

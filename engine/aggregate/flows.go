@@ -17,6 +17,7 @@ type flow struct {
 	tlsChecked bool        // tlsChecked is set once records has been looked up.
 	scanned    bool        // scanned is set once the flow has had payload, and so may have a scanner.
 	hasTopics  bool        // hasTopics is set once a message of the flow has had a topic.
+	isServer   bool        // isServer is set if the flow's first packet has shown that a server sends it.
 	crc        uint32      // crc covers all of the flow's packets, including pending ones; see wire.Digest.
 	index      int         // index is the position in flows.all.
 	used       time.Duration
