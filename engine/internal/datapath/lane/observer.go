@@ -5,6 +5,7 @@ import (
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/aggregate/codec"
+	"sheaf/engine/internal/datapath/split"
 	"sheaf/engine/internal/datapath/topics"
 	"sheaf/engine/internal/observe/advice"
 	"sheaf/engine/internal/observe/logins"
@@ -21,6 +22,7 @@ type observer struct {
 	advisor  *advice.Advisor    // advisor may be nil.
 	finder   *advice.PortFinder // finder may be nil.
 	logins   *logins.Table      // logins may be nil.
+	split    *split.Peer        // split may be nil.
 	frames   [2]advice.Frame    // frames describes the current frame of each tunnel.Direction.
 	hasMarks bool               // hasMarks is that of the epoch.
 }
@@ -31,6 +33,7 @@ func newObserver(l *Lane, cfg *aggregate.Config, hasMarks bool) *observer {
 		advisor:  l.Advisor,
 		finder:   l.PortFinder,
 		logins:   l.Logins,
+		split:    l.Split,
 		hasMarks: hasMarks,
 	}
 	o.scanner.OnSpans = o.receivedSpans
@@ -45,6 +48,9 @@ func (o *observer) Count(packet []byte) supersegment.Count {
 	}
 	return supersegment.Single(packet)
 }
+
+// IsSuperseded reports whether the codec may reorder the retained messages of the segment that it is adding.
+func (o *observer) IsSuperseded() bool { return o.split != nil && o.split.IsSuperseded() }
 
 func (o *observer) receivedSpans(a *codec.Arrival, payload []byte, spans []parsers.Span, more bool) {
 	if a.Member == 0 {

@@ -87,6 +87,7 @@ type Proxy struct {
 	resets    *resetter
 	dials     dialQueue
 	sequences sequenceTable
+	arrivals  arrivalTable
 	timers    *timerwheel.Wheel
 	// dialling maps the stream.Key of each dial in progress, with the addresses that this
 	// end's hosts see, to its *conn.
@@ -196,9 +197,14 @@ func (x *Proxy) judgeSYN(now time.Duration, client, server netip.AddrPort, p *Pe
 	return p.clients.admit(now, client, server)
 }
 
-// Observe records what a host's packet shows, and the relay does not: a TCP keepalive, or a FIN or a reset ahead of the
-// bytes before it. The packet is borrowed, and the peer of its destination may be nil.
+// Observe records what a host's packet shows, and the relay does not: when its bytes have arrived, a TCP keepalive, or a
+// FIN or a reset ahead of the bytes before it. The packet is borrowed, and the peer of its destination may be nil.
 func (x *Proxy) Observe(h *ip.Header, p *Peer) {
+	from, to, _ := layer4.ConnectionOf(h)
+	if hasBytes(h) {
+		x.arrivals.record(x.cfg.Clock(), from)
+	}
+
 	var sign hostSign
 	switch flags := layer4.TCPFlags(h); {
 	case flags.Contains(header.TCPFlagRst):
@@ -211,7 +217,6 @@ func (x *Proxy) Observe(h *ip.Header, p *Peer) {
 		return
 	}
 
-	from, to, _ := layer4.ConnectionOf(h)
 	t, terminates := x.cfg.TLS[to]
 	if p != nil && (!terminates || (t.Passthrough && t.To != to)) {
 		p.hostShows(from, to, sign)

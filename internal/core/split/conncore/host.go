@@ -78,6 +78,11 @@ func (h *host) record(now time.Duration, s HostState) {
 	}
 }
 
+// isSlow reports whether the driver has long been waiting for the host to take bytes.
+func (h *host) isSlow(now time.Duration) bool {
+	return h.delivery == writing && now-h.givenAt >= slowWrite
+}
+
 // isUnheard reports whether the host has not acknowledged bytes for so long that it has probably
 // lost the connection. A host that is merely slow closes its window instead.
 func (h *host) isUnheard(now time.Duration) bool {

@@ -29,7 +29,16 @@ func (s *Stream) LeadProgress() (progress int64) {
 	return progress
 }
 
-// ahead returns the stream that may send when it is the turn of s. That is s itself, unless its bytes must wait for
+// sender returns the stream that sends when it is the turn of s, and the most bytes that its segment may have.
+func (s *Stream) sender() (_ *Stream, size int) {
+	s, size = s.ahead().inRetainedOrder()
+	if ahead := s.ahead(); ahead != s {
+		return ahead, MaxSegment
+	}
+	return s, size
+}
+
+// ahead returns the stream that may send in place of s. That is s itself, unless its bytes must wait for
 // those of a leader. A SYN is never sent out of turn, because the peer relies on the order of SYNs.
 func (s *Stream) ahead() *Stream {
 	for s.leader != nil && s.out.next > 0 && s.out.next < s.out.end() {
