@@ -9,7 +9,7 @@ import (
 // DISCONNECT. mosquitto 2.0.20, for example, does so after each message that it refuses, if max_queued_messages is 0.
 // That can block the queue in two ways:
 //
-//   - If later packets are still unread, the broker's kernel resets the connection, and discards the answers that it has
+//   - If later packets are unread, the broker's kernel resets the connection, and discards the answers that it has
 //     yet to send. The site's broker then repeats the same messages on the next connection.
 //   - If the message is retained, the site's broker queues another copy for each connection.
 //
