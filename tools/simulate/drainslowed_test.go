@@ -20,7 +20,7 @@ func TestCleanStopWaitsForAFrameThatIsArriving(t *testing.T) {
 			{Delay: 2 * ms, Rate: 20e3, Queue: 64e3},
 		}) {
 			for stopping, name := range []string{"sender", "receiver"} {
-				t.Run(fmt.Sprintf("%s/%v/the %s stops", transport, slow, name), func(t *testing.T) {
+				t.Run(fmt.Sprintf("%s/%v, queue %d/the %s stops", transport, slow, slow.Queue, name), func(t *testing.T) {
 					c := stopCase{link: newLink(slow.RTT(), 100e6), transport: transport, stopping: []int{stopping}, size: 1000}
 					c.count = int(8 * sec / slow.TransmissionTime(c.size))
 					c.onSending = func(w *world) { w.setLink(slow) }
