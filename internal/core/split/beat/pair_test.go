@@ -36,7 +36,7 @@ var samples = map[string]sample{
 		beat:    both(amqp10Beat),
 	},
 	"stomp": {
-		login:   [2]string{"CONNECT\r\nhost:a\r\n\r\n\x00", "CONNECTED\n\n\x00\n"},
+		login:   [2]string{"CONNECT\r\nheart-beat:10000,10000\r\n\r\n\x00", "CONNECTED\nheart-beat:10000,10000\n\n\x00\n"},
 		message: [2]string{"SEND\ncontent-length:3\ncontent-length:1\n\n\n\x00\n\x00", "MESSAGE\na:b\n\n\n\n\x00\n"},
 		beat:    both("\n"),
 	},
