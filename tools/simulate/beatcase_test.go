@@ -58,7 +58,7 @@ type beatTraffic struct {
 	FlushAfter time.Duration
 
 	Pause       time.Duration // Pause, if it is set, separates the two halves of a message.
-	InFragments bool          // InFragments gives each message two WebSocket frames.
+	InFragments bool          // InFragments gives each message several frames, and moves the pause between those.
 }
 
 func (t *beatTraffic) nextGap(random *rand.Rand) time.Duration {

@@ -54,8 +54,9 @@ const maxQueuedWrites = 1 << 13
 
 // A beatUnit is a part of a message, a reply or a goodbye.
 type beatUnit struct {
-	bytes   string
-	message *beatMessage // message is set if the unit completes one.
+	bytes     string
+	message   *beatMessage // message is set if the unit completes one.
+	continues bool         // continues is set if an earlier unit has begun the message.
 }
 
 // An openPing awaits its answer.
@@ -120,21 +121,21 @@ func (h *beatHost) write() {
 	}
 }
 
-func (h *beatHost) queueLocked(bytes string, pause time.Duration) {
-	h.writes <- func() error { return h.socket.write(bytes, pause) }
+func (h *beatHost) queueLocked(pause time.Duration, parts ...string) {
+	h.writes <- func() error { return h.socket.write(pause, parts...) }
 }
 
 // sendLocked sends a unit of the protocol in one piece, unless the host has stopped serving.
 func (h *beatHost) sendLocked(unit string) {
 	if h.state == serving {
 		h.sentAt = h.w.now()
-		h.queueLocked(h.socket.frames(unit, false), 0)
+		h.queueLocked(0, h.socket.frames(unit))
 	}
 }
 
 func (h *beatHost) sendControlLocked(opcode byte, payload string) {
 	if h.state == serving {
-		h.queueLocked(h.socket.frame(flagFin|opcode, payload), 0)
+		h.queueLocked(0, h.socket.frame(flagFin|opcode, payload))
 	}
 }
 
@@ -178,16 +179,16 @@ func (h *beatHost) publishLocked(traffic *beatTraffic, random *rand.Rand) {
 	for payload.Len() < traffic.Size {
 		payload.WriteByte(byte('a' + random.IntN(26)))
 	}
-	m := &beatMessage{from: h.role, seq: h.published, isConfirmed: traffic.IsConfirmed, payload: payload.String()}
+	m := &beatMessage{from: h.role, seq: h.published, isConfirmed: traffic.IsConfirmed, inFragments: traffic.InFragments, payload: payload.String()}
 	units := p.message(*m)
-	for _, unit := range units {
-		h.unread = append(h.unread, beatUnit{bytes: unit})
+	for i, unit := range units {
+		h.unread = append(h.unread, beatUnit{bytes: unit, continues: i > 0})
 	}
 	h.unread[len(h.unread)-1].message = m
 
 	h.published++
 	h.sentAt = h.w.now()
-	h.queueLocked(h.socket.frames(strings.Join(units, ""), traffic.InFragments), traffic.Pause)
+	h.queueLocked(traffic.Pause, h.socket.halves(units, traffic.InFragments)...)
 }
 
 // flushLocked sends a ping whose answer confirms the earlier messages, if the connection has such pings.
@@ -286,6 +287,8 @@ func (h *beatHost) readUnit() error {
 		return io.EOF
 	case h.hasReadGoodbye():
 		return fmt.Errorf("%w: %q follows the goodbye", errCorrupted, got)
+	case next.continues && got != next.bytes: // The hosts write a message's units in a row.
+		return fmt.Errorf("%w: %q comes inside a message", errCorrupted, got)
 	case got == p.answer:
 		return h.takeAnswerLocked(protocolLayer, "")
 	case got == p.beat:
@@ -341,6 +344,8 @@ func (h *beatHost) takeControlFrame(opcode byte, payload string) error {
 		return io.EOF
 	case opcode == opPong:
 		return h.takeAnswerLocked(webSocketLayer, payload)
+	case opcode == opPing && payload != "" && !h.peer().beats[webSocketLayer].hasPayload:
+		return fmt.Errorf("%w: a ping has the payload %q, but the other host's are empty", errCorrupted, payload)
 	case opcode == opPing:
 		h.sendControlLocked(opPong, payload)
 		return nil

@@ -18,7 +18,7 @@ type beatProtocol struct {
 	port uint16
 	// login returns the turns of the handshake, of which the client has the first. A turn may be empty.
 	login func(l beatLogin) []string
-	// message returns the units of a message, between which a beat is allowed.
+	// message returns the units of a message, between which the specification allows a beat.
 	message func(m beatMessage) []string
 	reply   func(m beatMessage) string // reply returns the receiver's confirmation of m.
 	beat    string                     // beat is empty if the protocol has none.
@@ -42,6 +42,7 @@ type beatMessage struct {
 	from        role
 	seq         int
 	isConfirmed bool
+	inFragments bool // inFragments gives a message of AMQP 1.0 two transfers.
 	payload     string
 }
 
@@ -151,8 +152,15 @@ var amqp10Protocol = &beatProtocol{
 		}
 	},
 	message: func(m beatMessage) []string {
-		transfer := amqp10List(0x14, amqp10Zero, amqp10Uint(m.seq), "\xa0"+shortString(uint32Text(m.seq)), amqp10Zero, amqp10Bool(!m.isConfirmed))
-		return []string{amqp10Frame(0, transfer+"\x00\x53\x75\xb0"+longString(m.payload))}
+		transfer := func(part string, more ...string) string {
+			fields := []string{amqp10Zero, amqp10Uint(m.seq), "\xa0" + shortString(uint32Text(m.seq)), amqp10Zero, amqp10Bool(!m.isConfirmed)}
+			return amqp10Frame(0, amqp10List(0x14, append(fields, more...)...)+part)
+		}
+		data := "\x00\x53\x75\xb0" + longString(m.payload)
+		if half := len(data) / 2; m.inFragments {
+			return []string{transfer(data[:half], amqp10True), transfer(data[half:])}
+		}
+		return []string{transfer(data)}
 	},
 	reply: func(m beatMessage) string {
 		return amqp10Frame(0, amqp10List(0x15, amqp10True, amqp10Uint(m.seq), amqp10Null, amqp10True, amqp10List(0x24)))

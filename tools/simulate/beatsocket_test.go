@@ -8,6 +8,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
+	"strings"
 	"time"
 )
 
@@ -27,8 +28,8 @@ var webSocketUpgrade = []string{
 		"Sec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n\r\n",
 }
 
-// A beatSocket carries a protocol over TCP or TLS, and adds WebSocket's frames if the protocol needs them. It is as
-// strict about those as RFC 6455 demands. One goroutine may read while another writes.
+// A beatSocket carries a protocol over TCP or TLS, and adds WebSocket's frames if the protocol needs them. It is
+// stricter about those than RFC 6455 demands. One goroutine may read while another writes.
 type beatSocket struct {
 	conn   net.Conn
 	role   role
@@ -66,7 +67,7 @@ func (s *beatSocket) takeTurns(turns []string) (err error) {
 		switch {
 		case turn == "":
 		case role(i%2) == s.role:
-			err = s.write(s.frames(turn, false), 0)
+			err = s.write(0, s.frames(turn))
 		default:
 			_, err = s.readOneOf(turn)
 		}
@@ -150,7 +151,7 @@ func (s *beatSocket) readFrame() (err error) {
 		s.payload = payload
 		s.isFragment = !isFinal
 		return nil
-	case isControl && s.control != nil:
+	case isControl && s.control != nil && !s.isFragment: // No host sends a control frame between its fragments.
 		return s.control(opcode, string(payload))
 	}
 	return fmt.Errorf("%w: a WebSocket frame begins with %x", errCorrupted, head)
@@ -165,14 +166,24 @@ func masked(b, key []byte) []byte {
 }
 
 // frames returns the bytes that carry a unit of the protocol.
-func (s *beatSocket) frames(unit string, inFragments bool) string {
-	switch half := len(unit) / 2; {
-	case s.opcode == 0:
+func (s *beatSocket) frames(unit string) string {
+	if s.opcode == 0 {
 		return unit
-	case inFragments:
-		return s.frame(s.opcode, unit[:half]) + s.frame(flagFin|opContinuation, unit[half:])
 	}
 	return s.frame(flagFin|s.opcode, unit)
+}
+
+// halves returns the bytes that carry a message. With inFragments, they are divided between two frames if there are several.
+func (s *beatSocket) halves(units []string, inFragments bool) []string {
+	message := strings.Join(units, "")
+	switch half := len(message) / 2; {
+	case inFragments && s.opcode != 0:
+		return []string{s.frame(s.opcode, message[:half]), s.frame(flagFin|opContinuation, message[half:])}
+	case inFragments && len(units) > 1:
+		return []string{units[0], message[len(units[0]):]}
+	}
+	bytes := s.frames(message)
+	return []string{bytes[:len(bytes)/2], bytes[len(bytes)/2:]}
 }
 
 // frame returns a WebSocket frame. Calls must not overlap.
@@ -189,18 +200,20 @@ func (s *beatSocket) frame(first byte, payload string) string {
 	return string(head) + key + string(masked([]byte(payload), []byte(key)))
 }
 
-// write writes the bytes, and pauses in their middle if pause is set.
-func (s *beatSocket) write(bytes string, pause time.Duration) error {
-	if pause > 0 {
-		half := len(bytes) / 2
-		if _, err := io.WriteString(s.conn, bytes[:half]); err != nil {
+// write writes the parts together, or with a pause between them if that is set.
+func (s *beatSocket) write(pause time.Duration, parts ...string) error {
+	if pause == 0 {
+		parts = []string{strings.Join(parts, "")}
+	}
+	for i, part := range parts {
+		if i > 0 {
+			time.Sleep(pause)
+		}
+		if _, err := io.WriteString(s.conn, part); err != nil {
 			return err
 		}
-		time.Sleep(pause)
-		bytes = bytes[half:]
 	}
-	_, err := io.WriteString(s.conn, bytes)
-	return err
+	return nil
 }
 
 func (s *beatSocket) closeWrite() error { return s.conn.(interface{ CloseWrite() error }).CloseWrite() }
