@@ -241,6 +241,25 @@ func TestPingInsideAMessageAsksForTheNext(t *testing.T) {
 	}
 }
 
+// Some hosts watch only the pings. The last repeated one may be almost a pace older than the last one that was taken out.
+func TestFragmentsLeaveNoGapBetweenPings(t *testing.T) {
+	const fragments = "\x01\x01a\x80\x01b\x01\x01c"
+	for age, want := range map[time.Duration]int{time.Second - tick: 0, time.Second: 1} {
+		p := newPair(samples["websocket"])
+		c := &p.ends[client]
+		p.idle(5)
+		for p.now-c.echoes[outer].givenAt != age {
+			p.wait(tick)
+		}
+		pings := c.beats
+		p.send(server, fragments)
+		p.wait(tick)
+		if got := c.beats - pings; got != want || !bytes.HasSuffix(c.got, []byte(fragments)) {
+			t.Errorf("%v after a ping, two messages in fragments came with %d pings, want %d before them", age, got, want)
+		}
+	}
+}
+
 // isMidMessageAfter reports whether a client's bytes leave a message unfinished.
 func isMidMessageAfter(t *testing.T, text string) bool {
 	t.Helper()

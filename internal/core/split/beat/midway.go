@@ -78,7 +78,8 @@ func (w *Warmup) Prepare(now time.Duration) {
 		d := c.dialect(l)
 		layer.beatAt = s.beatAt
 		layer.hadPace = layer.hadPace || s.pace != 0
-		layer.mustCross = d == nil || s.crossed.hasHosts() || (d.isBarrier && s.hasSent) || c.mustStayReal(l)
+		isNeeded := c.mustStayReal(l) || c.isMidMessage(&c.sent)
+		layer.mustCross = d == nil || s.crossed.hasHosts() || (d.isBarrier && s.hasSent) || isNeeded
 		layer.isWorthIt = s.isWorthIt(now, c.load, c.gateway.Heartbeat())
 	}
 }

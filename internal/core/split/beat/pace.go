@@ -13,6 +13,7 @@ const Never time.Duration = math.MaxInt64
 type pace uint8
 
 const (
+	minPace  pace = 1
 	maxPace  pace = 0x7f
 	paceUnit      = time.Second / 8
 )

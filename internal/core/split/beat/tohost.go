@@ -4,10 +4,14 @@ import "time"
 
 // This file has the direction towards the host: the other host's bytes, and the beats and answers between them.
 
-// ToHost takes bytes from the link, and returns how many of them the host gets now. That is fewer
-// than len(b) if a beat may be due in between. Call Insert first. It borrows b for the call.
+// ToHost takes bytes from the link, and returns how many of them the host gets now. That is fewer than len(b) if a
+// beat may be due in between, and 0 if one has just become due. Call Insert first. It borrows b for the call.
 func (c *Conn) ToHost(now time.Duration, b []byte) (n int) {
 	for n < len(b) {
+		if c.bringsPingForward(now, b[n]) {
+			c.echoes[outer].isDue = true
+			break
+		}
 		size, e := c.received.advance(b[n:])
 		n += size
 		switch e.kind {
@@ -23,6 +27,14 @@ func (c *Conn) ToHost(now time.Duration, b []byte) (n int) {
 		}
 	}
 	return n
+}
+
+// bringsPingForward reports whether the next byte begins a fragmented message, before which the host gets its next ping.
+// No ping is repeated inside that message, and the other gateway may just have taken one out.
+func (c *Conn) bringsPingForward(now time.Duration, next byte) bool {
+	e := &c.echoes[outer]
+	isFragment := next&flagFin == 0 && c.dialect(outer) == webSocket && c.received.hasRoom(outer)
+	return isFragment && e.dueAt() != Never && now-e.givenAt >= minPace.duration() && !c.isMidMessage(&c.received)
 }
 
 // Messages returns a number that grows with each unit for the host, except with beats and answers.
