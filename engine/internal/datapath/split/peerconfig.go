@@ -22,6 +22,9 @@ type PeerConfig struct {
 	IsDown func() bool
 	// Received, if set, returns what the tunnel has received from the peer. It is called with the peer's lock held.
 	Received func() tunnel.Volume
+	// IsListener, if set, reports whether the peer has opened the tunnel's current connection. It is called without the
+	// peer's lock.
+	IsListener func() bool
 	// ServesSitePorts reports whether the peer is known to accept streams to the ports in Ports.ForSites.
 	ServesSitePorts func() bool
 	// OnAvoided, if set, receives the bytes of a client that split mode has kept off the link. It must not block.

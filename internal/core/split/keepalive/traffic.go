@@ -6,16 +6,24 @@ import "time"
 // ones would be overdue no sooner than the heartbeat.
 const minGap, maxGap = time.Second, DefaultHeartbeat * 2 / 3
 
-// A Traffic decides when the heartbeat is too weak as evidence that a connection works.
+// A Doubt says why the heartbeat is too weak as evidence that a connection works.
+type Doubt uint8
+
+const (
+	// NoDoubt means that the heartbeat is enough.
+	NoDoubt Doubt = iota
+	// Unacknowledged means that the peer has not acknowledged a message that has left this end.
+	Unacknowledged
+	// Overdue means that bytes have arrived regularly, and that the next ones are late.
+	Overdue
+)
+
+// A Traffic finds the [Doubt] of one connection.
 //
-// An idle connection loses nothing while a dead link goes unnoticed, but one with messages does. The link is
-// therefore in doubt once the peer has been silent for three quarters of the client's keepalive, and either
-//
-//   - a message that has left this end is unacknowledged, or
-//   - bytes have arrived regularly, and the next ones are overdue.
-//
-// The gateway then probes the peer before it answers a ping or sends one. That costs no more datagrams than the
-// ping would without the gateways. The zero value has seen no traffic.
+// An idle connection loses nothing while a dead link goes unnoticed, but one with messages does. Those put the link in
+// doubt once the peer has been silent for three quarters of the client's keepalive. The gateway then probes the peer when
+// a ping or an answer is due. That costs no more datagrams than the ping would without the gateways.
+// The zero value has seen no traffic.
 type Traffic struct {
 	sentEnd int64         // sentEnd is the stream's length at the end of the last message.
 	sentAt  time.Duration // sentAt is when the host began to have unacknowledged messages.
@@ -48,16 +56,21 @@ func (t *Traffic) Arrived(now time.Duration) {
 	}
 }
 
-// InDoubt reports whether a ping needs a probe. The client has the keepalive interval, and the peer was
-// last heard at heardAt and has acknowledged acked bytes.
-func (t *Traffic) InDoubt(now, interval, heardAt time.Duration, acked int64) bool {
+// Doubt returns why a ping needs a probe, and prefers Overdue if both reasons hold. The client has the keepalive interval,
+// and the peer was last heard at heardAt and has acknowledged acked bytes.
+func (t *Traffic) Doubt(now, interval, heardAt time.Duration, acked int64) Doubt {
 	if interval == 0 {
 		interval = DefaultHeartbeat // Such a client may still ping to check its connection.
 	}
 	// With the usual keepalive of a minute, the heartbeat then makes most probes unnecessary.
 	timeout := interval * 3 / 4
 	expectedBy := t.arrivedAt + t.gap + max(t.gap/2, minGap)
-	isOverdue := t.gap > 0 && heardAt < expectedBy && now >= max(expectedBy, heardAt+timeout)
-	isUnacknowledged := acked < t.sentEnd && now >= max(t.sentAt, heardAt)+t.wait+timeout
-	return isOverdue || isUnacknowledged
+
+	switch {
+	case t.gap > 0 && heardAt < expectedBy && now >= max(expectedBy, heardAt+timeout):
+		return Overdue
+	case acked < t.sentEnd && now >= max(t.sentAt, heardAt)+t.wait+timeout:
+		return Unacknowledged
+	}
+	return NoDoubt
 }

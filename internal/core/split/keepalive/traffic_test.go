@@ -15,7 +15,7 @@ func TestOnlyRegularArrivalsAreMissed(t *testing.T) {
 		traffic.Arrived(time.Hour)
 		traffic.Arrived(last)
 		at := last + min(overdue, time.Hour)
-		before, then := traffic.InDoubt(at-1, interval, last, 0), traffic.InDoubt(at, interval, last, 0)
+		before, then := traffic.Doubt(at-1, interval, last, 0) != NoDoubt, traffic.Doubt(at, interval, last, 0) == Overdue
 		if before || then != (overdue != Never) {
 			t.Errorf("with a gap of %v: in doubt before %v: %v, and then: %v", gap, at-last, before, then)
 		}
