@@ -56,7 +56,8 @@ type library struct {
 }
 
 func libraryNamed(name string) *library {
-	return libraries[slices.IndexFunc(libraries, func(l *library) bool { return l.name == name })]
+	all := slices.Concat(libraries, mqttLibraries)
+	return all[slices.IndexFunc(all, func(l *library) bool { return l.name == name })]
 }
 
 func heartbeats(t beatTimer, silenceLimit time.Duration) hostTimers {
