@@ -67,6 +67,13 @@ func (c *confirmations) add(now time.Duration, d tunnel.Direction, r request) (c
 	return change
 }
 
+// extend gives the next frame in a direction more time to replace an acknowledgement, if one has been counted.
+func (c *confirmations) extend(d tunnel.Direction, by time.Duration) {
+	if c.answerBy[d] != 0 {
+		c.answerBy[d] += by
+	}
+}
+
 // add counts a frame of some size and kind. A one-way frame may wait for the window, and a frame of
 // kind 0 never asks for an acknowledgement.
 func (m *model) add(
