@@ -155,7 +155,7 @@ func (w *world) checkRelease(areServersDone func() bool) {
 	if !w.poll(isReleased) {
 		w.find(leftover, "%s", found)
 	} else if isIdle {
-		w.plan.draining = 5 * sec // Nothing is left to deliver, and the last stop waits only so long for a silent peer.
+		w.plan.draining = silentPeerWait // Nothing is left to deliver, and the last stop waits only so long for a silent peer.
 	}
 }
 

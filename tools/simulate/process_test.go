@@ -11,6 +11,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"sheaf/engine"
 	"sheaf/tunnel"
@@ -83,6 +84,39 @@ func (p *process) kill() {
 	for _, s := range read(p.site.w, &p.sockets) {
 		s.Close()
 	}
+}
+
+// exitsWithin waits for the gateway to end, and reports whether it has done so in time.
+func (p *process) exitsWithin(limit time.Duration) bool {
+	select {
+	case <-p.exited:
+		return true
+	case <-time.After(limit):
+		return false
+	}
+}
+
+// furtherDrain returns how much longer the manual lets a gateway deliver, whose stop began at the given time.
+func (p *process) furtherDrain(began time.Duration) time.Duration {
+	w := p.site.w
+	switch {
+	case w.wasLinkCutSince(began):
+		return max(drainLimit-w.plan.draining, 0)
+	case p.hasMissedGoodbye():
+		return silentPeerWait
+	}
+	return 0
+}
+
+// hasMissedGoodbye reports whether the gateway still has a connection to a peer that no longer runs. That happens if the
+// link loses the last packet of a peer that stops.
+func (p *process) hasMissedGoodbye() bool {
+	w := p.site.w
+	return slices.ContainsFunc(p.gateway.Status().Peers, func(peer engine.PeerStatus) bool {
+		isGone := func(s *site) bool { return s.name == peer.Name && read(w, &s.process) == nil }
+		keepsConnection := peer.Connected || peer.State == string(tunnel.StateSilent)
+		return keepsConnection && slices.ContainsFunc(w.sites, isGone)
+	})
 }
 
 func (p *process) own(socket io.Closer) {

@@ -56,7 +56,6 @@ func TestTransfersSurviveFreedTables(t *testing.T) {
 
 		p := &splitPlan{plan: scripted(seed, link), slack: 25 * sec}
 		p.carriers = [][]string{{"quic"}, {"tls"}}[seed%2]
-		p.draining = 5 * sec // If the link loses the site's last packet, the stopping hub waits for a silent peer.
 		p.profile = oneOf[engine.Profile](r, "", "metered")
 		addImages(p, images, device{down: r.IntN(4) > 0, qos: byte(r.IntN(2)), noise: 200e3})
 		p.during = func(w *world) {
