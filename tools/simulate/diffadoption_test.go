@@ -3,6 +3,7 @@
 package simulate
 
 import (
+	"bytes"
 	"crypto/tls"
 	"io"
 	"math/rand/v2"
@@ -137,6 +138,26 @@ func (v *visit) carriesTLS() bool { return v.usesTLS() || v.posesAsTLS() }
 // isDecrypted reports whether a gateway may terminate TLS on the attempt's connection.
 func (a *attempt) isDecrypted() bool {
 	return a.usesUpstream() || a.usesTLS() && a.Adoption.TLS != tlsPassedThrough && !a.isDirect
+}
+
+// sharesTLSSession reports whether the client and the server have the same TLS keys, so that no gateway has decrypted
+// the attempt's connection.
+func (a *attempt) sharesTLSSession() bool {
+	var keys [2][]byte
+	for role, p := range a.parties {
+		stream, ok := p.stream.(*tls.Conn)
+		if !ok {
+			return false
+		}
+		state := stream.ConnectionState()
+		if !state.HandshakeComplete {
+			return false
+		}
+		var err error
+		keys[role], err = state.ExportKeyingMaterial("EXPERIMENTAL session", nil, 16) // RFC 5705 section 4 permits this label.
+		must(err)
+	}
+	return bytes.Equal(keys[clientRole], keys[serverRole])
 }
 
 // isRelayed reports whether a gateway may connect to the attempt's server from a socket of its host.

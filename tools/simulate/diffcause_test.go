@@ -188,13 +188,13 @@ func (a *attempt) meetsInstallation(until time.Duration) bool {
 	return slices.ContainsFunc(a.installations, func(at time.Duration) bool { return a.began <= at && at <= until })
 }
 
-// mayChangePath reports whether a site may have reset an adopted connection to move its device to the other path.
+// mayChangePath reports whether a gateway may have reset an adopted connection to move its device to another path or way.
 // docs/reference/guarantees.md lists those resets under "Limits of adoption".
 func (p *party) mayChangePath() bool {
 	if p.Adoption == nil {
 		return false
 	}
-	if p.meetsRelease() {
+	if p.meetsRelease() || p.mayRetryDecryption() {
 		return true
 	}
 	life := p.lifetime()
@@ -204,6 +204,15 @@ func (p *party) mayChangePath() bool {
 	}
 	isUnanswered := p.welcomed == 0 && (p.Link.Loss > 0 || p.meetsFault(life, anyFault))
 	return isUnanswered || p.losesOnlyTunnel() || p.meetsInstallation(life.to) || p.mayBeDiscarded() || p.hasSlowEpoch()
+}
+
+// mayRetryDecryption reports whether the hub may have reset a connection that it had left encrypted, so that the device
+// tries a cheaper way. The connection must have lasted for returnPause.
+func (a *attempt) mayRetryDecryption() bool {
+	if !a.isDecrypted() || !a.sharesTLSSession() {
+		return false
+	}
+	return gatewayReset(a.parties[serverRole].progress, a.parties[clientRole].progress) >= a.began+returnPause
 }
 
 // meetsRelease reports whether a site without memory has given the party's server back to its host during the party's
@@ -267,10 +276,10 @@ func sparesDirectPath(f fault) bool {
 	return f.process || f.blocks != "" || f.name == "address-change" || f.name == "policer"
 }
 
-// gatewayReset returns when a device has got a reset before either host had ended the connection, or zero.
-func gatewayReset(device, server *sendProgress) time.Duration {
-	resetAt := device.resetBeforeEnding()
-	return onlyIf(resetAt != 0 && (server.resetBeforeEnding() != 0 || !server.hasEndedBy(resetAt)), resetAt)
+// gatewayReset returns when a host has got a reset before either host had ended the connection, or zero.
+func gatewayReset(own, other *sendProgress) time.Duration {
+	resetAt := own.resetBeforeEnding()
+	return onlyIf(resetAt != 0 && (other.resetBeforeEnding() != 0 || !other.hasEndedBy(resetAt)), resetAt)
 }
 
 // returnPause is how long docs/existing-fleet.md leaves a connection on a costlier way.

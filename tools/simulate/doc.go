@@ -94,7 +94,7 @@
 //     A clean stop of split mode is no failure.
 //   - A close arrives as a close, and a reset as a reset. A clean close after a goodbye means delivery. A TLS host sees
 //     a FIN without a close_notify only if its peer has closed.
-//   - A gateway refuses or ends a connection only after a failure, or to move an adopted device to its other path.
+//   - A gateway refuses or ends a connection only after a failure, or to move an adopted device to another path or way.
 //   - A client's connections reach the server in order, and no abandoned attempt displaces a session. A server that is
 //     not adopted sees no more attempts than the clients have made.
 //   - A server sees only the address and the identity that belong to its client.
