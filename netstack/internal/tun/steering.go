@@ -72,6 +72,8 @@ func (t *Interface) Steer(server netip.AddrPort, sources []netip.Prefix, allOwn 
 	}
 
 	direct := t.steered[server].direct
+	direct.clients = append(direct.clients, t.spared[server]...)
+	delete(t.spared, server)
 	delete(t.steered, server)
 	if len(sources) > 0 {
 		t.steered[server] = t.planSteering(server, sources, allOwn).with(direct, server)
@@ -108,9 +110,7 @@ func (t *Interface) planSteering(server netip.AddrPort, sources []netip.Prefix, 
 		}
 		s.rules = append(s.rules, r)
 		if redirectsClients {
-			// A firewall rule can ask whether a packet will be steered, but its look-up has no port. The rule
-			// puts the port into the mark instead.
-			s.rules = append(s.rules, steeringRule{table: r.table, to: to, from: r.from, mark: uint32(r.port) << 16})
+			s.rules = append(s.rules, steeringRule{table: r.table, to: to, from: r.from, mark: markOf(server)})
 		}
 	}
 
@@ -126,6 +126,13 @@ func (t *Interface) planSteering(server netip.AddrPort, sources []netip.Prefix, 
 	}
 	return s
 }
+
+// markOf returns the firewall mark that stands for a server's port. A firewall rule can ask whether a packet will be
+// steered, but its look-up has no port. The rule puts the port into the mark instead.
+func markOf(server netip.AddrPort) uint32 { return uint32(server.Port()) << 16 }
+
+// installOrder lists the actions so that no packet is steered before the rule that exempts it works.
+var installOrder = [...]ruleAction{actionLand, actionJump, actionExit, actionSteer}
 
 // applySteering makes the kernel's rules and routes match those that are wanted, and returns the first error.
 func (t *Interface) applySteering() (first error) {
@@ -148,9 +155,11 @@ func (t *Interface) applySteering() (first error) {
 	if err != nil {
 		return err
 	}
-	for r := range wanted {
-		if !slices.Contains(listed, r) {
-			first = cmp.Or(first, t.kernel.addRule(r))
+	for _, action := range installOrder {
+		for r := range wanted {
+			if r.action == action && !slices.Contains(listed, r) {
+				first = cmp.Or(first, t.kernel.addRule(r))
+			}
 		}
 	}
 

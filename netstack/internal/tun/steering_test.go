@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
 	"sheaf/internal/base/iprule"
@@ -103,11 +104,66 @@ func TestSpare(t *testing.T) {
 
 	must(t, d.Spare(adopted6, nil))
 	must(t, d.Steer(adopted4, nil, false))
-	must(t, d.Spare(adopted4, []netip.AddrPort{netip.MustParseAddrPort("10.1.0.10:4000")}))
 	must(t, d.Steer(adopted4, sources4, false))
 	if got := steeringRuleCount(t); got != steering {
 		t.Errorf("without exempt clients, there are %d rules, want %d", got, steering)
 	}
+}
+
+// The rules are read from the kernel's notifications, which keep their order.
+func TestExemptionPrecedesTheRulesThatSteer(t *testing.T) {
+	d := openSteering(t)
+	must(t, d.Steer(adopted4, nil, false))
+	var clients []netip.AddrPort
+	for port := range uint16(16) {
+		clients = append(clients, netip.AddrPortFrom(netip.MustParseAddr("10.1.0.10"), 4000+port))
+	}
+	must(t, d.Spare(adopted4, clients))
+	if err := d.Spare(adopted4, []netip.AddrPort{netip.MustParseAddrPort("10.1.0.10:65535")}); err == nil {
+		t.Error("Spare has accepted the port 65535, whose rule would make Steer fail")
+	}
+
+	events, err := nl.Subscribe(unix.NETLINK_ROUTE, unix.RTNLGRP_IPV4_RULE)
+	must(t, err)
+	defer events.Close()
+	must(t, d.Steer(adopted4, sources4, false))
+	wantRoutes(t, map[string]string{fromDevice + mqtt + " sport 4000": "vpn", fromDevice + mqtt + " sport 5000": d.Name()})
+
+	var actions []ruleAction
+	for len(actions) < len(d.steered[adopted4].rules) && !slices.Contains(actions, actionSteer) {
+		messages, _, err := events.Receive()
+		must(t, err)
+		for _, m := range messages {
+			r, _ := parseSteeringRule(m.Data)
+			actions = append(actions, r.action)
+		}
+	}
+	if actions[0] != actionLand || slices.Index(actions, actionSteer) <= len(clients) {
+		t.Errorf("the rules were added with the actions %v, want the landing, then all jumps, then the steering", actions)
+	}
+}
+
+func TestSpareNewSockets(t *testing.T) {
+	d := openSteering(t)
+	must(t, d.Spare(adopted4, []netip.AddrPort{netip.AddrPortFrom(netip.IPv4Unspecified(), 0)}))
+	wantRoutes(t, map[string]string{
+		"192.0.2.2" + mqtt:                "vpn",
+		"192.0.2.2 from 10.99.0.1" + mqtt: d.Name(),
+		fromDevice + mqtt:                 d.Name(),
+	})
+}
+
+func TestRedirectLeavesAnExemptClientAlone(t *testing.T) {
+	if !redirectsClients {
+		t.Skip("only the slim build has rules for a firewall's redirect")
+	}
+	d := openSteering(t)
+	mark := fmt.Sprint(" mark ", markOf(adopted4))
+	must(t, d.Spare(adopted4, []netip.AddrPort{netip.MustParseAddrPort("10.1.0.10:4000")}))
+	wantRoutes(t, map[string]string{fromDevice + mark: "vpn", "192.0.2.2 from 10.1.0.11 iif lan" + mark: d.Name()})
+
+	must(t, d.Spare(adopted4, nil))
+	wantRoutes(t, map[string]string{fromDevice + mark: d.Name()})
 }
 
 // A listener in another namespace stands for the server, so a connection succeeds only if it avoids the interface.
