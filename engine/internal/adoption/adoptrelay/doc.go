@@ -17,6 +17,8 @@
 //     address instead. That connection passes through the stack of split mode and the host's firewall.
 //  4. If the hub has the server's certificate, a [tlsterm.StandIn] terminates the TLS, or signs for a site that does.
 //
+// A grant ends [HandoverTime] after the site has been told to give its server back, or at once if the site is removed.
+//
 // The hub never dials a loopback address, whose listener and clients a broker may trust.
 //
 // # The test of the devices' addresses

@@ -108,7 +108,7 @@ func (h *Hub) Identify(s *Site, keys []string) {
 
 // Assign gives a site the entries of its adopt key, which must be in their standard spelling.
 // It returns the servers that the site's settings must list. A server that the site no longer adopts stays reachable
-// for the delay, which is how long the hub waits before it sends those settings.
+// for the delay, which must cover the wait before the hub sends those settings, and [HandoverTime].
 func (h *Hub) Assign(s *Site, servers []string, delay time.Duration) (adopted []config.AdoptedServer) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -21,6 +21,10 @@ import (
 	"sheaf/parsers/ip"
 )
 
+// HandoverTime is how long a hub goes on serving a server after it has told a site to give it back. The site first lets
+// its devices finish their handshakes, for up to 8 s, and then resets the connections itself.
+const HandoverTime = 10 * time.Second
+
 // lingerTime is how long the hub silently drops the packets to a server that was given back.
 // Such packets were in flight, or come from a site that has yet to apply its new settings.
 const lingerTime = time.Minute
@@ -46,7 +50,9 @@ type grant struct {
 	cancel context.CancelFunc
 	// ending is set once the server has been given back. The hub's lock guards it.
 	ending *time.Timer
-	tls    tlsterm.Site
+	// isGivenBack says the same without the lock. The grant then still serves connections until it ends.
+	isGivenBack atomic.Bool
+	tls         tlsterm.Site
 }
 
 func (g *grant) hasEnded() bool { return g.ctx.Err() != nil }
@@ -87,10 +93,10 @@ func (s *Site) Backend(server netip.AddrPort) (netip.AddrPort, bool) {
 // Has reports whether a server is adopted for the site.
 func (s *Site) Has(server netip.AddrPort) bool { return s.targetOf(server) != nil }
 
-// Servers returns the adopted servers.
+// Servers returns the adopted servers, without those that have been given back and are still served.
 func (s *Site) Servers() (all []netip.AddrPort) {
 	for _, g := range s.all() {
-		if !g.hasEnded() {
+		if !g.isGivenBack.Load() {
 			all = append(all, g.server)
 		}
 	}
@@ -142,6 +148,7 @@ func (h *Hub) grant(s *Site, targets []*target, delay time.Duration) {
 			g.ending.Stop()
 			g.ending = nil
 		}
+		g.isGivenBack.Store(false)
 		g.target.Store(t)
 		next = append(next, g)
 	}
@@ -151,6 +158,7 @@ func (h *Hub) grant(s *Site, targets []*target, delay time.Duration) {
 		}
 		next = append(next, g)
 		if g.ending == nil {
+			g.isGivenBack.Store(true)
 			h.endAfter(s, g, delay)
 		}
 	}
@@ -214,7 +222,7 @@ func (s *Site) StandsIn(server netip.AddrPort) bool {
 // Ways counts the site's devices on each way through the tunnel, for the servers whose certificate the hub has.
 func (s *Site) Ways() (all []status.WayCount) {
 	for _, g := range s.all() {
-		if s.StandsIn(g.server) {
+		if s.StandsIn(g.server) && !g.isGivenBack.Load() {
 			all = append(all, g.tls.Ways()...)
 		}
 	}
@@ -226,7 +234,7 @@ func (s *Site) Lockouts() map[netip.AddrPort][]ways.Lockout {
 	var all map[netip.AddrPort][]ways.Lockout
 	for _, g := range s.all() {
 		list := g.tls.Lockouts()
-		if len(list) == 0 || g.hasEnded() {
+		if len(list) == 0 || g.isGivenBack.Load() {
 			continue
 		}
 		if all == nil {
@@ -255,7 +263,7 @@ func (s *Site) Reconnect() (connections int) {
 // hub gets. It returns "" if no reason is known.
 func (s *Site) CrossingTLS() string {
 	for _, g := range s.all() {
-		if clause := s.crossing(g); clause != "" && !g.hasEnded() {
+		if clause := s.crossing(g); clause != "" && !g.isGivenBack.Load() {
 			return fmt.Sprintf("TLS to %s %s", g.target.Load().entry.server, clause)
 		}
 	}
