@@ -72,6 +72,9 @@ func Remedy(reason string) string { return remedies[Clause(reason)] }
 // IsTurnedAway reports whether a reason says that no device on the direct path is seen to get in.
 func IsTurnedAway(reason string) bool { return Clause(reason) == TurnedAway }
 
+// TunnelDown is the reason of a site whose devices use the direct path because it does not reach its hub.
+const TunnelDown = "the tunnel is down"
+
 // JoinReasons returns one reason for two groups of devices on the direct path. It prefers the first, and says that the
 // devices are turned away only if that holds for both groups. A group without devices has the reason "".
 func JoinReasons(first, second string) string {

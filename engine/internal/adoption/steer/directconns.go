@@ -15,6 +15,15 @@ type listing struct {
 	open, attempts []hostconns.Conn
 }
 
+// only returns the connections and attempts that match.
+func (l listing) only(matches func(hostconns.Conn) bool) listing {
+	isOther := func(c hostconns.Conn) bool { return !matches(c) }
+	return listing{
+		open:     slices.DeleteFunc(slices.Clone(l.open), isOther),
+		attempts: slices.DeleteFunc(slices.Clone(l.attempts), isOther),
+	}
+}
+
 // connectionsTo leaves out the connections that are closed, or that a NAT rule has redirected elsewhere.
 func (s *Site) connectionsTo(server netip.AddrPort) (l listing) {
 	if s.cfg.Conns == nil {
@@ -45,12 +54,10 @@ func (s *Site) directConnections(v *server) listing {
 
 // onlyDirect returns the part of a listing that directConnections describes.
 func (s *Site) onlyDirect(v *server, l listing) listing {
-	isSpared := func(c hostconns.Conn) bool { return !s.wouldSelect(v, c) || v.knows(c) }
-	isHarmless := func(c hostconns.Conn) bool { return isSpared(c) || s.isForTunnel(v, c) }
-	return listing{
-		open:     slices.DeleteFunc(slices.Clone(l.open), isSpared),
-		attempts: slices.DeleteFunc(slices.Clone(l.attempts), isHarmless),
-	}
+	return l.only(func(c hostconns.Conn) bool {
+		isHarmless := c.Handshake != hostconns.Complete && s.isForTunnel(v, c)
+		return s.wouldSelect(v, c) && !v.knows(c) && !isHarmless
+	})
 }
 
 // wouldSelect reports whether a connection is reset when its server enters with its current plan.

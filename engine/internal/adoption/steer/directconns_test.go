@@ -55,11 +55,8 @@ func TestStartBesideAnAttempt(t *testing.T) {
 func TestProgramThatConnectsAtTheStartIsMovedLater(t *testing.T) {
 	runSite(t, nil, func(s *testSite) {
 		s.cfg.IsOwn = func(a netip.Addr) bool { return a == program.Addr() }
-		s.cfg.Paths = s.paths()
-		s.track(attempt(program, "", 0))
-		s.setDown(true)
-		s.Configure(newSurvey(broker))
-		s.want(sec, "rules:2 rules:2")
+		s.startRacing([]hostconns.Conn{attempt(program, "", 0)})
+		s.want(sec, "spare:[198.51.100.2:5000] rules:2 rules:2")
 
 		s.track(tracked(program, ""))
 		s.want(2*handshakeTime, "")

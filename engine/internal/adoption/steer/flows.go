@@ -25,7 +25,8 @@ const (
 type flow struct {
 	// next and acked are the sequence numbers that the server and the client expect.
 	next, acked seqnum.Value
-	seen        time.Duration
+	// opened is the time of the client's first ACK, or else of its last SYN. seen is the time of its last segment.
+	opened, seen time.Duration
 	// established is set once the client has sent an ACK, and closed once it has sent a FIN.
 	established, closed bool
 	// answered is set once the client has been sent a SYN-ACK.
@@ -60,6 +61,9 @@ func (t *flowTable) open(now time.Duration, client netip.AddrPort, segment heade
 	if f.answered && !f.established {
 		f.repeats = min(f.repeats+1, stuckRepeats)
 	}
+	if !f.established {
+		f.opened = now
+	}
 	f.seen = now
 	if known || t.makeRoom(now) {
 		t.flows[client] = f
@@ -86,6 +90,21 @@ func (t *flowTable) latest(subnet netip.Prefix, n int) (clients []netip.AddrPort
 	}
 	slices.SortFunc(clients, func(a, b netip.AddrPort) int { return cmp.Compare(t.flows[b].seen, t.flows[a].seen) })
 	return clients[:min(len(clients), n)]
+}
+
+// settledAt returns when all connections will have had the time for their handshakes. An attempt counts only if the
+// tunnel can answer it.
+func (t *flowTable) settledAt(rtt time.Duration, isDown bool) (at time.Duration) {
+	for _, f := range t.flows {
+		end := f.opened + settleTime(rtt)
+		if f.closed { // Only the client's last bytes have yet to cross the link.
+			end = min(end, f.seen+roundTime+rtt)
+		}
+		if f.established || !isDown {
+			at = max(at, end)
+		}
+	}
+	return at
 }
 
 // update records any other segment, and reports whether its connection may have begun in the tunnel.
@@ -115,6 +134,9 @@ func (t *flowTable) update(now time.Duration, client netip.AddrPort, segment hea
 	}
 	if !f.established || f.acked.LessThan(acked) {
 		f.acked = acked
+	}
+	if !f.established {
+		f.opened = now
 	}
 	f.established = true
 	f.seen = now

@@ -19,7 +19,10 @@ import (
 )
 
 func (s *testSite) paths() *Paths {
-	return &Paths{Terminator: testTerminator{s}, Tunnel: deadTunnel{s}, Direct: directPath{s}, Streams: idleStreams{}}
+	return &Paths{
+		Terminator: testTerminator{s}, Tunnel: deadTunnel{s}, Direct: directPath{s}, Streams: idleStreams{},
+		IsConfined: func(netip.Addr) bool { return false },
+	}
 }
 
 // enablePaths lets the gateway end connections. The tunnel never carries one, and the direct path answers at once.

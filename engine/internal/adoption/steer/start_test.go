@@ -41,3 +41,14 @@ func TestStartBeforeTheTunnelIsUp(t *testing.T) {
 		})
 	}
 }
+
+func TestGatewayThatCannotEndConnectionsListsNoneAtItsStart(t *testing.T) {
+	runSite(t, nil, func(s *testSite) {
+		s.Site.mu.Lock()
+		defer s.Site.mu.Unlock()
+		s.start(s.now(), &server{address: broker, plan: Plan{Sources: newSurvey(broker).Subnets}})
+		if n := s.listings.Load(); n != 0 {
+			t.Errorf("the start has listed the connections %d times, want 0", n)
+		}
+	})
+}

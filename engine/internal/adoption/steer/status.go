@@ -96,7 +96,7 @@ func addRaces(t *status.Steering, races pathrace.Status, start time.Time) {
 	}
 }
 
-const whyDown = "the tunnel is down"
+const whyDown = waycount.TunnelDown
 
 // why explains why a selector uses the direct path.
 func (s *Site) why(v *server) string {
@@ -130,14 +130,28 @@ func (s *Site) Direct() (devices int, why string) {
 	return summary.direct, summary.directWhy
 }
 
-// A summary is what a site reports to its hubs.
-type summary struct {
-	problem   string
-	direct    int
-	directWhy string
+// IsChanging reports whether the host's rules have yet to follow the last call of [Site.Configure]. A server that has
+// fallen back to the direct path does not count. It takes no lock, and the site may be nil.
+func (s *Site) IsChanging() bool { return s != nil && s.summary.Load().isChanging }
+
+// isChanging is [Site.IsChanging] for one server. The caller holds the site's lock.
+func (s *server) isChanging() bool {
+	if len(s.plan.Sources) == 0 {
+		return s.phase != phaseDirect
+	}
+	hasFallenBack := !s.selector.tunnel && s.selector.cause != causeNone
+	return !hasFallenBack && !(s.phase.carries() && s.hasAppliedPlan())
 }
 
-// publishSummary updates the results of Problem and Direct. The caller holds mu.
+// A summary is what a site reports to its hubs.
+type summary struct {
+	problem    string
+	direct     int
+	directWhy  string
+	isChanging bool
+}
+
+// publishSummary updates the results of Problem, Direct and IsChanging. The caller holds mu.
 func (s *Site) publishSummary() {
 	var next summary
 	all := s.status()
@@ -156,6 +170,9 @@ func (s *Site) publishSummary() {
 		if len(problems) > 1 {
 			next.problem += fmt.Sprintf(" (and %d more)", len(problems)-1)
 		}
+	}
+	for _, v := range *s.servers.Load() {
+		next.isChanging = next.isChanging || v.isChanging()
 	}
 	if *s.summary.Swap(&next) != next {
 		s.cfg.OnProblem()
