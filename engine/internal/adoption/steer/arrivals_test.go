@@ -179,6 +179,7 @@ func TestDeviceThatHadADirectConnectionMustComeThrough(t *testing.T) {
 	runSite(t, nil, func(s *testSite) {
 		s.conns = []hostconns.Conn{tracked(device, "198.51.100.2:9")}
 		k := s.watchPackets(true, nil)
+		time.Sleep(handshakeTime + stepInterval)
 		s.connect(neighbour(0))
 		k.forward(device, 5, sec)
 		s.wantProblem(notForwarded)
@@ -216,6 +217,7 @@ func TestKernelWithoutWatches(t *testing.T) {
 			runSite(t, nil, func(s *testSite) {
 				s.conns = []hostconns.Conn{tracked(device, "198.51.100.2:9")}
 				s.watchPackets(test.isFirewallUnread, errors.ErrUnsupported)
+				time.Sleep(handshakeTime + stepInterval)
 				if test.isAwake {
 					s.send(device, ack, 7, 900, Taken)
 				}

@@ -33,7 +33,7 @@ func TestShortMasqueradedConnectionIsNoDrop(t *testing.T) {
 					s.track(tracked(device, "198.51.100.2:9"))
 				}
 				k := s.watchPackets(true, nil)
-				time.Sleep(sec)
+				time.Sleep(2 * sec)
 
 				s.track(tracked(device, masqueraded.String()))
 				s.connect(masqueraded)
