@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"sheaf/engine/config"
+	"sheaf/engine/status"
+	"sheaf/engine/wire"
 	_ "sheaf/internal/testbed/testenv"
 )
 
@@ -119,5 +121,58 @@ func TestOnlyConfirmedSettingsAdoptMoreDevices(t *testing.T) {
 		expect("during", step.onTrial)
 		s.machine.step(time.Now(), observation{up: true})
 		expect("after", step.offered)
+	}
+}
+
+// An adoptingGateway has rules that follow its settings only when the test says so.
+type adoptingGateway struct {
+	hublessGateway
+	isAdopting bool
+}
+
+func (g *adoptingGateway) IsAdopting() bool { return g.isAdopting }
+
+func TestSettingsAreCurrentOnlyWithTheirRules(t *testing.T) {
+	g := new(adoptingGateway)
+	dir := t.TempDir()
+	s := must(openSite(dir))
+	s.Start(g)
+	expect := func(when string, isAdopting bool, want status.SettingsState) {
+		t.Helper()
+		g.isAdopting = isAdopting
+		s.step(time.Now())
+		if got := s.Status().State; got != want {
+			t.Errorf("%s, the settings are %s, want %s", when, got, want)
+		}
+	}
+
+	for _, table := range []*config.Sites{adopting("192.0.2.1:1883"), adopting("192.0.2.2:1883")} {
+		s.machine.offer(time.Now(), "hub", Encode(nil, table))
+		expect("during the trial", false, status.SettingsTrying)
+		s.machine.step(time.Now(), observation{up: true})
+		expect("before the rules", true, status.SettingsTrying)
+		expect("with the rules", false, status.SettingsCurrent)
+		expect("while the rules change for another reason", true, status.SettingsCurrent)
+	}
+
+	s = must(openSite(dir))
+	s.Start(g)
+	expect("after a restart", true, status.SettingsCurrent)
+}
+
+func TestSiteThatAwaitsItsRulesHasItsPorts(t *testing.T) {
+	d := hubDocument("protocols = ['mqtt@11883']")
+	for why, want := range map[string]Coverage{"": {Unsettled: true}, whyAwaitingRules: {Clients: true, Servers: true}} {
+		var hub, site Link
+		wake := func() {}
+		new(Rollout).Offer(&hub, d)
+		site.follow(wake, report{id: d.id, phase: phaseTrying, why: why})
+		hub.Begin(wire.Version, wake)
+		site.Begin(wire.Version, wake)
+		carry(t, &site, &hub)
+		wantState(t, &hub, status.SettingsTrying)
+		if got := hub.Coverage(); got != want {
+			t.Errorf("with the reason %q, the hub assumes %+v, want %+v", why, got, want)
+		}
 	}
 }

@@ -9,6 +9,7 @@
 //	 3. The site's machine decides whether to try it, and later whether to keep it. It has no I/O.
 //	 4. If the document changes the hubs, the prover first tests them beside the connection in use.
 //	 5. The [Site] writes its record, merges the document into the local configuration, and reloads.
+//	 6. It reports the settings as being tried until the host's policy rules for the adopted servers have followed.
 //
 // The link also carries the site's count of devices on the direct path, and the hub's request to end that.
 // SPEC.md section 17 defines the messages.

@@ -37,6 +37,8 @@ type Gateway interface {
 	// Adopt moves the connections to the adopted servers of a configuration in effect to the hubs. It returns why it
 	// cannot do so for all of them, or "".
 	Adopt(cfg *config.Config, hubs []config.Peer, host Host) (problem string)
+	// IsAdopting reports whether the host's rules have yet to follow the last call of Adopt.
+	IsAdopting() bool
 	// Paths describes the paths to the adopted servers of a configuration in effect.
 	Paths(cfg *config.Config) status.Paths
 	// Reconnect returns the devices that are on the direct path to the tunnel.
@@ -71,6 +73,8 @@ type Site struct {
 	logged report
 	// unadopted is the gateway's problem with the adopted servers.
 	unadopted string
+	// steeredID is the ID of the last confirmed settings that the host's rules have followed.
+	steeredID ID
 }
 
 // Open reads the stored settings of a site whose configuration has settings_from. The site can be used
@@ -100,6 +104,7 @@ func Open(local *config.Config, host func() Host, log *slog.Logger) (*Site, erro
 	}
 	s.effect = s.mergeValid(local, s.machine.good)
 	s.applied = s.machine.good
+	s.steeredID = s.machine.good.ID() // A start changes no settings, so it has nothing to confirm.
 	if unfit := s.effect.check(); unfit != nil {
 		err = fmt.Errorf("%s does not fit the configuration: %w", s.path, unfit)
 		s.effect = s.mergeValid(local, nil)
@@ -451,6 +456,10 @@ func (s *Site) save() error {
 func (s *Site) report() report {
 	m := &s.machine
 	r := report{id: m.newest().ID(), phase: m.phase, why: printable(m.why), needsSplit: s.effect.needsSplit()}
+	if r.phase == phaseCurrent && s.steeredID != r.id { // The hub takes the settings to be in effect only with the rules.
+		r.phase = phaseTrying
+		r.why = whyAwaitingRules
+	}
 	if s.applied.ID() == r.id {
 		r.kept = s.effect.kept
 		if r.phase == phaseCurrent {
@@ -481,6 +490,9 @@ func (s *Site) ownStatus() *status.Settings {
 // publish passes the site's state to its hubs, its status and its log.
 func (s *Site) publish() {
 	s.unadopted = s.gateway.Adopt(s.steered(), s.effect.hubs, s.effect.host)
+	if !s.gateway.IsAdopting() {
+		s.steeredID = s.machine.good.ID()
+	}
 	own := s.report()
 	paths := s.gateway.Paths(s.effect.Config)
 	s.eachHub(func(hub *config.Peer, link *Link, _ *tunnel.Peer) {
@@ -503,7 +515,11 @@ func (s *Site) publish() {
 			s.log.Warn("declined a route of the hub", "why", why)
 		}
 	case phaseTrying:
-		s.log.Info("trying new settings from the hub", "id", own.id)
+		if own.awaitsRules() {
+			s.log.Info("the new settings take effect once the devices have finished their handshakes", "id", own.id)
+		} else {
+			s.log.Info("trying new settings from the hub", "id", own.id)
+		}
 	case phaseFellBack:
 		s.log.Warn("returned to the previous settings", "id", own.id, "why", own.why)
 	case phaseRefused:

@@ -31,6 +31,7 @@ type hublessGateway struct {
 func (g *hublessGateway) Hub(string) (*Link, *tunnel.Peer)                 { return nil, nil }
 func (g *hublessGateway) Adopt(*config.Config, []config.Peer, Host) string { return "" }
 func (g *hublessGateway) Paths(*config.Config) status.Paths                { return status.Paths{} }
+func (g *hublessGateway) IsAdopting() bool                                 { return false }
 func (g *hublessGateway) Reconnect()                                       {}
 func (g *hublessGateway) Verify(context.Context, *config.Peer) error       { return nil }
 

@@ -91,6 +91,38 @@ func TestSiteWithAnUnreadFirewallGetsTimeToFail(t *testing.T) {
 	}
 }
 
+// A site of release 0.14.0 confirms its settings before it has their rules.
+func TestAdoptionIsInEffectOnceTheDevicesHaveMoved(t *testing.T) {
+	const never = time.Hour
+	for _, test := range []struct {
+		key, why        string
+		movesAt, waited time.Duration
+	}{
+		{"adopt", "", 18 * time.Second, 18 * time.Second},
+		{"adopt", "the tunnel is down", 3 * time.Second, 3 * time.Second},
+		{"adopt", "", never, moveTime},
+		{"adopt", "the server refuses the hub", never, 0},
+		{"quiet", "", never, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			start := time.Now()
+			list := func(context.Context) ([]engine.PeerSummary, error) {
+				paths := new(status.Paths)
+				if time.Since(start) < test.movesAt {
+					paths = &status.Paths{Direct: 3, DirectWhy: test.why}
+				}
+				settings := &status.Settings{State: status.SettingsCurrent}
+				return []engine.PeerSummary{{State: status.ConditionUp, Settings: settings, Paths: paths}}, nil
+			}
+			c := command{timeout: defaultTimeout}
+			peers, _ := list(t.Context())
+			if _, err := c.awaitDevices(t.Context(), peers, []string{test.key}, list); err != nil || time.Since(start) != test.waited {
+				t.Errorf("%+v: the command has waited for %v, with the error %v", test, time.Since(start), err)
+			}
+		})
+	}
+}
+
 func TestWindowsCannotActOnTLSThatCrossesTheLink(t *testing.T) {
 	current := &status.Settings{State: status.SettingsCurrent}
 	peers := []engine.PeerSummary{
