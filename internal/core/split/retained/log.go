@@ -14,6 +14,9 @@
 //   - Only the newest four messages of a topic wait for earlier ones. The last five therefore keep their order, and
 //     those before them may change places with each other.
 //   - A log remembers at least the newest 384 messages.
+//   - A message waits for at most 16 kB of each earlier one's connection to cross, and for at most 0.5 s at the broker.
+//     The later bytes of its own connection wait with it.
+//   - Different sites keep no order with each other, and neither do the messages that a new epoch sends again.
 //   - A message whose topic is unknown, such as one with an alias above 64, keeps no order.
 //   - Most brokers retain a message at QoS 2 only when its PUBREL arrives, which keeps no order.
 package retained
