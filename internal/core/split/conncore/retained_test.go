@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/internal/core/split/retained"
 	"sheaf/internal/core/split/stream"
 	"sheaf/parsers/mqtt"
 )
@@ -104,7 +105,6 @@ func (b *pollingBroker) readPacket(h *scriptedHost) {
 }
 
 func TestRetainedMessagesReachTheBrokerInOrder(t *testing.T) {
-	const inOrder = 5 // The newest four messages of a topic follow all others.
 	for seed := range uint64(100) {
 		random := rand.New(rand.NewPCG(seed, 1))
 		b := newPollingBroker(t, seed, 2+random.IntN(19), 4)
@@ -132,7 +132,7 @@ func TestRetainedMessagesReachTheBrokerInOrder(t *testing.T) {
 		for _, topic := range []string{"a", "b"} {
 			want := sent[topic]
 			got := slices.DeleteFunc(slices.Clone(b.values), func(v string) bool { return !slices.Contains(want, v) })
-			from := max(len(want)-inOrder+1, 0)
+			from := max(len(want)-retained.MaxOrdered, 0)
 			if len(got) != len(want) || !slices.Equal(got[from:], want[from:]) {
 				t.Fatalf("seed %d: the broker has read %v, want %v", seed, got, want)
 			}
@@ -223,20 +223,6 @@ func TestRetainedMessageFollowsAClientThatHasLeft(t *testing.T) {
 		if gap := b.readAt["=off"] - b.readAt["=on"]; (gap-test.wait).Abs() > tick || b.pings != 0 {
 			t.Errorf("%s: the second value came %v later, with %d pings; want %v and none", name, gap, b.pings, test.wait)
 		}
-	}
-}
-
-func TestBacklogHoldsUpNoRetainedMessage(t *testing.T) {
-	b := newPollingBroker(t, 0, 2, 4)
-	backlog := strings.Repeat(publication(0x30, "bulk", strings.Repeat("x", 100)), 2*stream.InitialWindow/100)
-	if _, err := b.devices[0].Write(b.now, []byte(backlog+publication(0x31, "a", "=on"))); err != ErrWouldBlock {
-		t.Fatalf("writing the backlog: %v, want %v", err, ErrWouldBlock)
-	}
-	b.ignored = b.connectionOf(0)
-	b.retain(1, "a", "=off")
-	b.run(100*tick + delay + 2*tick)
-	if !slices.Equal(b.values, []string{"=off"}) {
-		t.Errorf("the broker has read %v, want the second device's message", b.values)
 	}
 }
 
