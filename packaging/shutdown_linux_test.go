@@ -18,6 +18,47 @@ ExecStart=sleep infinity
 WantedBy=multi-user.target
 `
 
+// userUnit needs the tunnel for its last words, and takes a while before it sends them. Its arguments are the unit that it
+// follows, and the site's address.
+const userUnit = `[Unit]
+After=%s
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStop=sh -c 'sleep 3; busybox ping -c 1 -W 60 %s >/srv/last-words'
+[Install]
+WantedBy=multi-user.target
+`
+
+// middleUnit comes between the gateway and the broker.
+const middleUnit = `[Unit]
+After=sheaf.service
+Before=mosquitto.service
+[Service]
+ExecStart=sleep infinity
+[Install]
+WantedBy=multi-user.target
+`
+
+// bystanderUnit has no order with the gateway, and outlasts the broker. The shutdown hangs if the broker waits for it.
+const bystanderUnit = `[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStop=sh -c 'while systemctl -q is-active mosquitto; do sleep 0.2; done'
+[Install]
+WantedBy=multi-user.target
+`
+
+// These names have an escape, as those of many mounts do.
+const userName, middleName = `tunnel\x2duser.service`, `in\x2dbetween.service`
+
+// addUnit installs a unit, and starts it now and at each boot.
+func (m machine) addUnit(t *testing.T, name, text string) {
+	t.Helper()
+	write(t, m.root+"/etc/systemd/system/"+name, text)
+	m.run(t, "systemctl daemon-reload; systemctl enable --now '"+name+"'")
+}
+
 // TestShutdown checks sheaf-shutdown.service on a hub with mosquitto. Each step builds on the previous ones.
 func TestShutdown(t *testing.T) {
 	hub, site := bootPair(t, "mosquitto", "rpm")
@@ -26,7 +67,17 @@ func TestShutdown(t *testing.T) {
 	hub.run(t, "sheaf set split.window=15m split.heartbeat=15m")
 	site.run(t, "sheaf join --yes "+hub.run(t, "sheaf invite plant"))
 
+	siteAddress := site.run(t, `busybox ip -4 -o address show sheaf0 | sed -E 's|.* inet ([0-9.]+).*|\1|'`)
+	hub.addUnit(t, userName, fmt.Sprintf(userUnit, "sheaf.service", siteAddress))
+	hub.addUnit(t, "bystander.service", bystanderUnit)
 	hub = rebootWithHeldMessages(t, hub, site, "unordered")
+
+	// The broker follows the gateway only through another service, and so does the tunnel's user.
+	hub.addUnit(t, middleName, middleUnit)
+	hub.addUnit(t, userName, fmt.Sprintf(userUnit, middleName, siteAddress))
+	hub = rebootWithHeldMessages(t, hub, site, "broker-after-a-service")
+	hub.run(t, "systemctl disable --now '"+middleName+"'")
+	hub.addUnit(t, userName, fmt.Sprintf(userUnit, "sheaf.service", siteAddress))
 
 	write(t, hub.root+"/etc/systemd/system/mosquitto.service.d/late.conf", "[Unit]\nAfter=sheaf.service\n")
 	hub.run(t, "systemctl daemon-reload")
@@ -37,6 +88,7 @@ func TestShutdown(t *testing.T) {
 	hub.run(t, `systemctl disable --now mosquitto; cp /lib/systemd/system/mosquitto.service /etc/systemd/system/my-broker.service
 		systemctl daemon-reload; systemctl enable --now my-broker`)
 	hub = rebootWithHeldMessages(t, hub, site, "another-broker")
+	hub.run(t, "systemctl disable --now '"+userName+"'")
 
 	// The reboot returns once multi-user.target is reached. Only the unit itself may wait for a broker.
 	write(t, hub.root+"/etc/systemd/system/rabbitmq-server.service", hungUnit)
@@ -49,6 +101,7 @@ func TestShutdown(t *testing.T) {
 }
 
 // rebootWithHeldMessages reboots the hub while the site holds messages on a topic, all of which must reach the broker.
+// The unit userName must reach the site before that.
 func rebootWithHeldMessages(t *testing.T, hub, site machine, topic string) machine {
 	t.Helper()
 	const count = 20
@@ -66,7 +119,11 @@ func rebootWithHeldMessages(t *testing.T, hub, site machine, topic string) machi
 		t.Fatalf("%s: the broker has all %d messages before the reboot, want the site to hold some", topic, got)
 	}
 
+	write(t, hub.root+"/srv/last-words", "")
 	hub = hub.reboot(t)
+	if got := read(t, hub.root+"/srv/last-words"); !strings.Contains(got, "1 packets received") {
+		t.Errorf("%s: a service that is ordered after the gateway got no answer through the tunnel as it stopped:\n%s", topic, got)
+	}
 	if got := received(); got != count {
 		t.Errorf("%s: the broker got %d held messages at the shutdown, want %d", topic, got, count)
 	}
@@ -108,6 +165,7 @@ func checkInstallations(t *testing.T, hub machine) {
 			hub.run(t, "kill "+before)
 			hub.await(t, "test $(systemctl show -P ActiveState sheaf) = inactive")
 			hub.run(t, "cd /; "+way.remove)
+			hub.await(t, "! systemctl list-jobs | grep sheaf-shutdown") // Nothing else waits for the unit's stop.
 			const remains = "systemctl list-units --no-legend 'sheaf-shutdown*'; find /usr -name 'sheaf-shutdown*'"
 			if left := hub.run(t, remains); left != "" {
 				t.Errorf("the removal leaves:\n%s", left)

@@ -10,8 +10,10 @@ lib=$1$prefix/lib share=$1$prefix/share
 mkdir -p "$lib/systemd/system"
 for unit in packaging/systemd/*.{service,path}; do
 	text=$(<"$unit")
+	text=${text// \/usr\/lib\//" $prefix/lib/"}
 	printf '%s\n' "${text//=\/usr\/bin\//"=$prefix/bin/"}" >"$lib/systemd/system/${unit##*/}"
 done
+install -m755 packaging/systemd/sheaf-shutdown "$lib/systemd/sheaf-shutdown"
 install -Dm644 packaging/systemd/networkd.conf "$lib/systemd/networkd.conf.d/50-sheaf.conf"
 install -Dm644 packaging/networkmanager.conf "$lib/NetworkManager/conf.d/50-sheaf.conf"
 # Unlike systemd, NetworkManager does not look below /usr/local. A file that is already there stays.

@@ -27,7 +27,6 @@ func TestSupervisorsWaitForTheDrain(t *testing.T) {
 		count         int
 	}{
 		{"systemd/sheaf.service", `\nTimeoutStopSec=`, 1},
-		{"systemd/sheaf-shutdown.service", `\nTimeoutStopSec=`, 1},
 		{"openwrt/sheaf/files/sheaf.init", `(?:term_timeout|"\$waited" -le) `, 2},
 		{"venus/initscript", `\$waited -lt `, 1},
 		{"compose.yaml", `stop_grace_period: `, 2},
@@ -41,4 +40,9 @@ func TestSupervisorsWaitForTheDrain(t *testing.T) {
 			t.Errorf("%s has the limits %v, want %d of at least %d s", tt.path, limits, tt.count, 2*drain[0])
 		}
 	}
+}
+
+// The brokers wait for this unit, and it waits for the drain and for services whose limits it cannot know.
+func TestShutdownUnitHasNoLimit(t *testing.T) {
+	contains(t, read(t, "systemd/sheaf-shutdown.service"), "\nTimeoutStopSec=infinity\n")
 }
