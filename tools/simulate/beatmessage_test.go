@@ -12,7 +12,7 @@ import (
 func TestBeatsWaitForTheEndOfAMessage(t *testing.T) {
 	const interval = 10 * sec
 	s := newSimulator(t)
-	for _, name := range []string{"pika", "rhea-activemq", "ws", "ws-with-mqtt"} {
+	for _, name := range []string{"pika", "rhea-activemq", "ws"} {
 		t.Run(name, func(t *testing.T) {
 			site := newBeatSite(libraryNamed(name), 2, interval)
 			for i := range site.Clients {

@@ -18,7 +18,12 @@ var amqp10 = &dialect{
 }
 
 // These are the descriptors of some performatives (section 2.7).
-const transferCode, detachCode, endCode, closeCode = 0x14, 0x16, 0x17, 0x18
+const (
+	transferCode = 0x14
+	detachCode   = 0x16
+	endCode      = 0x17
+	closeCode    = 0x18
+)
 
 // maxPerformative is how much of a transfer or a detach is read. That holds a transfer's fields with the longest delivery
 // tag and the state of a transaction.
