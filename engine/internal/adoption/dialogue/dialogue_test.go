@@ -33,6 +33,14 @@ var messages = map[string]string{
 	"NATS": "CONNECT {}\r\n", "PING": "PING\r\n", "PONG": "PONG\r\n", "PUB": "PUB t 1\r\nx\r\n",
 	"-ERR": "-ERR 'Authorization Violation'\r\n", "FULL": "-ERR 'maximum connections exceeded'\r\n",
 
+	"STOMP": "CONNECT\n\n\x00", "SEND": "SEND\ndestination:t\n\nx\x00", "CONNECTED": "CONNECTED\n\n\x00",
+	"ERROR": "\nERROR\nmessage:no\n\n\x00",
+
+	"GET": upgradeRequest + "\r\n", "longGET": upgradeRequest + "Cookie: " + strings.Repeat("x", maxLogin) + "\r\n\r\n",
+	"101": "HTTP/1.1 101 OK\r\nUpgrade: websocket\r\n\r\n", "403": "HTTP/1.1 403 Forbidden\r\n\r\n",
+	"Close": frame(closeFrame, "", false), "Ping": frame(pingFrame, "ERROR", false),
+	"deflated": frame(binaryFrame|compressedFrame, "\x20\x02\x00\x05", false),
+
 	"AMQP": "AMQP\x00\x00\x09\x01", "Tune": method(30, "\x00\x00\x00\x02\x00\x00\x00\x3c"), "OpenOk": method(41, "\x00"),
 	"Close403": method(50, "\x01\x93\x00\x00\x00\x00\x00"), "Close320": method(50, "\x01\x40\x00\x00\x00\x00\x00"),
 	"AMQP1": "AMQP\x03\x01\x00\x00", "sasl-ok": performative(1, 0x44, "\xc0\x03\x01\x50\x00"), "sasl-auth": performative(1, 0x44, "\xc0\x03\x01\x50\x01"),
@@ -53,6 +61,15 @@ func tlsRecord(kind byte, length int) string {
 	return string([]byte{kind, 3, 3, byte(length >> 8), byte(length)}) + strings.Repeat("\x00", length)
 }
 
+// messageOf returns the bytes of a step. The prefix "ws:" puts a message into a WebSocket frame.
+func messageOf(step string) string {
+	name, isFramed := strings.CutPrefix(step[2:], "ws:")
+	if isFramed {
+		return frame(binaryFrame, messages[name], step[0] == '>')
+	}
+	return messages[name]
+}
+
 // open stands for a dialogue without an outcome.
 const open = ways.Used + 1
 
@@ -64,7 +81,7 @@ func play(t *testing.T, script string) (ways.Outcome, Evidence) {
 	layer := Wire
 	for step := range strings.SplitSeq(script, ", ") {
 		pause, err := time.ParseDuration(step)
-		switch text := []byte(messages[step[2:]]); {
+		switch text := []byte(messageOf(step)); {
 		case err == nil:
 			time.Sleep(pause)
 			synctest.Wait()
@@ -104,39 +121,71 @@ const (
 	tls12 = "> hello, < flight, > hello, > ccs, > finished12, < flight, "
 )
 
+// checkOutcomes plays each script, and compares its outcome.
+func checkOutcomes(t *testing.T, scripts map[string]ways.Outcome) {
+	for script, want := range scripts {
+		synctest.Test(t, func(t *testing.T) {
+			if got, _ := play(t, script); got != want {
+				t.Errorf("%s: the outcome is %d, want %d", script, got, want)
+			}
+		})
+	}
+}
+
+func TestSenderThatDoesNotWaitFailsOnlyByARefusal(t *testing.T) {
+	const sent = "> CONNECT, > PUBLISH, > DISCONNECT, > end, "
+	checkOutcomes(t, map[string]ways.Outcome{
+		sent + "< REFUSAL":                    ways.Denied,
+		sent + "< REFUSAL5":                   ways.NoLogin,
+		sent + "9.999s, < REFUSAL":            ways.Denied,
+		ended + sent + "3s, > end, < REFUSAL": ways.Denied,
+		ended + sent + "3s, > end, < CONNACK": ways.Used,
+		sent + "< CONNACK":                    ways.Used,
+		sent + "< end":                        ways.Used,
+		sent + "10s":                          ways.Used,
+
+		"< INFO, > NATS, > PUB, > end, < -ERR":      ways.Denied,
+		"< INFO, > NATS, > PUB, > end, < INFO, 10s": ways.Used,
+		"> STOMP, > SEND, > end, < ERROR":           ways.NoLogin,
+		"> STOMP, > SEND, > end, < CONNECTED":       ways.Used,
+		"> STOMP, < ERROR, > SEND":                  ways.NoLogin,
+		"> POST, > end, < REFUSAL":                  ways.Used,
+	})
+}
+
 func TestScripts(t *testing.T) {
-	for script, want := range map[string]ways.Outcome{
+	checkOutcomes(t, map[string]ways.Outcome{
 		"> end":            ways.Unserved,
 		"< INFO, > end":    ways.Unserved,
 		"> CONNECT, < end": ways.Unserved,
 		"> hello, > end":   ways.Unserved,
 
-		"> CONNECT, < CONNACK, > PUBLISH":                    ways.Used,
-		"> CONNECT, < CONNACK, 9.999s":                       open,
-		"> CONNECT, < CONNACK, 10s":                          ways.Used,
-		"> CONNECT, < CONNACK, > end":                        ways.NoLogin,
-		"> CONNECT, < CONNACK, < end":                        ways.NoLogin,
-		"> CONNECT, < REFUSAL, > DISCONNECT":                 ways.Denied,
-		"> CONNECT, > PUBLISH, < REFUSAL5":                   ways.NoLogin,
-		"> CONNECT, > PUBLISH, < CONNACK":                    ways.Used,
-		"> CONNECT, > SUBSCRIBE, < CONNACK, > end":           ways.NoLogin,
-		"> CONNECT, > PUBLISH1, < CONNACK, > end":            ways.NoLogin,
-		"> CONNECT, > PUBLISH1, < CONNACK, 10s":              ways.Used,
-		ended + "> CONNECT, > PUBLISH, > SUBSCRIBE, > end":   ways.NoLogin,
-		ended + "> CONNECT, > PUBLISH1, > DISCONNECT, > end": ways.Used,
-		"> POST, < REFUSAL":                                  ways.Used,
-		"> POST, 1h, > end":                                  ways.Used,
-		ended + "> CONNECT, < end":                           ways.NoLogin,
-		ended + "> CONNECT, > end":                           ways.NoLogin,
-		ended + "> CONNECT, 1h":                              open,
-		ended + "1.999s, > end":                              ways.Unused,
-		ended + "2s, > end":                                  ways.NoLogin,
-		ended + "> TOKEN, > end":                             ways.NoLogin,
-		ended + "> TOKEN, > x, > end":                        ways.Used,
-		ended + "> CONNECT, > PUBLISH, < end":                ways.NoLogin,
-		ended + "> CONNECT, > PUBLISH, > end":                ways.Used,
-		ended + "> CONNECT, > PUBLISH, 1.999s, > end":        ways.Used,
-		ended + "> CONNECT, > PUBLISH, 2s, > end":            ways.NoLogin,
+		"> CONNECT, < CONNACK, > PUBLISH":                               ways.Used,
+		"> CONNECT, < CONNACK, 9.999s":                                  open,
+		"> CONNECT, < CONNACK, 10s":                                     ways.Used,
+		"> CONNECT, < CONNACK, > end":                                   ways.NoLogin,
+		"> CONNECT, < CONNACK, < end":                                   ways.NoLogin,
+		"> CONNECT, < REFUSAL, > DISCONNECT":                            ways.Denied,
+		"> CONNECT, > PUBLISH, < REFUSAL5":                              ways.NoLogin,
+		"> CONNECT, > PUBLISH, < CONNACK":                               ways.Used,
+		"> CONNECT, > SUBSCRIBE, < CONNACK, > end":                      ways.NoLogin,
+		"> CONNECT, > PUBLISH1, < CONNACK, > end":                       ways.NoLogin,
+		"> CONNECT, > PUBLISH1, < CONNACK, 10s":                         ways.Used,
+		ended + "> CONNECT, > PUBLISH, > SUBSCRIBE, > end":              ways.NoLogin,
+		ended + "> CONNECT, > PUBLISH1, > DISCONNECT, > end, < CONNACK": ways.Used,
+		"> POST, < REFUSAL":                                             ways.Used,
+		"> POST, 1h, > end, < end":                                      ways.Used,
+		ended + "> CONNECT, < end":                                      ways.NoLogin,
+		ended + "> CONNECT, > end":                                      ways.NoLogin,
+		ended + "> CONNECT, 1h":                                         open,
+		ended + "1.999s, > end":                                         ways.Unused,
+		ended + "2s, > end":                                             ways.NoLogin,
+		ended + "> TOKEN, > end":                                        ways.NoLogin,
+		ended + "> TOKEN, > x, > end, < end":                            ways.Used,
+		ended + "> CONNECT, > PUBLISH, < end":                           ways.NoLogin,
+		ended + "> CONNECT, > PUBLISH, > end, < CONNACK":                ways.Used,
+		ended + "> CONNECT, > PUBLISH, 1.999s, > end, < CONNACK":        ways.Used,
+		ended + "> CONNECT, > PUBLISH, 2s, > end":                       ways.NoLogin,
 
 		"> hello, < flight, > alert, > end":        ways.NoHandshake,
 		"> hello, < flight, > short, > end":        ways.NoHandshake,
@@ -144,16 +193,16 @@ func TestScripts(t *testing.T) {
 		"> hello, < flight, > ccs, > hello, > end": ways.NoHandshake,
 		"< INFO, " + tls13 + "> end":               ways.Unused,
 
-		"< INFO, > NATS, > PING, < PONG, > PUB":  ways.Used,
-		"< INFO, > NATS, > PING, < PONG, > end":  ways.NoLogin,
-		"< INFO, > NATS, > PING, > end":          ways.NoLogin,
-		"< INFO, > NATS, > PING, < INFO, < -ERR": ways.Denied,
-		"< INFO, > NATS, > PUB, < -ERR":          ways.Denied,
-		"< INFO, > NATS, > PING, < FULL":         ways.NoLogin,
-		"< INFO, < FULL":                         ways.NoLogin,
-		"< INFO, > NATS, > PUB, > PING, < PONG":  ways.Used,
-		"< INFO, > NATS, > PUB, 1h, > end":       ways.Used,
-		ended + "< INFO, > end":                  ways.NoLogin,
+		"< INFO, > NATS, > PING, < PONG, > PUB":   ways.Used,
+		"< INFO, > NATS, > PING, < PONG, > end":   ways.NoLogin,
+		"< INFO, > NATS, > PING, > end":           ways.NoLogin,
+		"< INFO, > NATS, > PING, < INFO, < -ERR":  ways.Denied,
+		"< INFO, > NATS, > PUB, < -ERR":           ways.Denied,
+		"< INFO, > NATS, > PING, < FULL":          ways.NoLogin,
+		"< INFO, < FULL":                          ways.NoLogin,
+		"< INFO, > NATS, > PUB, > PING, < PONG":   ways.Used,
+		"< INFO, > NATS, > PUB, 1h, > end, < end": ways.Used,
+		ended + "< INFO, > end":                   ways.NoLogin,
 
 		"> AMQP, < Tune, > x, < OpenOk, > x":       ways.Used,
 		"> AMQP, < Tune, > x, > end":               ways.NoLogin,
@@ -194,13 +243,7 @@ func TestScripts(t *testing.T) {
 		tls13 + "> data, < data, 60s, > end":                       ways.NoLogin,
 		tls13 + "> data, < data, 119s":                             open,
 		tls13 + "> data, < data, 120s":                             ways.Used,
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			if got, _ := play(t, script); got != want {
-				t.Errorf("%s: the outcome is %d, want %d", script, got, want)
-			}
-		})
-	}
+	})
 }
 
 // A tappedConn records what is written to it.

@@ -32,6 +32,8 @@ func FuzzLogin(f *testing.F) {
 	f.Add(messages["NATS"], messages["INFO"]+messages["-ERR"])
 	f.Add(messages["AMQP"], messages["Tune"]+messages["Close403"])
 	f.Add(messages["AMQP1"], messages["AMQP1"]+messages["sasl-auth"])
+	f.Add(messages["STOMP"], messages["ERROR"])
+	f.Add(messages["GET"], messages["101"]+messages["Close"])
 	f.Fuzz(func(t *testing.T, request, response string) {
 		if whole, split := replyIn(request, response, maxReply), replyIn(request, response, 1); whole != split {
 			t.Errorf("the reply is %d, and %d in pieces", whole, split)

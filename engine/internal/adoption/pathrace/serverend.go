@@ -1,6 +1,7 @@
 package pathrace
 
 import (
+	"context"
 	"net"
 	"slices"
 	"sync"
@@ -156,7 +157,21 @@ func (e *serverEnd) Flush() {
 	e.noteBreak()
 	if stream, err := e.awaitLeg(); err == nil {
 		stream.Flush()
+		e.awaitReply()
 	}
+}
+
+// awaitReply delays the leg's reset for a client that has not waited for the answer to its login. The reset would
+// discard a refusal. Such a client resets its connection if it closes with unread bytes, such as a session ticket.
+func (e *serverEnd) awaitReply() {
+	c := e.conn
+	_, link := c.server.observe()
+	if link.down {
+		return
+	}
+	ctx, cancel := context.WithTimeout(c.ctx, link.headStart())
+	defer cancel()
+	c.watcher.AwaitReply(ctx)
 }
 
 // noteBreak notifies the race that the client is gone.
