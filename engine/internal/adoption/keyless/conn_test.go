@@ -106,6 +106,32 @@ func (r *rig) establish() (*tls.Conn, *deviceConn, *keylesstest.End) {
 	return device, raw, hub
 }
 
+// A device that closes with an unread ticket resets its connection, and loses the bytes that it has yet to send.
+func TestTicketWaitsForTheServersFirstBytes(t *testing.T) {
+	r := newRig(t)
+	if err := r.correct(&Offer{HasTLS13: true}, &Answer{Profile: &Profile{SendsTickets: true}}); err != nil {
+		t.Fatal(err)
+	}
+	c, hub := r.connect()
+	go r.approve(hub)
+	raw := &deviceConn{site: c}
+	tickets := tls.NewLRUClientSessionCache(1)
+	device := tls.Client(raw, &tls.Config{ServerName: "broker.test", InsecureSkipVerify: true, ClientSessionCache: tickets})
+	if _, err := device.Write([]byte("login")); err != nil {
+		t.Fatal(err)
+	}
+
+	raw.received = nil
+	_ = hub.Send([]byte("reply"))
+	if _, err := io.ReadFull(device, make([]byte, len("reply"))); err != nil {
+		t.Fatal(err)
+	}
+	if _, hasTicket := tickets.Get("broker.test"); !hasTicket || sizeOfLastRecord(raw.received) == len(raw.received) {
+		t.Errorf("%d bytes follow the login, and the device has a ticket: %v; want the ticket and the reply",
+			len(raw.received), hasTicket)
+	}
+}
+
 type helloRecorder struct {
 	net.Conn
 	flight []byte

@@ -16,6 +16,8 @@
 //     they would without the tunnel. If the broker asks for a client certificate, so does the site, and the site's
 //     [Report] says which certificate the device has presented.
 //
+// In TLS 1.3, the session ticket is sent with the broker's first bytes, so a device that never reads can close cleanly.
+//
 // SPEC.md section 16.8 defines the messages, and SECURITY.md says what a site can do with signatures.
 //
 // # Limitations

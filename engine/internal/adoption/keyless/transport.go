@@ -8,6 +8,7 @@ import (
 
 	"sheaf/internal/base/tlsrecord"
 	"sheaf/netstack"
+	"sheaf/parsers/tls"
 )
 
 // maxIdleBuffer is the most that an idle connection keeps for its next records, in bytes.
@@ -35,6 +36,10 @@ type transport struct {
 	// held counts the bytes at the end of records that the handshake has written since it last waited for the device.
 	// take does not return them.
 	held int
+	// expectsTicket is set if the next write ends with a session ticket of TLS 1.3. ticket is the size of that record
+	// until another write follows, and take does not return the ticket before then.
+	expectsTicket bool
+	ticket        int
 }
 
 func (t *transport) Read(b []byte) (int, error) {
@@ -68,7 +73,30 @@ func (t *transport) Write(b []byte) (int, error) {
 	if t.await != nil {
 		t.held += len(b)
 	}
+	t.ticket = 0
+	if t.expectsTicket {
+		t.expectsTicket = false
+		t.ticket = sizeOfLastRecord(b)
+	}
 	return len(b), nil
+}
+
+// deferTicket makes the coming session ticket wait for the server's first bytes. A device that sends and closes without
+// reading would otherwise have unread bytes. Its kernel would reset the connection, and discard what it has yet to send.
+func (t *transport) deferTicket() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.expectsTicket = true
+}
+
+func sizeOfLastRecord(records []byte) int {
+	for {
+		_, n, err := tls.Parse(records)
+		if err != nil || n == len(records) {
+			return n
+		}
+		records = records[n:]
+	}
 }
 
 // release permits sending what the handshake has written. The alert of a failed handshake is never released,
@@ -83,7 +111,7 @@ func (t *transport) release() {
 func (t *transport) take(b []byte) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	n := copy(b, t.records[t.taken:len(t.records)-t.held])
+	n := copy(b, t.records[t.taken:len(t.records)-max(t.held, t.ticket)])
 	t.taken += n
 	if t.taken < len(t.records) {
 		return n

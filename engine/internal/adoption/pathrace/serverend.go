@@ -162,7 +162,7 @@ func (e *serverEnd) Flush() {
 }
 
 // awaitReply delays the leg's reset for a client that has not waited for the answer to its login. The reset would
-// discard a refusal. Such a client resets its connection if it closes with unread bytes, such as a session ticket.
+// discard a refusal. Such a client resets its connection if it closes with unread bytes, such as a greeting.
 func (e *serverEnd) awaitReply() {
 	c := e.conn
 	_, link := c.server.observe()
