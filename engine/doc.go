@@ -15,6 +15,7 @@
 //	liveconfig.go   applies a reload, a hub's settings and new addresses of adopted servers to the parts above
 //	hub.go          enrols the sites, keeps their identities, and sends them to other hubs
 //	adoption.go     connects the sites' devices to their adopted servers
+//	deserted.go     ends those connections once their devices have fallen back to the direct path
 //	site.go         follows the hub's settings, and steers adopted servers through the detour of detour.go
 //	account.go      counts the month's bytes and the peers' bills
 //	bridge.go       relays the bridge of a site's own broker

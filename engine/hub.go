@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 
+	"sheaf/engine/internal/adoption/deserted"
 	"sheaf/engine/internal/fleet/enrol"
 	"sheaf/engine/internal/routing/hubs"
 	"sheaf/engine/internal/routing/peers"
@@ -22,6 +23,7 @@ type hubRole struct {
 	identities *siteidentity.Sweeper
 	replicas   *replica.Member
 	handover   *replica.Handover
+	desertions *deserted.Watcher
 }
 
 func newHubRole(path *packetPath, roster *roster.Roster) *hubRole {
@@ -31,15 +33,24 @@ func newHubRole(path *packetPath, roster *roster.Roster) *hubRole {
 		enrolment:  enrol.NewServer(roster, path.log),
 		identities: siteidentity.NewSweeper(siteidentity.StoreOf(path.cfg), roster, path.log),
 		replicas:   replica.NewMember(replica.DirOf(path.cfg), path.log),
+		desertions: newDesertionWatcher(path),
 	}
 	h.handover = replica.NewHandover(h.replicas, func() string { return path.tunnel.Fingerprint().String() }, h.release)
 	path.factory.claim = h.claim
 	return h
 }
 
-// Run follows the leases, the identities, the other replicas and the health check until ctx ends.
+// Run follows the leases, the identities, the other replicas, the health check and the silent sites until ctx ends.
 func (h *hubRole) Run(ctx context.Context) {
-	lifecycle.RunAll(ctx, h.enrolment.Watch, h.identities.Run, h.replicas.Run, h.handover.Run, h.drainer.Watch)
+	lifecycle.RunAll(ctx, h.enrolment.Watch, h.identities.Run, h.replicas.Run, h.handover.Run, h.drainer.Watch,
+		h.desertions.Run)
+}
+
+// poll does the hub's periodic work. The hub may be nil.
+func (h *hubRole) poll() {
+	if h != nil && h.path.network.isHost() && h.path.hasSilentSite() {
+		h.desertions.Wake()
+	}
 }
 
 // admit decides whether a peer may connect now. It returns nil to accept the peer.

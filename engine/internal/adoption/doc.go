@@ -13,6 +13,7 @@
 //	adoptrelay  connects the devices to the broker
 //	tlsterm     terminates TLS, or signs for a site
 //	proofs      remembers which client certificates were proved through each site
+//	deserted    ends the connections of devices that have fallen back
 //	hostnames   follows the addresses of the brokers' names
 //
 // At both:

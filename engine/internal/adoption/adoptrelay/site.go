@@ -93,6 +93,11 @@ func (s *Site) Backend(server netip.AddrPort) (netip.AddrPort, bool) {
 // Has reports whether a server is adopted for the site.
 func (s *Site) Has(server netip.AddrPort) bool { return s.targetOf(server) != nil }
 
+// HasAny reports whether [Site.Servers] would return a server.
+func (s *Site) HasAny() bool {
+	return slices.ContainsFunc(s.all(), func(g *grant) bool { return !g.isGivenBack.Load() })
+}
+
 // Servers returns the adopted servers, without those that have been given back and are still served.
 func (s *Site) Servers() (all []netip.AddrPort) {
 	for _, g := range s.all() {

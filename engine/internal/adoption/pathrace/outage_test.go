@@ -1,6 +1,7 @@
 package pathrace
 
 import (
+	"io"
 	"testing"
 	"time"
 )
@@ -16,6 +17,24 @@ func TestGapAfterASilentServerResetsNothing(t *testing.T) {
 		w.gap(minute, 3*sec)
 		time.Sleep(2 * minute)
 		old.wantOpen()
+	})
+}
+
+// The hub sees only a probe, so one must end before the resets even if a race has already tested the direct path.
+func TestProbePrecedesTheResetsAfterARace(t *testing.T) {
+	runWorld(t, func(w *world) {
+		old := w.dial(1, login).want("T", 2*rtt)
+		w.change(func() { w.link.Down = true })
+		due := w.clock() + outageGrace + graceTrips*rtt
+		w.dial(2, login).next()
+		w.wantLog("T T:login D D:login")
+		time.Sleep(due - ms - w.clock())
+		w.wantLog("D")
+		if _, err := w.lastLeg.other.TryRead(nil); err != io.EOF {
+			t.Errorf("before the resets, the server reads %v from the probe, want its close", err)
+		}
+		old.wantOpen()
+		old.want("reset", due-old.began)
 	})
 }
 

@@ -21,6 +21,14 @@ const (
 	maxProbeRead = 64 << 10
 )
 
+// ProbeAges returns the ages between which the server's socket of a probe ends, if that probe makes the site fall back
+// at once. A hub recognises the probes of every release by these ages (package deserted), so they must not change.
+func ProbeAges(minRTT, rtt time.Duration) (youngest, oldest time.Duration) {
+	fast := conditions{rtt: minRTT}
+	slow := conditions{rtt: rtt}
+	return fast.grace(), slow.grace() + slow.gapTime()
+}
+
 // startProbe tests the direct path, using the given client's route. Each outage has only one
 // such test. The caller holds mu.
 func (s *Server) startProbe(client netip.AddrPort) {

@@ -61,15 +61,21 @@ func TestOldBytesDoNotFollowThoseOnTheDirectPath(t *testing.T) {
 
 // The device is on the direct path before its old connection has been reset.
 func TestOldConnectionThatEndsLaterIsDiscarded(t *testing.T) {
-	for name, end := range map[string]func(*client){"closed": (*client).Close, "forgotten": func(*client) {}} {
+	for name, c := range map[string]struct {
+		end  func(*client)
+		want string
+	}{
+		"closed":    {(*client).Close, "D discard"},
+		"forgotten": {func(*client) {}, "D D discard"}, // A probe precedes the reset.
+	} {
 		t.Run(name, func(t *testing.T) {
 			runWorld(t, func(w *world) {
 				old := w.stall(publish)
-				end(old)
+				c.end(old)
 				w.change(func() { w.direct = greets })
 				w.dial(1, "").next()
 				old.next()
-				w.wantLog("D discard")
+				w.wantLog(c.want)
 			})
 		})
 	}

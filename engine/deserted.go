@@ -1,0 +1,95 @@
+package engine
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"time"
+
+	"sheaf/engine/internal/adoption/deserted"
+	"sheaf/engine/internal/adoption/pathrace"
+	"sheaf/engine/internal/host/hostconns"
+	"sheaf/engine/internal/routing/peers"
+	"sheaf/tunnel"
+)
+
+// newDesertionWatcher returns the part of a hub that ends the connections of devices that have fallen back.
+func newDesertionWatcher(path *packetPath) *deserted.Watcher {
+	sites := func() (all []deserted.Site) {
+		for _, p := range path.peers.Active() {
+			if p.Adopted.HasAny() {
+				all = append(all, adoptingSite{p, path})
+			}
+		}
+		return all
+	}
+	return deserted.New(deserted.Config{Sites: sites, Accepted: hostconns.Accepted, Log: path.log})
+}
+
+// hasSilentSite reports whether a site with adopted servers may owe an answer.
+func (p *packetPath) hasSilentSite() bool {
+	for _, site := range p.peers.Active() {
+		if site.Adopted.HasAny() && site.Lanes[tunnel.ClassMessages].IsDown() {
+			return true
+		}
+	}
+	return false
+}
+
+// An adoptingSite is a [deserted.Site].
+type adoptingSite struct {
+	peer *peers.Peer
+	path *packetPath
+}
+
+func (s adoptingSite) Name() string { return s.peer.Name }
+
+func (s adoptingSite) Link() deserted.Link {
+	t := s.peer.Tunnel.Status()
+	messages := s.peer.Lanes[tunnel.ClassMessages]
+	link := deserted.Link{
+		Heard:  time.Now().Add(messages.LastHeard() - s.peer.Clock.Now()),
+		MinRTT: messages.MinRTT(),
+		RTT:    pathrace.PlausibleRTT(t.RTT, messages.MinRTT()),
+	}
+	if !t.Connected {
+		link.SilentSince = t.Since
+	}
+	if t.Remote != nil {
+		remote, _ := netip.ParseAddrPort(t.Remote.String()) // A site without a valid address is not watched.
+		link.Address = remote.Addr().Unmap().WithZone("")
+	}
+	return link
+}
+
+func (s adoptingSite) Listeners() (all []netip.AddrPort) {
+	p := s.peer
+	for _, server := range p.Adopted.Servers() {
+		listener, _ := p.Adopted.Backend(server)
+		if s.path.router.IsOwn(listener.Addr()) && (p.Split.HasClients(server) || p.PacketMode.HasClients(server)) {
+			all = append(all, listener)
+		}
+	}
+	slices.SortFunc(all, netip.AddrPort.Compare)
+	return slices.Compact(all)
+}
+
+func (s adoptingSite) Ping(ctx context.Context) error {
+	_, err := s.peer.Lanes[tunnel.ClassMessages].Ping(ctx)
+	return err
+}
+
+func (s adoptingSite) Reset(listener netip.AddrPort) (n int) {
+	p := s.peer
+	for _, server := range p.Adopted.Servers() {
+		if backend, _ := p.Adopted.Backend(server); backend != listener {
+			continue
+		}
+		n += p.Split.ResetClients(server)
+		for _, c := range p.PacketMode.TakeClients(p.Clock.Now(), server) {
+			s.path.resetConnection(c)
+			n++
+		}
+	}
+	return n
+}
