@@ -29,6 +29,9 @@ const (
 	// SignRefused means that the handshake has failed, or that the server has refused
 	// the login or ended the connection.
 	SignRefused
+	// SignUnanswered means that the client has not waited, and that the server has then closed without a reply to the
+	// login. That may have been a refusal.
+	SignUnanswered
 )
 
 // Resembles reports whether an encrypted answer may be the same as an earlier refusal.
@@ -100,10 +103,10 @@ func (d *dialogue) witnessReaction(length int) {
 
 // evidence returns the evidence on a dialogue that has been judged.
 func (d *dialogue) evidence() Evidence {
-	switch d.outcome {
-	case ways.Used:
+	switch {
+	case d.outcome == ways.Used && d.witness.Sign != SignUnanswered:
 		return Evidence{Sign: SignContinued}
-	case ways.NoHandshake:
+	case d.outcome == ways.NoHandshake:
 		return Evidence{Sign: SignRefused}
 	}
 	return d.witness.Evidence

@@ -7,13 +7,16 @@ import (
 
 func TestEvidence(t *testing.T) {
 	for script, want := range map[string]Evidence{
-		"> CONNECT, < CONNACK, > end":        {SignAccepted, 0},
-		"> CONNECT, < CONNACK, > DISCONNECT": {SignContinued, 0},
-		"> hello, < alert, > end":            {SignRefused, 0},
-		ended + "> CONNECT, < REFUSAL":       {SignRefused, 4},
-		ended + "> CONNECT, < REFUSAL5":      {SignRefused, 5},
-		ended + "> CONNECT, < end":           {SignRefused, 0},
-		ended + "> CONNECT, 5s, > end":       {SignNone, 0},
+		"> CONNECT, < CONNACK, > end":                    {SignAccepted, 0},
+		"> CONNECT, < CONNACK, > DISCONNECT":             {SignContinued, 0},
+		"> hello, < alert, > end":                        {SignRefused, 0},
+		ended + "> CONNECT, < REFUSAL":                   {SignRefused, 4},
+		ended + "> CONNECT, < REFUSAL5":                  {SignRefused, 5},
+		ended + "> CONNECT, < end":                       {SignRefused, 0},
+		ended + "> CONNECT, > PUBLISH, > end, < end":     {SignUnanswered, 0},
+		ended + "> CONNECT, > PUBLISH, > end, < CONNACK": {SignContinued, 0},
+		ended + "> POST, > end, < end":                   {SignContinued, 0},
+		ended + "> CONNECT, 5s, > end":                   {SignNone, 0},
 
 		"> hello, < flight, > noCertificate, > finished, > data, < short, > end": {SignRefused, 0},
 

@@ -62,7 +62,7 @@ func causeOfLogin(o ways.Outcome, seen dialogue.Evidence) Cause {
 		return CauseLeft
 	case seen.Sign == dialogue.SignRefused && o == ways.Denied:
 		return CauseDenied
-	case seen.Sign == dialogue.SignRefused:
+	case seen.Sign == dialogue.SignRefused, seen.Sign == dialogue.SignUnanswered:
 		return CauseLogin
 	case o == ways.Unused:
 		return CauseUnused

@@ -27,7 +27,7 @@
 //	server.go    holds the connections to one server, and resets those that have a better path
 //	stale.go     discards what a device on the direct path has left in the tunnel
 //	hold.go      holds a new connection until the client's previous one has delivered its bytes
-//	probe.go     tests the direct path during an outage
+//	probe.go     tests the direct path during an outage, which also shows the fallback to the hub
 //	status.go    reports the devices on the direct path, why they are there, and whether they get in
 //
 // The code in race.go and history.go has no goroutine, clock or I/O.
@@ -47,6 +47,13 @@
 // take the direct path too. If the broker runs on the hub's host, that host routes all packets for a site's subnet into
 // the tunnel. A direct connection from an address of that subnet would therefore get no reply, which is why a site
 // without NAT needs a map.
+//
+// # Senders that do not wait
+//
+// A device may send its login and its message, and leave. The site then reads the server's reply for it, and keeps the
+// leg of a device that has reset its connection for up to a head start. If the site terminates the TLS and the server
+// closes without a reply, the device's next message waits at the site until the login has been answered. A refusal
+// thereby differs from a server that only drops its reply. The test needs the login in a TLS record of its own.
 //
 // # The head start of the direct path
 //

@@ -1,9 +1,11 @@
 package pathrace
 
 import (
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"sheaf/engine/internal/adoption/dialogue"
 	"sheaf/engine/internal/adoption/ways"
 )
 
@@ -55,6 +57,50 @@ func TestSenderThatIsNotRefusedKeepsTheTunnel(t *testing.T) {
 					w.wantLog("T T:login+publish")
 				}
 			})
+		})
+	}
+}
+
+// sendDecrypted plays a sender whose TLS the site terminates, and reports whether it has been given the tunnel.
+// The server closes without a reply once it has the message. If it gets only the login, it admits or refuses that.
+func (w *world) sendDecrypted(isAdmitted bool) (isInTunnel bool) {
+	c := w.dial(1, hello)
+	defer time.Sleep(3 * sec)
+	defer c.Close()
+	if c.next() != "T" {
+		return false
+	}
+	watcher := w.lastLeg.watcher
+	watcher.Decrypt()
+	var hasMessage atomic.Bool
+	time.AfterFunc(rtt, func() {
+		if isAdmitted && !hasMessage.Load() {
+			watcher.ServerSent(dialogue.Content, []byte("\x20\x02\x00\x00"))
+		} else {
+			watcher.ServerEnded()
+		}
+	})
+	for _, record := range []string{login, publish} {
+		watcher.AwaitTurn()
+		watcher.ClientSent(dialogue.Content, []byte(record))
+	}
+	hasMessage.Store(true)
+	watcher.ClientEnded()
+	time.Sleep(2 * rtt)
+	return true
+}
+
+func TestCloseWithoutAReplyMovesOnlyARefusedSender(t *testing.T) {
+	const attempts = 10 * int(doubtTime/(3*sec))
+	for isAdmitted, want := range map[bool]int{false: ways.Site.Limit, true: attempts} {
+		runWorld(t, func(w *world) {
+			got := 0
+			for got < attempts && w.sendDecrypted(isAdmitted) {
+				got++
+			}
+			if got != want {
+				t.Errorf("admitted: %v; the first %d attempts take the tunnel, want %d", isAdmitted, got, want)
+			}
 		})
 	}
 }

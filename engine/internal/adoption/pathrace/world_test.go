@@ -49,6 +49,7 @@ type pipeEnd struct {
 	// These fields record what the race has set.
 	keepalive net.KeepAliveConfig
 	attached  hosttcp.Conn
+	watcher   *dialogue.Watcher
 }
 
 func newPipe() (a, b *pipeEnd) {
@@ -129,10 +130,10 @@ func (p *pipeEnd) Unacknowledged() int {
 
 func (p *pipeEnd) IsComputing() bool { return time.Now().Before(p.computesUntil) }
 
-func (p *pipeEnd) HasPeerEnded() bool            { return p.hasUnreadEnd.Load() }
-func (p *pipeEnd) KeepsOrder() bool              { return false }
-func (p *pipeEnd) Attach(client hosttcp.Conn)    { p.attached = client }
-func (p *pipeEnd) ShowContent(*dialogue.Watcher) {}
+func (p *pipeEnd) HasPeerEnded() bool              { return p.hasUnreadEnd.Load() }
+func (p *pipeEnd) KeepsOrder() bool                { return false }
+func (p *pipeEnd) Attach(client hosttcp.Conn)      { p.attached = client }
+func (p *pipeEnd) ShowContent(w *dialogue.Watcher) { p.watcher = w }
 
 func (p *pipeEnd) SetKeepAliveConfig(cfg net.KeepAliveConfig) error {
 	p.keepalive = cfg
@@ -325,6 +326,9 @@ func (w *world) openTunnel(ctx context.Context, from netip.AddrPort, isOptimisti
 // openOptimistically returns a leg at once, and connects it later.
 func (w *world) openOptimistically() Leg {
 	near, far := newPipe()
+	w.mu.Lock()
+	w.lastLeg = near
+	w.mu.Unlock()
 	w.running.Go(func() {
 		how, err := w.connect(w.ctx, "T", &w.tunnel)
 		if err != nil {
