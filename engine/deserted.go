@@ -29,7 +29,10 @@ func newDesertionWatcher(path *packetPath) *deserted.Watcher {
 // hasSilentSite reports whether a site with adopted servers may owe an answer.
 func (p *packetPath) hasSilentSite() bool {
 	for _, site := range p.peers.Active() {
-		if site.Adopted.HasAny() && site.Lanes[tunnel.ClassMessages].IsDown() {
+		if !site.Adopted.HasAny() {
+			continue
+		}
+		if site.Lanes[tunnel.ClassMessages].IsDown() || site.Split.HeartbeatOverdue() > 0 {
 			return true
 		}
 	}
@@ -54,6 +57,8 @@ func (s adoptingSite) Link() deserted.Link {
 	}
 	if !t.Connected {
 		link.SilentSince = t.Since
+	} else if overdue := s.peer.Split.HeartbeatOverdue(); overdue > 0 {
+		link.SilentSince = time.Now().Add(-overdue)
 	}
 	if t.Remote != nil {
 		remote, _ := netip.ParseAddrPort(t.Remote.String()) // A site without a valid address is not watched.

@@ -5,9 +5,11 @@
 // the direct path (package pathrace): it connects to the server, sends nothing, and closes after a grace period.
 // A hub on the server's host can see that socket:
 //
-//  1. While a site with adopted connections owes an answer, the hub lists the server's sockets. It lists none otherwise.
+//  1. While a site with adopted connections owes an answer or a heartbeat, the hub lists the server's sockets.
+//     It lists none otherwise.
 //  2. It follows the unused sockets that come from the address of that site's tunnel.
-//  3. A carrier's NAT can give that address to other sites too. The hub pings those, and each one that answers is cleared.
+//  3. A carrier's NAT can give that address to other sites too. The hub pings them all, and clears those that
+//     answer.
 //  4. A socket counts as a probe only if the client has closed it unused, at the age at which a site does that.
 //     A neighbour's slow handshake ends with bytes, and a probe that meets a gap ends late or never.
 //  5. Once it has seen as many probes as there are suspects, the hub resets the connections of the silent sites.
@@ -19,13 +21,17 @@
 //
 //   - The server's sockets are not in the hub's network namespace, or the hub does not run on Linux.
 //   - The direct path has another public address than the tunnel, for example one of the other IP version.
-//   - The hub has sent nothing that the site must answer before the probe ends. The site may only have been publishing.
+//   - The site owes nothing yet when its probe ends. That happens if its devices only publish, because the site then
+//     notices the outage long before its heartbeat is due.
 //   - The site's gateway has crashed, or its probe has lost a SYN or a FIN.
 //   - The server closes an unused connection within the grace period, or defers accepting it until it has bytes.
 //   - Another site at the same address has lately gone silent, and has made no probe.
 //
-// A neighbour that is no site of this hub is mistaken for a silent site if it closes an unused connection at just that age.
-// The hub resets all of a site's connections to the server. Those of clients that have no direct path end too, and so does
-// the delivery of the bytes that the site still holds for them.
-// If an outage makes a device connect again before the probe has ended, its will can still follow its new login.
+// There are three further limits:
+//
+//   - A neighbour that is no site of this hub passes for a silent site if it closes an unused connection at a
+//     probe's age.
+//   - The hub resets all of a site's open connections to the server, also those of clients that have no direct path.
+//     The bytes that the site still holds for those connections are lost.
+//   - If a device connects again before the probe has ended, its will can still follow its new login.
 package deserted

@@ -13,7 +13,7 @@ import (
 const (
 	// maxUnused limits the unused sockets that a group follows. Further ones are ignored until there is room.
 	maxUnused = 256
-	// The other sites at an address are pinged once a socket has been unused for pingAge, which an ordinary handshake
+	// The sites at an address are pinged once a socket has been unused for pingAge, which an ordinary handshake
 	// does not take. They are pinged at most once in pingInterval, because the pings cost them bytes.
 	pingAge      = time.Second
 	pingInterval = 10 * time.Second
@@ -45,7 +45,8 @@ type group struct {
 	members  []member
 	unused   map[netip.AddrPort]unusedSocket
 	pingedAt time.Time
-	// probes counts the probes that the same sites may have made. The first began at firstProbe, and had that many suspects.
+	// probes counts the probes that the same sites may have made. suspects is the number of those sites,
+	// and firstProbe is when the first probe began.
 	probes, suspects int
 	firstProbe       time.Time
 
@@ -101,7 +102,8 @@ func (g *group) takeDeserters(now time.Time) (deserters []Site) {
 	return deserters
 }
 
-// countProbe processes a socket that its client has closed unused. If each suspect has now made a probe, it returns them.
+// countProbe processes a socket that its client has closed unused.
+// If each suspect has now made a probe, countProbe returns the silent ones.
 func (g *group) countProbe(began time.Time, age time.Duration) (deserters []Site) {
 	suspects := g.unheardSince(began)
 	fitsSuspect := slices.ContainsFunc(suspects, func(m member) bool {
@@ -142,7 +144,7 @@ func (g *group) unheardSince(t time.Time) []member {
 	})
 }
 
-// takeUnasked returns the sites that must be pinged now, because they may have made a probe and owe no answer.
+// takeUnasked returns the sites that must be pinged now, because they may have made a probe.
 func (g *group) takeUnasked(now time.Time) (unasked []Site) {
 	var newest time.Time
 	for _, u := range g.unused {
@@ -155,10 +157,8 @@ func (g *group) takeUnasked(now time.Time) (unasked []Site) {
 	}
 
 	for _, m := range g.unheardSince(newest) {
-		if !m.isSilent() {
-			unasked = append(unasked, m.site)
-			g.pingedAt = now
-		}
+		unasked = append(unasked, m.site)
+		g.pingedAt = now
 	}
 	return unasked
 }

@@ -234,6 +234,10 @@ func TestGapResetsNobody(t *testing.T) {
 			time.Sleep(2 * sec)
 			h.change(func() { h.scanTime = 0 })
 		},
+		"the site is only late, and answers a ping": func(h *hub, s *site) {
+			h.change(func() { s.isCut = false })
+			h.probe(natAddress, probeAge)
+		},
 		"a second gap follows the probe's handshake": func(h *hub, _ *site) { h.connect(natAddress) },
 		"the tunnel returns during the probe": func(h *hub, s *site) {
 			time.AfterFunc(probeAge-ms, s.resume)

@@ -2,6 +2,7 @@ package split
 
 import (
 	"net/netip"
+	"time"
 
 	"sheaf/internal/core/split/keepalive"
 )
@@ -46,4 +47,20 @@ func (p *Peer) ResetClients(server netip.AddrPort) (n int) {
 	}
 	p.update(now)
 	return n
+}
+
+// HeartbeatOverdue returns for how long the heartbeat of a peer with clients has been overdue, or zero. This end asks for
+// an answer only later. The peer may be nil.
+func (p *Peer) HeartbeatOverdue() time.Duration {
+	if p == nil {
+		return 0
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	l := &p.link
+	if !l.Agreed || l.HeartbeatInterval() == 0 {
+		return 0
+	}
+	due := l.Session.LastHeard() + keepalive.Heartbeat(keepalive.Client, l.Heartbeat) + l.ReplyTime()
+	return max(0, p.now()-due)
 }
