@@ -27,9 +27,9 @@ const publicPrefix, privatePrefix = "API/", "private/"
 // compared. It would report a type that moved behind an alias as changed, without looking inside.
 // Once all the module's types belong to one package, apidiff treats such a move as a rename.
 func (b *build) loadAPI(t *testing.T) *types.Package {
-	paths := strings.Fields(b.goTool(t, "list", "-f", `{{if and .GoFiles (ne .Name "main")}}{{.ImportPath}}{{end}}`, "./..."))
+	paths := strings.Fields(b.goList(t, "-f", `{{if and .GoFiles (ne .Name "main")}}{{.ImportPath}}{{end}}`, "./..."))
 	exports := map[string]string{}
-	for line := range strings.Lines(b.goTool(t, "list", append([]string{"-export", "-f", "{{.ImportPath}} {{.Export}}"}, paths...)...)) {
+	for line := range strings.Lines(b.goList(t, append([]string{"-export", "-f", "{{.ImportPath}} {{.Export}}"}, paths...)...)) {
 		path, file, _ := strings.Cut(strings.TrimSpace(line), " ")
 		exports[path] = file
 	}

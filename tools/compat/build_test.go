@@ -36,21 +36,28 @@ type build struct {
 	release
 	source, program string
 	flags           []string // flags are passed to the go command.
-	goEnv           []string // goEnv is added to its environment.
 	dropsRoot       bool     // dropsRoot makes the program run as ordinaryUser.
 }
 
 func compile(t *testing.T, r release, source string, flags ...string) *build {
 	b := &build{release: r, source: source, program: filepath.Join(t.TempDir(), "sheaf"), flags: flags}
-	if r.commit != "" {
-		b.goEnv = []string{released.Toolchain(t, (*exec.Cmd).Run)}
-	}
-	b.goTool(t, "build", "-ldflags=-s -w", "-o", b.program, "./tools/sheaf")
+	b.goBuild(t, "-o", b.program, "./tools/sheaf")
 	return b
 }
 
-func (b *build) goTool(t *testing.T, verb string, args ...string) string {
-	out, err := run(t.Context(), b.source, "env", slices.Concat(b.goEnv, []string{"go", verb, "-buildvcs=false"}, b.flags, args)...)
+// goBuild compiles a program. That of a release gets the Go release of its packages.
+func (b *build) goBuild(t *testing.T, args ...string) {
+	command := []string{"go", "build", "-buildvcs=false", "-ldflags=-s -w"}
+	if b.commit != "" {
+		command = slices.Insert(command, 0, "env", released.Toolchain(t, (*exec.Cmd).Run))
+	}
+	_, err := run(t.Context(), b.source, command[0], slices.Concat(command[1:], b.flags, args)...)
+	must(t, err)
+}
+
+// goList runs "go list" with the installed Go, so that all builds have the same types from the standard library.
+func (b *build) goList(t *testing.T, args ...string) string {
+	out, err := run(t.Context(), b.source, "go", slices.Concat([]string{"list", "-buildvcs=false"}, b.flags, args)...)
 	must(t, err)
 	return out
 }

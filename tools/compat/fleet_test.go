@@ -137,7 +137,7 @@ func (f *fleet) joinerFrom(t *testing.T, b *build, mainFile string) func(dir str
 	source, err := filepath.Abs(mainFile)
 	must(t, err)
 	program := filepath.Join(t.TempDir(), "join")
-	b.goTool(t, "build", "-ldflags=-s -w", "-o", program, source)
+	b.goBuild(t, "-o", program, source)
 	return func(dir string) error {
 		ctx, cancel := context.WithTimeout(t.Context(), hangGuard)
 		defer cancel()

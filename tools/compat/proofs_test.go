@@ -38,6 +38,6 @@ func compileProofs(t *testing.T, b *build) string {
 	source := writeFile(t, dir, "main.go", text)
 	overlay := writeFile(t, dir, "overlay", fmt.Sprintf(`{"Replace": {%q: %q}}`, inEngine, source))
 	program := filepath.Join(dir, "proofs")
-	b.goTool(t, "build", "-ldflags=-s -w", "-overlay="+overlay, "-o", program, "./"+filepath.Dir(inEngine))
+	b.goBuild(t, "-overlay="+overlay, "-o", program, "./"+filepath.Dir(inEngine))
 	return program
 }
