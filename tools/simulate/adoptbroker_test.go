@@ -142,7 +142,7 @@ func (b *adoptedBroker) admits(packet []byte) bool {
 	}
 	switch b.banOf(from) {
 	case brokerRefusesHub:
-		b.machine.transmit(tcpsegment.Append(nil, addressOf(to.Addr()), addressOf(from.Addr()), &header.TCPFields{
+		b.machine.transmit(tcpsegment.Append(nil, to.Addr(), from.Addr(), &header.TCPFields{
 			SrcPort: to.Port(), DstPort: from.Port(), AckNum: segment.SequenceNumber() + 1,
 			DataOffset: header.TCPMinimumSize, Flags: header.TCPFlagRst | header.TCPFlagAck,
 		}))

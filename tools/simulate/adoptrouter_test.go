@@ -117,7 +117,7 @@ func (r *siteRouter) fromDevice(packet []byte) {
 		r.site.toGateway(packet)
 	default:
 		ip := networkHeader(packet)
-		segment.UpdateChecksumPseudoHeaderAddress(ip.SourceAddress(), addressOf(r.public), true)
+		segment.UpdateChecksumPseudoHeaderAddress(ip.SourceAddress(), r.public, true)
 		setAddresses(ip, r.public, to.Addr())
 		r.sendDirectly(packet)
 	}
@@ -161,15 +161,15 @@ func (r *siteRouter) receiveDirectly(packet []byte) {
 	if segment == nil || r.site.steers(inner, from) {
 		return
 	}
-	segment.UpdateChecksumPseudoHeaderAddress(addressOf(r.public), addressOf(inner.Addr()), true)
+	segment.UpdateChecksumPseudoHeaderAddress(r.public, inner.Addr(), true)
 	setAddresses(networkHeader(packet), from.Addr(), inner.Addr())
 	r.site.lan.receive(packet)
 }
 
 // setAddresses rewrites an IP header, and leaves the checksum of its payload alone.
 func setAddresses(ip header.Network, from, to netip.Addr) {
-	ip.SetSourceAddress(addressOf(from))
-	ip.SetDestinationAddress(addressOf(to))
+	ip.SetSourceAddress(from)
+	ip.SetDestinationAddress(to)
 	if v4, ok := ip.(header.IPv4); ok {
 		v4.SetChecksum(0)
 		v4.SetChecksum(^v4.CalculateChecksum())

@@ -16,7 +16,6 @@ import (
 	"testing"
 	"time"
 
-	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
 	"sheaf/engine"
@@ -150,7 +149,7 @@ func (m *member) send(from int) {
 	p := make(header.IPv4, header.IPv4MinimumSize+header.UDPMinimumSize)
 	p.Encode(&header.IPv4Fields{
 		TotalLength: uint16(len(p)), TTL: 64, Protocol: uint8(header.UDPProtocolNumber),
-		SrcAddr: tcpip.AddrFrom4(hostAddr(from, false).As4()), DstAddr: tcpip.AddrFrom4(hostAddr(1-from, false).As4()),
+		SrcAddr: hostAddr(from, false), DstAddr: hostAddr(1-from, false),
 	})
 	header.UDP(p.Payload()).Encode(&header.UDPFields{SrcPort: 1883, DstPort: 1883, Length: header.UDPMinimumSize})
 	m.input <- p

@@ -41,7 +41,7 @@ func (x *exchange) server() netip.AddrPort {
 }
 
 func fullAddress(a netip.AddrPort) *tcpip.FullAddress {
-	return &tcpip.FullAddress{Addr: addressOf(a.Addr()), Port: a.Port()}
+	return &tcpip.FullAddress{Addr: a.Addr(), Port: a.Port()}
 }
 
 // serveUDP answers requests until the simulation ends.

@@ -112,11 +112,7 @@ func dissect(packet []byte) (from, to netip.AddrPort, segment header.TCP) {
 		segment = ip.Payload()
 		fromPort, toPort = segment.SourcePort(), segment.DestinationPort()
 	}
-	join := func(a tcpip.Address, port uint16) netip.AddrPort {
-		addr, _ := netip.AddrFromSlice(a.AsSlice())
-		return netip.AddrPortFrom(addr, port)
-	}
-	return join(ip.SourceAddress(), fromPort), join(ip.DestinationAddress(), toPort), segment
+	return netip.AddrPortFrom(ip.SourceAddress(), fromPort), netip.AddrPortFrom(ip.DestinationAddress(), toPort), segment
 }
 
 // A machine is a host on a lan, from the time that it boots until it loses power.

@@ -104,7 +104,7 @@ func probe(from *site, class int) []byte {
 	packet = binary.BigEndian.AppendUint32(packet, uint32(from.packetLog.count))
 	packet.Encode(&header.IPv4Fields{
 		TotalLength: uint16(len(packet)), TTL: 64, Protocol: uint8(header.UDPProtocolNumber),
-		SrcAddr: addressOf(hostAddr(from.number, false)), DstAddr: addressOf(hostAddr(1-from.number, false)),
+		SrcAddr: hostAddr(from.number, false), DstAddr: hostAddr(1-from.number, false),
 	})
 	packet.SetChecksum(^packet.CalculateChecksum())
 	header.UDP(packet.Payload()).Encode(&header.UDPFields{SrcPort: ports[class], DstPort: ports[class], Length: packet.PayloadLength()})

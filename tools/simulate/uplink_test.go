@@ -170,8 +170,8 @@ func (u *uplink) sendTCP(packet []byte) {
 			segment.SetChecksum(checksum.Combine(segment.Checksum(), mss-other.dialMSS))
 		}
 	}
-	segment.UpdateChecksumPseudoHeaderAddress(ip.SourceAddress(), addressOf(u.outer), true)
-	ip.SetSourceAddressWithChecksumUpdate(addressOf(u.outer))
+	segment.UpdateChecksumPseudoHeaderAddress(ip.SourceAddress(), u.outer, true)
+	ip.SetSourceAddressWithChecksumUpdate(u.outer)
 	u.sendLocked(&transit{data: packet, tcp: true, to: other, deliver: func() { other.receiveTCP(packet) }})
 }
 
@@ -243,7 +243,7 @@ func (u *uplink) reportMTULocked(t *transit, mtu int) {
 	ip := header.IPv4(append(make([]byte, header.IPv4MinimumSize+header.ICMPv4MinimumSize), quoted...))
 	ip.Encode(&header.IPv4Fields{
 		TotalLength: uint16(len(ip)), TTL: 64, Protocol: uint8(header.ICMPv4ProtocolNumber),
-		SrcAddr: addressOf(u.inner.Prev()), DstAddr: addressOf(u.inner),
+		SrcAddr: u.inner.Prev(), DstAddr: u.inner,
 	})
 	ip.SetChecksum(^ip.CalculateChecksum())
 	icmp := header.ICMPv4(ip.Payload())
@@ -268,11 +268,11 @@ func (u *uplink) receiveUDP(p memnet.Packet) {
 
 func (u *uplink) receiveTCP(packet []byte) {
 	ip := header.IPv4(slices.Clone(packet))
-	if ip.DestinationAddress() != addressOf(read(u.site.w, &u.outer)) {
+	if ip.DestinationAddress() != read(u.site.w, &u.outer) {
 		return
 	}
-	header.TCP(ip.Payload()).UpdateChecksumPseudoHeaderAddress(ip.DestinationAddress(), addressOf(u.inner), true)
-	ip.SetDestinationAddressWithChecksumUpdate(addressOf(u.inner))
+	header.TCP(ip.Payload()).UpdateChecksumPseudoHeaderAddress(ip.DestinationAddress(), u.inner, true)
+	ip.SetDestinationAddressWithChecksumUpdate(u.inner)
 	u.kernel.states.received(ip)
 	u.kernel.receive(ip)
 	u.site.noteActivity()

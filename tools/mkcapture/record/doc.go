@@ -19,7 +19,7 @@
 // # Limits
 //
 // The order of a message's copies depends on scheduling, so two recordings are not identical. Like Linux,
-// gVisor uses timestamps, window scaling and selective acknowledgements, but it does not delay acknowledgements.
+// gVisor uses timestamps, window scaling, and selective and delayed acknowledgements.
 // The link adds no delay, and loses packets only if the workload asks for that. Brokers and clients run their own
 // timers on the real clock, so traffic such as the pings of nats-server appears at arbitrary times.
 package record
