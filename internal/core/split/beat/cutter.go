@@ -13,8 +13,8 @@ type cutter struct {
 	isInside bool // isInside is set if a unit has begun, and has not ended.
 	// isMidMessage is that of the last complete unit.
 	isMidMessage bool
-	// announcesBeats is set for good by a part that has it.
-	announcesBeats bool
+	// announcesBeats and ignoresPongs are set for good by a part that has them.
+	announcesBeats, ignoresPongs bool
 }
 
 func (c *cutter) isLost() bool { return c.part.kind == last }
@@ -40,6 +40,7 @@ func (c *cutter) advance(b []byte) (n int, done part) {
 	if c.part.skip == 0 {
 		n, c.part = c.scanner.scan(b)
 		c.announcesBeats = c.announcesBeats || c.part.announcesBeats
+		c.ignoresPongs = c.ignoresPongs || c.part.ignoresPongs
 	}
 	skipped := min(c.part.skip, int64(len(b)-n))
 	c.part.skip -= skipped

@@ -66,7 +66,8 @@ func (c *Conn) mayHush(now time.Duration) bool {
 
 // watchMessage follows a short message of the host, and asks for real pings if it seems to be a heartbeat.
 func (c *Conn) watchMessage(now time.Duration, m shortMessage) {
-	if now-c.messageAt < replyTime {
+	ignoresPongs := c.sent.cutters[outer].ignoresPongs || c.received.cutters[outer].ignoresPongs
+	if ignoresPongs || now-c.messageAt < replyTime {
 		return
 	}
 

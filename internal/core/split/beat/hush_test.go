@@ -142,3 +142,24 @@ func TestPingsStayLocalAgainAfterASuspicion(t *testing.T) {
 		t.Errorf("later %d bytes crossed, and the server has seen a silence of %v, want 0 and at most 10.2s", n, longest)
 	}
 }
+
+// The keepalives of graphql-ws and of compressed MQTT are equal short messages, but no pong puts them off.
+func TestPingsStayLocalBesideKnownKeepalives(t *testing.T) {
+	for header, keepalive := range map[string]string{
+		"Sec-WebSocket-Protocol: graphql-transport-ws\r\n":                frame(server, 1, `{"type":"ping"}`),
+		"Sec-WebSocket-Protocol: graphql-ws\r\n":                          frame(server, 1, `{"type":"ka"}`),
+		"Sec-WebSocket-Extensions: x\r\nSec-WebSocket-Protocol: mqtt\r\n": deflated("\xba\xc0\x00\x00"),
+	} {
+		p := newPair(pingingClient(header, "", ""))
+		p.idle(3)
+
+		crossed := 0
+		for range 5 {
+			p.send(server, keepalive)
+			crossed += p.idle(2)
+		}
+		if crossed != 0 {
+			t.Errorf("with %q, %d bytes of pings crossed, want 0", header, crossed)
+		}
+	}
+}

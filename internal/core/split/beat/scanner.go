@@ -28,6 +28,7 @@ type part struct {
 	token        string      // token is the payload of a ping or pong.
 	frame        frameHeader // frame describes an envelope.
 	hasExtension bool        // hasExtension is set for an upgrade with an extension, which may change the payloads.
+	ignoresPongs bool        // ignoresPongs is set for a subprotocol whose hosts send their keepalives regardless of pongs.
 }
 
 // A scanner reads one direction of one protocol. Its results do not depend on how the bytes are split.
