@@ -61,7 +61,7 @@ func (e *echo) ask(now time.Duration) {
 		e.askedAt = now
 	}
 	e.asked.add(e.token, true)
-	e.merging.ping()
+	e.merging.ping(now)
 }
 
 // settle takes an answer of the host, and reports whether it belongs to a ping of the gateway's own.
@@ -74,7 +74,7 @@ func (e *echo) settle(now time.Duration, token string) (isOwn bool) {
 
 	e.askedAt = now
 	e.isStalled = false
-	e.merging.pong(isOwn)
+	e.merging.pong(now, isOwn)
 	return isOwn
 }
 

@@ -1,5 +1,7 @@
 package beat
 
+import "time"
+
 // A merging deals with a WebSocket host that gives one pong for several pings, as RFC 6455 section 5.5.3 allows.
 //
 // A repeated ping has the payload of the real ones, so the gateway can only count the pongs. It removes the first ones,
@@ -9,17 +11,25 @@ type merging struct {
 	inARow     int64 // inARow counts the pings that the host has got since the last message.
 	isAnswered bool  // isAnswered is set if the host has sent a pong since the last ping.
 	wasRemoved bool  // wasRemoved is set if the gateway has removed that pong, and has not pinged since.
+
+	waitsFrom time.Duration // waitsFrom is the time of the host's last pong, or of the first ping after that.
+	delay     time.Duration // delay is how long the host took for its last pong.
 }
 
 func (m *merging) message() { m.inARow = 0 }
 
-func (m *merging) ping() {
+func (m *merging) ping(now time.Duration) {
+	if m.isAnswered {
+		m.waitsFrom = now
+	}
 	m.inARow++
 	m.isAnswered = false
 	m.wasRemoved = false
 }
 
-func (m *merging) pong(isRemoved bool) {
+func (m *merging) pong(now time.Duration, isRemoved bool) {
+	m.delay = now - m.waitsFrom
+	m.waitsFrom = now
 	m.isAnswered = true
 	m.wasRemoved = isRemoved
 }
@@ -30,8 +40,11 @@ func (m *merging) mustAskAgain(asked *ledger, token string) bool {
 	return m.wasRemoved && asked.mayFollow(token)
 }
 
-// hasSkipped reports whether a host that now sends no further pong has skipped the unanswered pings. It is not merely
-// slow, because it has read every message before them.
-func (m *merging) hasSkipped(asked *ledger) bool {
-	return m.isAnswered && !asked.hasHosts() && asked.count() < m.inARow
+// skippedAt returns when the unanswered pings count as skipped if the host sends no further pong, or Never. No message
+// may hold those pings up. A device that reads one frame in each pass of a slow loop gets the time for another pass.
+func (m *merging) skippedAt(asked *ledger) time.Duration {
+	if !m.isAnswered || !asked.hasOwn() || asked.hasHosts() || asked.count() >= m.inARow {
+		return Never
+	}
+	return m.waitsFrom + max(stallTime, m.delay+m.delay/4)
 }

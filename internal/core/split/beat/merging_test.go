@@ -106,3 +106,33 @@ func TestSlowHostConfirmsNothingEarly(t *testing.T) {
 		t.Errorf("the client's ping got %d pongs, want 1", c.answers-5)
 	}
 }
+
+// A device that reads one frame in each pass of a slow loop has skipped no ping. A further pong would confirm the next
+// message before the device has read it.
+func TestSlowHostGivesNoFurtherPong(t *testing.T) {
+	for _, loop := range []time.Duration{time.Second, stallTime + time.Second, 2 * stallTime} {
+		const interval = time.Minute
+		p := newPair(pingingClient("", "", ""))
+		c, s := &p.ends[client], &p.ends[server]
+		for range 5 {
+			p.wait(interval)
+			p.send(client, p.beat[client])
+		}
+		p.wait(tick)
+
+		s.isBusy = true
+		for len(s.owes) == 0 {
+			p.wait(tick)
+		}
+		p.send(client, p.message[client]+p.beat[client])
+		for len(s.owes) > 0 {
+			p.wait(loop)
+			p.send(server, s.owes[0])
+			s.owes = s.owes[1:]
+			p.wait(tick)
+		}
+		if c.answers != 6 {
+			t.Errorf("with a loop of %v, 6 pings got %d pongs, want 6", loop, c.answers)
+		}
+	}
+}

@@ -75,7 +75,7 @@ func (c *Conn) passBeat(now time.Duration, e event) {
 // passPing decides at a real WebSocket ping whether the host gets repeated ones after it, and with which payload.
 func (c *Conn) passPing(now time.Duration, token string) {
 	e := &c.echoes[outer]
-	e.merging.ping()
+	e.merging.ping(now)
 	if !c.mayHaveData(token) {
 		e.token = token[:min(len(token), maxToken)]
 	}
