@@ -43,7 +43,7 @@
 //   - Mild faults end an epoch, or cause a packet to be dropped or refused.
 //   - After the faults, a gateway does not return to its preferred transport.
 //   - A gateway takes more than 2 s to stop. In split mode, it may wait 5 s longer for a peer whose goodbye it has
-//     missed, and deliver for 30 s if a fault cuts the link meanwhile. A site with adopted servers gets 8 s more.
+//     missed, and deliver for 30 s if a fault cuts the link meanwhile. With adopted servers, it gets 8 s more.
 //   - A gateway leaves a goroutine behind.
 //
 // The tests named TestTarget also compare measured figures with targets. misses_test.go lists
