@@ -272,3 +272,29 @@ func TestAdoptionEnds(t *testing.T) {
 		a.awaitPaths("TDTDTD", 5*sec)
 	})
 }
+
+func TestAdoptedDeviceFinishesItsHandshakesBeforeTheHubStops(t *testing.T) {
+	runAdoption(t, func(a *adoption) {
+		if a.plan.split == nil { // Packets cross a hub's restart.
+			return
+		}
+		time.Sleep(minute)
+		c, _ := a.connect(a.ctx)
+		if c == nil {
+			a.t.Error("the device has not connected")
+			return
+		}
+		defer c.Close()
+
+		a.strike("restart", 1, 10*sec)
+		for trip := range 4 {
+			time.Sleep(200 * ms)
+			_, _ = c.Write([]byte{0}) // The read reports a broken connection.
+			if _, err := io.ReadFull(c, make([]byte, 1)); err != nil {
+				a.t.Errorf("round trip %d of a new connection has failed with %v, want an echo", trip+1, err)
+				break
+			}
+		}
+		a.awaitPaths("TDT", minute)
+	})
+}

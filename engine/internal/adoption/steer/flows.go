@@ -96,7 +96,7 @@ func (t *flowTable) latest(subnet netip.Prefix, n int) (clients []netip.AddrPort
 // tunnel can answer it.
 func (t *flowTable) settledAt(rtt time.Duration, isDown bool) (at time.Duration) {
 	for _, f := range t.flows {
-		end := f.opened + settleTime(rtt)
+		end := f.opened + SettleTime(rtt)
 		if f.closed { // Only the client's last bytes have yet to cross the link.
 			end = min(end, f.seen+roundTime+rtt)
 		}

@@ -9,8 +9,8 @@ import (
 // connection, and waits until the others have settled. A client that tries meanwhile repeats its SYN.
 
 const (
-	// maxQuiesceWait bounds the wait. A hub serves a server for a little longer than that after it has given it back.
-	maxQuiesceWait = 8 * time.Second
+	// MaxQuiesceWait bounds the wait. A hub serves a server for a little longer than that after it has given it back.
+	MaxQuiesceWait = 8 * time.Second
 	// quiescePoll is how often the wait looks for connections that have ended.
 	quiescePoll = 200 * time.Millisecond
 )
@@ -42,7 +42,7 @@ func (s *Site) quiesce(now time.Duration, v *server) (deadline time.Duration) {
 	if v.quiescedAt == 0 {
 		v.quiescedAt = now
 	}
-	end := min(v.flows.settledAt(link.RTT, link.Down), v.quiescedAt+maxQuiesceWait)
+	end := min(v.flows.settledAt(link.RTT, link.Down), v.quiescedAt+MaxQuiesceWait)
 	if now >= end {
 		return never
 	}

@@ -31,7 +31,7 @@ func TestNewSettingsResetNoHandshake(t *testing.T) {
 				s.Configure(survey)
 				s.send(neighbour(0), syn, 1, 0, Taken)
 				s.send(device, ack, 101, 501, ToHub)
-				s.want(settleTime(rtt)-1, "R0>10.1.0.100")
+				s.want(SettleTime(rtt)-1, "R0>10.1.0.100")
 				if log := s.skip(stepInterval); !strings.HasPrefix(log, resetsDevice) {
 					t.Errorf("after the handshakes, the site has done %q, want %q", log, resetsDevice)
 				}
@@ -61,15 +61,15 @@ func TestStopWaitsOnlyForYoungConnections(t *testing.T) {
 		prepare func(*testSite)
 		want    time.Duration
 	}{
-		"young":     {func(*testSite) {}, settleTime(rtt)},
-		"settled":   {func(*testSite) { time.Sleep(settleTime(rtt)) }, 0},
+		"young":     {func(*testSite) {}, SettleTime(rtt)},
+		"settled":   {func(*testSite) { time.Sleep(SettleTime(rtt)) }, 0},
 		"reset":     {func(s *testSite) { s.send(device, rst, 101, 0, ToHub) }, 0},
 		"closed":    {func(s *testSite) { s.send(device, fin|ack, 101, 501, ToHub) }, roundTime + rtt},
-		"slow link": {func(s *testSite) { s.setRTT(time.Minute) }, maxQuiesceWait},
+		"slow link": {func(s *testSite) { s.setRTT(time.Minute) }, MaxQuiesceWait},
 		"attempt": {func(s *testSite) {
 			time.Sleep(time.Minute)
 			s.send(neighbour(0), syn, 1, 0, ToHub)
-		}, settleTime(rtt)},
+		}, SettleTime(rtt)},
 		"attempt in an outage": {func(s *testSite) {
 			time.Sleep(time.Minute)
 			s.send(neighbour(0), syn, 1, 0, ToHub)
