@@ -29,8 +29,8 @@
 //     search, it also drops messages at QoS 0 (blame.go).
 //   - A close without a DISCONNECT: If the same messages are unanswered at two such closes, the relay paces them until
 //     the broker's refusal of one of them arrives. If a close follows a refusal, the relay drops the copies of that
-//     message until a connection has caught up. A retained message at QoS 0 gets no refusal, so the relay drops it
-//     after three closes at which it was the largest unconfirmed message (hangup.go).
+//     message until a connection has caught up. A retained message at QoS 0 gets no refusal, so the relay sends it
+//     at QoS 1 after two closes at which it was the largest unconfirmed message (hangup.go).
 //   - Retain Available: The relay clears the retain flag for a broker that has no retained messages.
 //   - Maximum QoS: If the central broker accepts only QoS 0, the relay sends the messages at QoS 0. The site's broker
 //     still stores them while the bridge is disconnected.
@@ -55,7 +55,7 @@
 //
 //   - A bridge with TLS is not relayed. The hub learns of its delays only if the gateway can decrypt its connection.
 //   - MQTT 3.1.1 has no way to refuse a message. If a broker closes the connection without a refusal or a reason code,
-//     the relay drops no message at QoS 1 or 2, so the message that has caused the close blocks the queue.
+//     the relay drops no message, so the message that has caused the close blocks the queue.
 //   - A stall is noticed only after the site's broker has accepted another message at QoS 1 or 2.
 //   - Until a new connection has caught up, a device's retained message is taken for a copy if it equals an earlier
 //     command on the same topic. It then counts as dropped (witness.go).

@@ -23,6 +23,8 @@ type request struct {
 	isAlone bool
 	// isPaced is set for a message at which the broker may have hung up (hangup.go).
 	isPaced bool
+	// isRaised is set if the site has sent such a message at QoS 0, and the relay sends it at QoS 1.
+	isRaised bool
 	// message identifies the topic and the payload. key also depends on the properties, because a broker may reject a
 	// message for those.
 	message, key fingerprint
@@ -211,5 +213,5 @@ func (f *flight) load() load {
 func (f *flight) hasSuspect() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return len(f.requests) > 0 && f.requests[0].isAlone
+	return len(f.requests) > 0 && f.requests[0].isAlone && !f.requests[0].isRaised
 }

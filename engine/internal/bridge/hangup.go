@@ -3,6 +3,8 @@ package bridge
 import (
 	"slices"
 	"time"
+
+	"sheaf/internal/base/mqttpacket"
 )
 
 // This file finds the message at which the central broker hangs up, which means that it closes the connection without a
@@ -14,15 +16,16 @@ import (
 //   - If the message is retained, the site's broker queues another copy for each connection.
 //
 // A crash of the broker or a restart of the hub looks the same. One hang-up therefore changes nothing, and no message
-// at QoS 1 or 2 is dropped unless the broker has refused it.
+// is dropped unless the broker has refused it. A broker cannot refuse a message at QoS 0, so the relay raises the
+// likeliest retained one to QoS 1.
 
 const (
-	// A message is paced once it has been unanswered at pacingHangUps hang-ups in a row.
+	// A message is paced or raised once it has been unanswered at pacingHangUps hang-ups in a row.
 	pacingHangUps = 2
-	// A retained message at QoS 0 is dropped once it has been the likeliest cause of droppingHangUps hang-ups in a row.
-	droppingHangUps = 3
 	// closeLag is how soon after a refusal the connection must end for that refusal to count as the cause.
 	closeLag = 2 * time.Second
+	// raisedID is the packet identifier of a raised message. Any would do, because no other request is in flight.
+	raisedID = 0xffff
 )
 
 // A delivery identifies one queued message across connections. Its copies have other packet identifiers.
@@ -31,7 +34,32 @@ type delivery struct {
 	key fingerprint
 }
 
-func (q request) delivery() delivery { return delivery{q.id, q.key} }
+func (q request) delivery() delivery {
+	if q.isRaised {
+		return delivery{key: q.key}
+	}
+	return delivery{q.id, q.key}
+}
+
+// pace prepares a message at which the central broker may have hung up. One at QoS 0 is raised to QoS 1 and sent alone,
+// so that the broker answers it. The site's broker does not get that answer.
+func (r *relay) pace(p *mqttpacket.Publish, q *request) {
+	if p.Header().QoS() > 0 {
+		q.isPaced = true
+		return
+	}
+
+	raised := *p
+	raised.Flags |= mqttpacket.FlagQoS1
+	raised.ID = raisedID
+	if r.terms.lacksQoS1 || r.centre.isTooLarge(raised.Header()) {
+		return
+	}
+	*p = raised
+	q.id = raisedID
+	q.isRaised = true
+	q.isAlone = true
+}
 
 // noteCentresEnd records how the central broker has ended the connection. err is the result of readCentre.
 func (r *relay) noteCentresEnd(err error) {
@@ -46,13 +74,13 @@ func (r *relay) noteCentresEnd(err error) {
 	}
 
 	requests := r.centre.flight.unanswered()
-	// A message at QoS 0 is never refused, so only its size can single it out.
+	// Of the messages at QoS 0, the largest one is the likeliest cause.
 	q, exists := r.centre.flight.unconfirmed()
 	isLargest := exists && !slices.ContainsFunc(requests, func(other request) bool { return other.size >= q.size })
 	if isLargest && !isRefusal && now.Sub(q.sentAt) < catchUpTime {
 		requests = append(requests, q)
 	}
-	r.centreBlame.noteHangUp(now, requests)
+	r.centreBlame.noteHangUp(requests)
 }
 
 // noteFatalRefusal records that the broker has refused a message and has then closed the connection.
@@ -64,21 +92,17 @@ func (b *blame) noteFatalRefusal(c culprit) {
 }
 
 // noteHangUp records the requests that may have made the broker hang up.
-func (b *blame) noteHangUp(now time.Time, requests []request) {
+func (b *blame) noteHangUp(requests []request) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	before := b.hangUps
 	b.hangUps = make(map[delivery]int, len(requests))
 	for _, q := range requests {
-		count := before[q.delivery()] + 1
-		b.hangUps[q.delivery()] = count
-		if isAtQoS0 := q.id == 0; isAtQoS0 && count >= droppingHangUps {
-			b.convict(culprit{key: q.key, code: codeImplementation, at: now, isProvisional: true})
-		}
+		b.hangUps[q.delivery()] = before[q.delivery()] + 1
 	}
 }
 
-// needsPacing reports whether a message must be paced (see [flight]).
+// needsPacing reports whether a message must be paced (see [flight]) or raised.
 func (b *blame) needsPacing(q request) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -128,7 +128,7 @@ func TestRefusedRetainedMessageBlocksNoOther(t *testing.T) {
 		{"too large", qos1, codeTooLarge, 1, 10_000, 8},
 		{"not authorized", qos1, notAuthorized, 1, 1, 8},
 		{"three messages", qos1, codeTooLarge, 3, 10_000, 16},
-		{"QoS 0", qos0, 0, 1, 10_000, droppingHangUps + 1},
+		{"QoS 0", qos0, codeTooLarge, 1, 10_000, 4},
 	} {
 		for _, position := range []int{0, 1, 30, 62, readings - 1} {
 			t.Run(fmt.Sprintf("%s/at %d", c.name, position), func(t *testing.T) {
@@ -201,7 +201,7 @@ func TestHangUpsDropNoMessageAtQoS1(t *testing.T) {
 // The site's broker ends a connection when an outage keeps its pings unanswered.
 func TestSitesOwnCloseIsNoHangUp(t *testing.T) {
 	withRig(t, noLimits, func(g *rig) {
-		for range droppingHangUps + 1 {
+		for range pacingHangUps + 2 {
 			g.connect("")
 			g.site.send(message(1, 9), message(2, 9), retained(qos0, 0, "t", 100))
 			g.centre.want(message(1, 9), message(2, 9), retained(qos0, 0, "t", 100))
@@ -245,23 +245,47 @@ func TestOnlyARefusalThatEndsTheConnectionDropsCopies(t *testing.T) {
 	}
 }
 
-func TestOnlyTheLikeliestCauseIsDroppedAtQoS0(t *testing.T) {
+// A bad link or a hub that restarts can end any number of connections just after the same retained message.
+func TestHangUpsDropNoMessageAtQoS0(t *testing.T) {
+	withRig(t, noLimits, func(g *rig) {
+		state := retained(qos0, 0, "t", 10)
+		g.hangUpAt(10, state)
+
+		g.connect("")
+		g.site.send(message(1, 9), state, message(2, 9), state)
+		g.centre.want(message(1, 9))
+		g.centre.send(ack(1))
+		g.centre.want(retained(qos1, raisedID, "t", 10))
+		g.centre.send(ack(raisedID))
+		g.centre.want(message(2, 9), state)
+		g.site.want(ack(1))
+		g.wantRefusal("", status.BridgeRefusal{})
+	})
+}
+
+func TestOnlyTheLikeliestCauseIsRaisedToQoS1(t *testing.T) {
 	small, large := retained(qos0, 0, "small", 10), retained(qos0, 0, "large", 100)
+	sizeLimit := func(n int) string { return "\x27\x00\x00" + number(n) }
+	const maximumQoS0 = "\x24\x00"
 	for name, c := range map[string]struct {
-		hangUps   int
-		before    func(*rig) // before runs ahead of each hang-up.
-		isDropped bool
+		hangUps    int
+		before     func(*rig) // before runs ahead of each hang-up.
+		properties string     // properties are those of the last CONNACK.
+		isRaised   bool
 	}{
-		"enough hang-ups":  {droppingHangUps, func(*rig) {}, true},
-		"too few hang-ups": {droppingHangUps - 1, func(*rig) {}, false},
-		"just in time":     {droppingHangUps, func(*rig) { time.Sleep(catchUpTime - 1) }, true},
-		"too late":         {droppingHangUps, func(*rig) { time.Sleep(catchUpTime) }, false},
-		"a larger request": {droppingHangUps, func(g *rig) { g.site.send(message(1, 200)) }, false},
-		"a later answer": {droppingHangUps, func(g *rig) {
+		"enough hang-ups":  {pacingHangUps, func(*rig) {}, "", true},
+		"too few hang-ups": {pacingHangUps - 1, func(*rig) {}, "", false},
+		"just in time":     {pacingHangUps, func(*rig) { time.Sleep(catchUpTime - 1) }, "", true},
+		"too late":         {pacingHangUps, func(*rig) { time.Sleep(catchUpTime) }, "", false},
+		"a larger request": {pacingHangUps, func(g *rig) { g.site.send(message(1, 200)) }, "", false},
+		"a later answer": {pacingHangUps, func(g *rig) {
 			time.Sleep(time.Millisecond)
 			g.site.send(message(1, 9))
 			g.centre.send(ack(1))
-		}, false},
+		}, "", false},
+		"room for an identifier":    {pacingHangUps, func(*rig) {}, sizeLimit(len(large) + 2), true},
+		"no room for an identifier": {pacingHangUps, func(*rig) {}, sizeLimit(len(large) + 1), false},
+		"a broker without QoS 1":    {pacingHangUps, func(*rig) {}, maximumQoS0, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withRig(t, noLimits, func(g *rig) {
@@ -273,11 +297,10 @@ func TestOnlyTheLikeliestCauseIsDroppedAtQoS0(t *testing.T) {
 					g.hangUp()
 				}
 
-				g.connect("")
+				g.connect(c.properties)
 				g.site.send(small, large)
-				if c.isDropped {
-					g.centre.want(small)
-					g.wantRefusal(status.BridgeRefused, status.BridgeRefusal{Code: codeImplementation, Topic: "large"})
+				if c.isRaised {
+					g.centre.want(small, retained(qos1, raisedID, "large", 100))
 				} else {
 					g.centre.want(small, large)
 				}

@@ -48,7 +48,9 @@ func (r *relay) forwardMessage(h mqttpacket.Header, arrival time.Time) error {
 	if code := r.object(&r.centre, p, &q); code != 0 {
 		return r.discardMessage(p, q, code)
 	}
-	q.isPaced = r.centreBlame.needsPacing(q)
+	if r.centreBlame.needsPacing(q) {
+		r.pace(&p, &q)
+	}
 	if !r.centre.flight.await(q, func() { r.centre.send(nil) }) {
 		return io.ErrClosedPipe
 	}
@@ -118,7 +120,7 @@ func (r *relay) object(to *receiver, p mqttpacket.Publish, q *request) uint8 {
 	now := time.Now()
 	code, isSuspect := to.blame.judge(now, q.key)
 	switch h := p.Header(); {
-	case to.maxPacket > 0 && h.Size() > to.maxPacket:
+	case to.isTooLarge(h):
 		code = codeTooLarge
 	case h.QoS() == 0 && to.hasRejectedPacket && (now.Sub(r.connectedAt) < replayTime || to.flight.hasSuspect()):
 		// A message at QoS 0 gets no answer, so if it ended the connection, the relay would blame another message.
@@ -185,6 +187,9 @@ func (r *relay) discardMessage(p mqttpacket.Publish, q request, code uint8) erro
 }
 
 func (r *relay) answerSite(h mqttpacket.Header, q request, code uint8) {
+	if q.isRaised {
+		return
+	}
 	if h.QoS() > 0 {
 		r.observer.settled(q.message)
 		r.prompter.noteAnswer(q.id)
@@ -228,7 +233,7 @@ func (r *relay) forwardSubscription(h mqttpacket.Header) error {
 		code = codeNoSharing
 	case strings.ContainsAny(s.Filter, "+#") && r.terms.lacksWildcards:
 		code = codeNoWildcards
-	case r.centre.maxPacket > 0 && h.Size() > r.centre.maxPacket:
+	case r.centre.isTooLarge(h):
 		code = codeTooLarge
 	case isShared && s.Options != nil:
 		// mosquitto sets this option on every filter, but it is a protocol error here (section 3.8.3.1).

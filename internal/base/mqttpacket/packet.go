@@ -54,6 +54,7 @@ var ErrMalformed = errors.New("malformed MQTT packet")
 // These are the flags of a PUBLISH (section 3.3.1).
 const (
 	FlagRetain = 0x01
+	FlagQoS1   = 0x02
 	FlagsQoS   = 0x06
 	FlagDup    = 0x08
 )
