@@ -128,7 +128,7 @@ func TestRefusedRetainedMessageBlocksNoOther(t *testing.T) {
 		{"too large", qos1, codeTooLarge, 1, 10_000, 8},
 		{"not authorized", qos1, notAuthorized, 1, 1, 8},
 		{"three messages", qos1, codeTooLarge, 3, 10_000, 16},
-		{"QoS 0", qos0, codeTooLarge, 1, 10_000, 4},
+		{"QoS 0", qos0, codeTooLarge, 1, 10_000, 5},
 	} {
 		for _, position := range []int{0, 1, 30, 62, readings - 1} {
 			t.Run(fmt.Sprintf("%s/at %d", c.name, position), func(t *testing.T) {
