@@ -28,9 +28,9 @@
 //     subscriptions one at a time. It drops the one that makes the broker close the connection again. During that
 //     search, it also drops messages at QoS 0 (blame.go).
 //   - A close without a DISCONNECT: If the same messages are unanswered at two such closes, the relay paces them until
-//     the broker's refusal of one of them arrives. If a close follows a refusal, the relay drops the copies of that
-//     message until a connection has caught up. A retained message at QoS 0 gets no refusal, so the relay sends it
-//     at QoS 1 after two closes at which it was the largest unconfirmed message (hangup.go).
+//     the broker's refusal of one of them arrives. If a close twice follows the refusal of a retained message, the
+//     relay drops its copies until a connection has caught up. A retained message at QoS 0 gets no refusal, so the
+//     relay sends it at QoS 1 after two closes at which it was the largest unconfirmed message (hangup.go).
 //   - Retain Available: The relay clears the retain flag for a broker that has no retained messages.
 //   - Maximum QoS: If the central broker accepts only QoS 0, the relay sends the messages at QoS 0. The site's broker
 //     still stores them while the bridge is disconnected.

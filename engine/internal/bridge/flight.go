@@ -17,14 +17,17 @@ const (
 type request struct {
 	id             uint16
 	isSubscription bool
+	isRetained     bool
 	// isState marks the message with which mosquitto reports the bridge's connection state in MQTT 5.
 	isState bool
-	// isAlone is set for a suspect (see [blame]), which must be the only request in flight.
-	isAlone bool
+	// isSuspect is set for a suspect (see [blame]).
+	isSuspect bool
 	// isPaced is set for a message at which the broker may have hung up (hangup.go).
 	isPaced bool
 	// isRaised is set if the site has sent such a message at QoS 0, and the relay sends it at QoS 1.
 	isRaised bool
+	// wasRefused is set if the broker has refused a copy of the message, and has then closed the connection.
+	wasRefused bool
 	// message identifies the topic and the payload. key also depends on the properties, because a broker may reject a
 	// message for those.
 	message, key fingerprint
@@ -32,6 +35,9 @@ type request struct {
 	size         int
 	sentAt       time.Time
 }
+
+// isAlone reports whether the request must be the only one in flight.
+func (q request) isAlone() bool { return q.isSuspect || q.isRaised || q.wasRefused }
 
 // A flight holds the requests that one broker has yet to answer, oldest first. Only one goroutine adds requests.
 //
@@ -67,7 +73,7 @@ func newFlight(window, saturation int, roundTrip time.Duration) *flight {
 
 // hasRoom reports whether a request may be sent. The caller holds mu.
 func (f *flight) hasRoom(q request) bool {
-	if len(f.requests) > 0 && (q.isAlone || f.requests[0].isAlone) {
+	if len(f.requests) > 0 && (q.isAlone() || f.requests[0].isAlone()) {
 		return false
 	}
 	if f.paced > f.pacedAnswers {
@@ -179,7 +185,7 @@ func (f *flight) remove(i int) {
 }
 
 func (f *flight) noteSaturation(now time.Time) {
-	if f.messages >= f.saturation || f.paced > 0 || (len(f.requests) > 0 && f.requests[0].isAlone) {
+	if f.messages >= f.saturation || f.paced > 0 || (len(f.requests) > 0 && f.requests[0].isAlone()) {
 		f.fullAt = now
 	}
 }
@@ -213,5 +219,5 @@ func (f *flight) load() load {
 func (f *flight) hasSuspect() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return len(f.requests) > 0 && f.requests[0].isAlone && !f.requests[0].isRaised
+	return len(f.requests) > 0 && f.requests[0].isSuspect
 }

@@ -28,6 +28,12 @@ const (
 	raisedID = 0xffff
 )
 
+// A verdict is a broker's answer to a message.
+type verdict struct {
+	culprit
+	isRetained bool
+}
+
 // A delivery identifies one queued message across connections. Its copies have other packet identifiers.
 type delivery struct {
 	id  uint16
@@ -41,9 +47,14 @@ func (q request) delivery() delivery {
 	return delivery{q.id, q.key}
 }
 
-// pace prepares a message at which the central broker may have hung up. One at QoS 0 is raised to QoS 1 and sent alone,
-// so that the broker answers it. The site's broker does not get that answer.
+// pace prepares a message, if the central broker may have hung up at it. One at QoS 0 is raised to QoS 1 and sent alone,
+// so that the broker answers it. The site's broker does not get that answer. The copy of a refused message is also sent
+// alone, which spares a second search.
 func (r *relay) pace(p *mqttpacket.Publish, q *request) {
+	q.wasRefused = r.centreBlame.hasRefused(*q)
+	if !q.wasRefused && !r.centreBlame.needsPacing(*q) {
+		return
+	}
 	if p.Header().QoS() > 0 {
 		q.isPaced = true
 		return
@@ -58,7 +69,6 @@ func (r *relay) pace(p *mqttpacket.Publish, q *request) {
 	*p = raised
 	q.id = raisedID
 	q.isRaised = true
-	q.isAlone = true
 }
 
 // noteCentresEnd records how the central broker has ended the connection. err is the result of readCentre.
@@ -66,8 +76,8 @@ func (r *relay) noteCentresEnd(err error) {
 	now := time.Now()
 	answer := r.centre.lastAnswer
 	isRefusal := blamesPacket(answer.code) && now.Sub(answer.at) < closeLag
-	if isRefusal {
-		r.centreBlame.noteFatalRefusal(answer)
+	if isRefusal && answer.isRetained { // The site's broker repeats no other refused message.
+		r.centreBlame.noteFatalRefusal(answer.culprit)
 	}
 	if hasDisconnected := err == nil; hasDisconnected { // No answer before the DISCONNECT was lost.
 		return
@@ -83,12 +93,18 @@ func (r *relay) noteCentresEnd(err error) {
 	r.centreBlame.noteHangUp(requests)
 }
 
-// noteFatalRefusal records that the broker has refused a message and has then closed the connection.
+// noteFatalRefusal records that the broker has refused a retained message and has then closed the connection. The first
+// time proves nothing, because the broker may have restarted with a correction, and would then accept the next copy.
 func (b *blame) noteFatalRefusal(c culprit) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	c.isProvisional = true
-	b.convict(c)
+	if slices.Contains(b.refused, c.key) {
+		b.convict(c)
+		return
+	}
+	b.refused = append(b.refused, c.key)
+	b.refused = b.refused[max(len(b.refused)-maxCulprits, 0):]
 }
 
 // noteHangUp records the requests that may have made the broker hang up.
@@ -109,11 +125,19 @@ func (b *blame) needsPacing(q request) bool {
 	return b.hangUps[q.delivery()] >= pacingHangUps
 }
 
+// hasRefused reports whether the broker has closed a connection after refusing a copy of a message.
+func (b *blame) hasRefused(q request) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return slices.Contains(b.refused, q.key)
+}
+
 // forgetHangUps is called once a connection has caught up, and no more copies follow. A message that has caused a
 // hang-up then gets another chance, because the broker may have been corrected.
 func (b *blame) forgetHangUps() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.hangUps = nil
+	b.refused = nil
 	b.culprits = slices.DeleteFunc(b.culprits, func(c culprit) bool { return c.isProvisional })
 }

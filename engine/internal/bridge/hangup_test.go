@@ -209,37 +209,46 @@ func TestSitesOwnCloseIsNoHangUp(t *testing.T) {
 	})
 }
 
-func TestOnlyARefusalThatEndsTheConnectionDropsCopies(t *testing.T) {
+func TestOnlyRefusalsThatEndTwoConnectionsDropCopies(t *testing.T) {
 	const quotaExceeded = 0x97
+	tooLarge := ack(1, codeTooLarge)
 	for name, c := range map[string]struct {
+		flags     uint8
+		closes    int
 		answers   string
 		lag       time.Duration
 		isDropped bool
 	}{
-		"just in time":      {ack(1, codeTooLarge), closeLag - 1, true},
-		"too late":          {ack(1, codeTooLarge), closeLag, false},
-		"with a DISCONNECT": {ack(1, codeTooLarge) + disconnect(quotaExceeded), 0, true},
-		"a later answer":    {ack(1, codeTooLarge) + ack(2), 0, false},
-		"a passing cause":   {ack(1, quotaExceeded), 0, false},
+		"just in time":      {retain, 2, tooLarge, closeLag - 1, true},
+		"too late":          {retain, 2, tooLarge, closeLag, false},
+		"with a DISCONNECT": {retain, 2, tooLarge + disconnect(quotaExceeded), 0, true},
+		"a later answer":    {retain, 2, tooLarge + ack(2), 0, false},
+		"a passing cause":   {retain, 2, ack(1, quotaExceeded), 0, false},
+		"not retained":      {0, 2, tooLarge, 0, false},
+		// The broker may restart because its access list has been corrected.
+		"one restart": {retain, 1, ack(1, notAuthorized), 0, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withRig(t, noLimits, func(g *rig) {
-				g.connect("")
-				g.site.send(retained(qos1, 1, "t", 100), message(2, 9))
-				g.centre.send(c.answers)
-				time.Sleep(c.lag)
-				g.hangUp()
+				copyWith := func(id int) string { return publish(qos1|c.flags, id, "t", list("")+"on") }
+				for range c.closes {
+					g.connect("")
+					g.site.send(copyWith(1), message(2, 9))
+					g.centre.send(c.answers)
+					time.Sleep(c.lag)
+					g.hangUp()
+				}
 
 				g.connect("")
 				if c.isDropped {
-					g.site.send(retained(qos1, 3, "t", 100))
+					g.site.send(copyWith(3))
 					g.site.want(ack(3, codeImplementation))
 					g.centre.want()
 					time.Sleep(catchUpTime) // The broker may have been corrected.
 					g.relay.evidence(time.Now())
 				}
-				g.site.send(retained(qos1, 4, "t", 100))
-				g.centre.want(retained(qos1, 4, "t", 100))
+				g.site.send(copyWith(4))
+				g.centre.want(copyWith(4))
 			})
 		})
 	}

@@ -354,7 +354,7 @@ func TestCulpritsAndRequestsAreBounded(t *testing.T) {
 		if code, _ := b.judge(now, 0); key > 0 && code == 0 {
 			t.Errorf("the first of %d culprits is forgotten", key)
 		}
-		b.noteDisconnect(now, codeTooLarge, []request{{key: key, isAlone: true}})
+		b.noteDisconnect(now, codeTooLarge, []request{{key: key, isSuspect: true}})
 	}
 	if code, _ := b.judge(now, 0); code != 0 {
 		t.Error("too many culprits are kept")

@@ -23,11 +23,12 @@ const (
 func newRequest(p mqttpacket.Publish) request {
 	message := fingerprintOf(p)
 	return request{
-		id:      p.ID,
-		message: message,
-		key:     message + fingerprint(len(p.Properties)),
-		topic:   cutTopic(p.Topic),
-		size:    p.Header().Size(),
+		id:         p.ID,
+		isRetained: p.Header().IsRetained(),
+		message:    message,
+		key:        message + fingerprint(len(p.Properties)),
+		topic:      cutTopic(p.Topic),
+		size:       p.Header().Size(),
 	}
 }
 
@@ -48,9 +49,7 @@ func (r *relay) forwardMessage(h mqttpacket.Header, arrival time.Time) error {
 	if code := r.object(&r.centre, p, &q); code != 0 {
 		return r.discardMessage(p, q, code)
 	}
-	if r.centreBlame.needsPacing(q) {
-		r.pace(&p, &q)
-	}
+	r.pace(&p, &q)
 	if !r.centre.flight.await(q, func() { r.centre.send(nil) }) {
 		return io.ErrClosedPipe
 	}
@@ -114,8 +113,7 @@ func (r *relay) isReturning(p mqttpacket.Publish, q request, origin origin) bool
 	return p.Header().IsRetained() && !r.hasCaughtUp.Load() && r.retained.hasCome(q.message, origin, r.firstCrossing)
 }
 
-// object returns the reason code with which a message must be refused, or 0. It sets q.isAlone if the message is a
-// suspect.
+// object returns the reason code with which a message must be refused, or 0. It marks q if the message is a suspect.
 func (r *relay) object(to *receiver, p mqttpacket.Publish, q *request) uint8 {
 	now := time.Now()
 	code, isSuspect := to.blame.judge(now, q.key)
@@ -130,7 +128,7 @@ func (r *relay) object(to *receiver, p mqttpacket.Publish, q *request) uint8 {
 	if code != 0 {
 		r.report(to, *q, code, true)
 	}
-	q.isAlone = isSuspect
+	q.isSuspect = isSuspect
 	return code
 }
 
@@ -249,7 +247,7 @@ func (r *relay) forwardSubscription(h mqttpacket.Header) error {
 		r.site.send(mqttpacket.Append(nil, answer, 0, body[0], body[1], noProperties, codeImplementation))
 		return nil
 	}
-	q.isAlone = isSuspect
+	q.isSuspect = isSuspect
 	if !r.centre.flight.await(q, func() { r.centre.send(nil) }) {
 		return io.ErrClosedPipe
 	}
