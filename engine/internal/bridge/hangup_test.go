@@ -254,6 +254,22 @@ func TestOnlyRefusalsThatEndTwoConnectionsDropCopies(t *testing.T) {
 	}
 }
 
+func TestAcceptedCopyEndsTheDoubt(t *testing.T) {
+	withRig(t, noLimits, func(g *rig) {
+		g.connect("")
+		g.site.send(retained(qos1, 1, "t", 10))
+		g.centre.send(ack(1, notAuthorized))
+		g.hangUp()
+
+		g.connect("")
+		g.site.send(retained(qos1, 2, "t", 10), message(3, 9))
+		g.centre.want(retained(qos1, 2, "t", 10))
+		g.centre.send(ack(2))
+		g.site.send(retained(qos1, 4, "t", 10))
+		g.centre.want(message(3, 9), retained(qos1, 4, "t", 10))
+	})
+}
+
 // A bad link or a hub that restarts can end any number of connections just after the same retained message.
 func TestHangUpsDropNoMessageAtQoS0(t *testing.T) {
 	withRig(t, noLimits, func(g *rig) {
