@@ -36,6 +36,7 @@ type echo struct {
 	isStalled bool
 	supply    supply
 	merging   merging
+	slowness  slowness
 }
 
 // repeats reports whether the host gets beats at the pace.
@@ -75,6 +76,7 @@ func (e *echo) settle(now time.Duration, token string) (isOwn bool) {
 	e.askedAt = now
 	e.isStalled = false
 	e.merging.pong(now, isOwn)
+	e.slowness.pong(e.merging.delay, e.pace)
 	return isOwn
 }
 

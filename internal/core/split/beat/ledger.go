@@ -31,6 +31,23 @@ func (l *ledger) add(token string, isOwn bool) {
 	}
 }
 
+// addAhead adds a host's ping ahead of up to n of the gateway's own, if those are the latest pings and have its token.
+func (l *ledger) addAhead(token string, n int64) {
+	last := len(l.runs) - 1
+	if last < 0 || !l.runs[last].isOwn || l.runs[last].token != token || n == 0 || len(l.runs)+2 > maxRuns {
+		l.add(token, false)
+		return
+	}
+
+	n = min(n, l.runs[last].count)
+	l.runs[last].count -= n
+	if l.runs[last].count == 0 {
+		l.runs = l.runs[:last]
+	}
+	l.add(token, false)
+	l.runs = append(l.runs, run{token: token, isOwn: true, count: n})
+}
+
 // settle removes the first ping that an answer fits, and all earlier ones. It reports whether that ping was the gateway's,
 // and whether there was one.
 func (l *ledger) settle(token string) (isOwn, fits bool) {

@@ -7,6 +7,7 @@ import "time"
 // A repeated ping has the payload of the real ones, so the gateway can only count the pongs. It removes the first ones,
 // and a pong therefore never confirms a message that the host has not read. But a removed pong may have been meant for a
 // later real ping too. The gateway then pings again, and in the end forgets the pings that will get no answer.
+// If no message lies between the two pings, the real one simply gets the first pong.
 type merging struct {
 	inARow     int64 // inARow counts the pings that the host has got since the last message.
 	isAnswered bool  // isAnswered is set if the host has sent a pong since the last ping.
@@ -19,7 +20,7 @@ type merging struct {
 func (m *merging) message() { m.inARow = 0 }
 
 func (m *merging) ping(now time.Duration) {
-	if m.isAnswered {
+	if m.isAnswered || m.waitsFrom == 0 {
 		m.waitsFrom = now
 	}
 	m.inARow++

@@ -136,3 +136,45 @@ func TestSlowHostGivesNoFurtherPong(t *testing.T) {
 		}
 	}
 }
+
+// Each repeated ping costs a slow device a pass of its loop, and the real pings would queue up behind those.
+func TestSlowHostDoesNotFallBehind(t *testing.T) {
+	const interval = 10 * time.Second
+	for _, merges := range []bool{false, true} {
+		for _, tenths := range []time.Duration{10, 40, 47, 55, 60, 70, 80} {
+			loop := tenths * time.Second / 10
+			p := newPair(pingingClient("", "", ""))
+			c, s := &p.ends[client], &p.ends[server]
+			s.isBusy = true
+			s.answersLast = merges
+
+			var sentAt []time.Duration
+			var longest time.Duration
+			for elapsed := tick; elapsed <= time.Hour; elapsed += tick {
+				if elapsed%(7*interval) == 0 {
+					p.send(client, p.message[client])
+				}
+				if elapsed%interval == 0 {
+					sentAt = append(sentAt, p.now)
+					p.send(client, p.beat[client])
+				}
+				if elapsed%loop == 0 && len(s.owes) > 0 {
+					p.send(server, s.owes[0])
+					s.owes = s.owes[1:]
+				}
+				p.wait(tick)
+				if c.answers < len(sentAt) {
+					longest = max(longest, p.now-sentAt[c.answers])
+				}
+			}
+
+			if want := 2*loop + tick; longest > want || c.answers > len(sentAt) {
+				t.Errorf("with a loop of %v and merging %v, %d pings got %d pongs within %v, want one each within %v",
+					loop, merges, len(sentAt), c.answers, longest, want)
+			}
+			if pings := len(sentAt) * len(p.beat[client]); loop <= 4*time.Second && c.crossed > pings/2 {
+				t.Errorf("with a loop of %v and merging %v, %d bytes have crossed, want the pings to stay local", loop, merges, c.crossed)
+			}
+		}
+	}
+}

@@ -59,11 +59,11 @@ func (c *Conn) mayLackBeats(l layer) bool { return c.received.hasHeartbeats(l) &
 // passBeat follows a real beat on its way to the host.
 func (c *Conn) passBeat(now time.Duration, e event) {
 	echo := &c.echoes[e.layer]
-	if c.received.cutters[e.layer].dialect.hasPings() {
-		echo.asked.add(e.token, false)
-	}
-	if c.received.cutters[e.layer].dialect == webSocket {
+	switch d := c.received.cutters[e.layer].dialect; {
+	case d == webSocket:
 		c.passPing(now, e.token)
+	case d.hasPings():
+		echo.asked.add(e.token, false)
 	}
 	if e.isWhole {
 		echo.gave(now)
@@ -75,14 +75,16 @@ func (c *Conn) passBeat(now time.Duration, e event) {
 // passPing decides at a real WebSocket ping whether the host gets repeated ones after it, and with which payload.
 func (c *Conn) passPing(now time.Duration, token string) {
 	e := &c.echoes[outer]
+	e.asked.addAhead(token, e.merging.inARow)
 	e.merging.ping(now)
+	e.slowness.ping()
 	if !c.mayHaveData(token) {
 		e.token = token[:min(len(token), maxToken)]
 	}
 
 	switch {
 	case e.supply == realForGood:
-	case c.isMidMessage(&c.received), c.mayHush(now):
+	case c.isMidMessage(&c.received), c.mayHush(now), e.slowness.isSlow():
 		e.supply = realForNow
 	default:
 		e.supply = repeating
