@@ -148,9 +148,11 @@ func TestSplitIsSlowedByARateLimitWithoutLoss(t *testing.T) {
 }
 
 // While messages flow, client and broker time out less than a keepalive later than without sheaf. On an
-// idle connection, they do so after 1.5 heartbeats without the link.
+// idle connection, they do so after 1.5 heartbeats without the link. So does the broker of a client that only receives,
+// because the hub's messages also go unanswered if a NAT has forgotten the tunnel.
 func TestSplitLongOutageFiresTheWills(t *testing.T) {
 	const cut, length, keepalive = 30 * sec, 4 * minute, 10 * sec
+	const latestIfIdle = cut + 3*heartbeat/2 + 2*keepalive
 	overBothTransports(t, newLink(100*ms, 1e6), func(t *testing.T, s *simulator, p *splitPlan) {
 		p.slack, p.faults = minute, []fault{{kindNamed("blackout"), cut, length, 0, 1}}
 		p.devices = []device{{name: "meter", every: sec}, {name: "display", every: sec, down: true}, {name: "idle"}}
@@ -161,14 +163,18 @@ func TestSplitLongOutageFiresTheWills(t *testing.T) {
 		s.check(t, p.build())
 		for _, d := range p.devices {
 			c := p.of(d.name)[0]
-			earliest, latest := cut+heartbeat, cut+3*heartbeat/2+2*keepalive
+			earliest, latest := cut+heartbeat, latestIfIdle
 			if d.every > 0 {
 				earliest, latest = cut+keepalive, cut+3*keepalive
 			}
 			if c.failure == nil || c.cause == nil || min(c.endedAt, c.closedAt) < earliest {
 				t.Errorf("%v: the client saw %v at %v, and the broker %v at %v", c, c.failure, c.endedAt, c.cause, c.closedAt)
 			}
-			atMost(t, "seconds until both hosts of "+d.name+" have noticed", (max(c.endedAt, c.closedAt) - cut).Seconds(), (latest - cut).Seconds())
+			atMost(t, "seconds until the client "+d.name+" has noticed", (c.endedAt - cut).Seconds(), (latest - cut).Seconds())
+			if d.down {
+				latest = latestIfIdle
+			}
+			atMost(t, "seconds until the broker has missed "+d.name, (c.closedAt - cut).Seconds(), (latest - cut).Seconds())
 		}
 	})
 }
