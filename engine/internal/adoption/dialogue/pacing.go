@@ -1,19 +1,30 @@
 package dialogue
 
 import (
+	"slices"
 	"time"
 
 	"sheaf/engine/internal/adoption/greeting"
+	"sheaf/parsers/mqtt"
 )
 
 // This file tests a server that has closed a connection without a reply. If the client had already said goodbye, the
 // server may have refused it, or may have taken its message and dropped the reply. If the server has been given only
 // the login, its close is a refusal.
 
-// hasOnlyLoggedIn reports whether the client has sent a login that the server must answer, and nothing else.
+// hasOnlyLoggedIn reports whether the client has sent a whole login that the server must answer, and nothing else.
 func (d *dialogue) hasOnlyLoggedIn() bool {
 	isOpen := d.stage == asked || d.stage == presumed
-	return isOpen && d.login.kind == greeting.Login && !isNATS(d.login.request)
+	return isOpen && d.login.kind == greeting.Login && isWholeLogin(d.login.request)
+}
+
+// isWholeLogin reports whether a request has all bytes of a login of MQTT or STOMP. No server answers only a part.
+func isWholeLogin(request []byte) bool {
+	if isSTOMP(request) {
+		return !isNATS(request) && slices.Contains(request, 0)
+	}
+	m, _, err := mqtt.Parse(request, 0)
+	return err == nil && m.Name == mqtt.CONNECT
 }
 
 // Pace makes [Watcher.AwaitTurn] wait for up to the given time. It must be called before any bytes pass.

@@ -43,3 +43,29 @@ func TestPacedMessageWaitsForTheReply(t *testing.T) {
 		})
 	}
 }
+
+// A small library may write each field of its login in a TLS record of its own.
+func TestPacingNeverHoldsAPartOfTheLogin(t *testing.T) {
+	const limit = 3 * time.Second
+	for _, login := range []string{messages["CONNECT"], "CONNECT\naccept-version:1.2\n\n\x00"} {
+		synctest.Test(t, func(t *testing.T) {
+			w := NewWatcher(func(ways.Outcome) {})
+			w.Pace(limit)
+			w.Decrypt()
+			began := time.Now()
+			for i := range len(login) {
+				w.AwaitTurn()
+				w.ClientSent(Content, []byte{login[i]})
+			}
+			if waited := time.Since(began); waited != 0 {
+				t.Errorf("the login %q has been held for %v, want no wait", login, waited)
+			}
+
+			began = time.Now()
+			w.AwaitTurn()
+			if waited := time.Since(began); waited != limit {
+				t.Errorf("the message after %q has been held for %v, want %v", login, waited, limit)
+			}
+		})
+	}
+}
