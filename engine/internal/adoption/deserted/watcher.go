@@ -191,6 +191,11 @@ func (w *Watcher) scan() error {
 
 // judge acts on what a scan has shown of a group.
 func (w *Watcher) judge(ctx context.Context, g *group, now time.Time) {
+	// A site that comes back resets its probe. Both may have happened during the scan.
+	for i, m := range g.members {
+		g.members[i].link = m.site.Link()
+	}
+
 	for _, site := range g.takeDeserters(now) {
 		if n := site.Reset(g.listener); n > 0 {
 			w.cfg.Log.Warn("resetting a site's connections to an adopted server, because its devices have taken the direct path",

@@ -40,6 +40,8 @@ type hub struct {
 	// A scan takes scanTime, and returns scanErr.
 	scanTime time.Duration
 	scanErr  error
+	// onScan is called before each scan, unless it is nil.
+	onScan func()
 }
 
 func runHub(t *testing.T, test func(*hub)) {
@@ -65,6 +67,9 @@ func (h *hub) listSites() (all []Site) {
 func (h *hub) accepted(port uint16, yield func(hostconns.Socket)) error {
 	h.mu.Lock()
 	h.scans++
+	if h.onScan != nil {
+		h.onScan()
+	}
 	for _, s := range h.sockets {
 		if s.Server.Port() == port {
 			s.Idle = time.Since(s.began)
@@ -242,6 +247,17 @@ func TestGapResetsNobody(t *testing.T) {
 		"the tunnel returns during the probe": func(h *hub, s *site) {
 			time.AfterFunc(probeAge-ms, s.resume)
 			h.probe(natAddress, probeAge)
+		},
+		"the tunnel returns during a scan, and the site abandons its probe": func(h *hub, s *site) {
+			h.connect(natAddress)
+			time.Sleep(probeAge)
+			h.change(func() {
+				h.onScan = func() {
+					h.sockets = nil
+					s.link.SilentSince = time.Time{}
+					s.link.Heard = time.Now()
+				}
+			})
 		},
 		"the site is heard between two gaps": func(h *hub, s *site) {
 			time.AfterFunc(sec, func() { h.change(func() { s.link.Heard = time.Now() }) })
