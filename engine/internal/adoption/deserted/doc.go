@@ -26,6 +26,7 @@
 //   - The site's gateway has crashed, or its probe has lost a SYN or a FIN.
 //   - The server closes an unused connection within the grace period, or defers accepting it until it has bytes.
 //   - Another site at the same address has lately gone silent, and has made no probe.
+//   - More than 64 sites at that address are idle.
 //
 // There are three further limits:
 //

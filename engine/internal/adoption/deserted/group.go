@@ -17,6 +17,9 @@ const (
 	// does not take. They are pinged at most once in pingInterval, because the pings cost them bytes.
 	pingAge      = time.Second
 	pingInterval = 10 * time.Second
+	// maxPinged bounds the sites that are pinged at once. If more would have to answer, none is asked, because each site
+	// of a fleet behind one NAT would pay for the outages of all others.
+	maxPinged = 64
 	// leadTime is how long before a probe can end the fast scans begin.
 	leadTime = 100 * time.Millisecond
 	// A socket that has ended unseen for longer than maxUnseen may have been used meanwhile, and does not count.
@@ -156,7 +159,11 @@ func (g *group) takeUnasked(now time.Time) (unasked []Site) {
 		return nil
 	}
 
-	for _, m := range g.unheardSince(newest) {
+	suspects := g.unheardSince(newest)
+	if len(suspects) > maxPinged {
+		return nil
+	}
+	for _, m := range suspects {
 		unasked = append(unasked, m.site)
 		g.pingedAt = now
 	}

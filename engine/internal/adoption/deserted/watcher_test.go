@@ -305,6 +305,29 @@ func TestNeighbourThatAnswersIsCleared(t *testing.T) {
 	})
 }
 
+func TestPingsForOneProbeAreBounded(t *testing.T) {
+	for neighbours, want := range map[int]int{maxPinged - 1: maxPinged, maxPinged: 0} {
+		runHub(t, func(h *hub) {
+			for range neighbours {
+				h.addSite(natAddress)
+			}
+			s := h.addSite(natAddress).silence()
+			h.probe(natAddress, probeAge)
+			s.wantReset(want > 0, "after a probe among other sites")
+
+			pings := 0
+			h.change(func() {
+				for _, other := range h.sites {
+					pings += other.(*site).pings
+				}
+			})
+			if pings != want {
+				t.Errorf("beside %d other sites, a probe causes %d pings, want %d", neighbours, pings, want)
+			}
+		})
+	}
+}
+
 func TestSitesAtOneAddressAreResetOnceEachHasProbed(t *testing.T) {
 	runHub(t, func(h *hub) {
 		a, b := h.addSite(natAddress).silence(), h.addSite(natAddress).silence()
