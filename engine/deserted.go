@@ -50,8 +50,9 @@ func (s adoptingSite) Name() string { return s.peer.Name }
 func (s adoptingSite) Link() deserted.Link {
 	t := s.peer.Tunnel.Status()
 	messages := s.peer.Lanes[tunnel.ClassMessages]
+	lastFrame := time.Now().Add(messages.LastHeard() - s.peer.Clock.Now())
 	link := deserted.Link{
-		Heard:  time.Now().Add(messages.LastHeard() - s.peer.Clock.Now()),
+		Heard:  lastSignOfLife(&t, lastFrame),
 		MinRTT: messages.MinRTT(),
 		RTT:    pathrace.PlausibleRTT(t.RTT, messages.MinRTT()),
 	}
@@ -65,6 +66,15 @@ func (s adoptingSite) Link() deserted.Link {
 		link.Address = remote.Addr().Unmap().WithZone("")
 	}
 	return link
+}
+
+// lastSignOfLife returns when a site was last heard. The return of its tunnel counts too, although no frame may have
+// followed, because the site then takes its outage for a gap and keeps its connections.
+func lastSignOfLife(t *tunnel.PeerStatus, lastFrame time.Time) time.Time {
+	if t.Connected && t.Since.After(lastFrame) {
+		return t.Since
+	}
+	return lastFrame
 }
 
 func (s adoptingSite) Listeners() (all []netip.AddrPort) {

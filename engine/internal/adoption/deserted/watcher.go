@@ -28,7 +28,7 @@ type Link struct {
 	Address netip.Addr
 	// SilentSince is when the site began to owe an answer, or zero if it owes none.
 	SilentSince time.Time
-	// Heard is when the site's last frame arrived.
+	// Heard is when the site's last frame arrived, or its tunnel last came up.
 	Heard       time.Time
 	MinRTT, RTT time.Duration
 }
