@@ -92,6 +92,23 @@ func TestRequestToReconnect(t *testing.T) {
 	}
 }
 
+// "sheaf set" would otherwise wait for a count from before the rules, and report whatever happens meanwhile.
+func TestPathsAccompanyAReport(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var p linkPair
+		p.connect(t, pathsVersion)
+		p.site.setPaths(status.Paths{Direct: 6})
+		p.site.follow(func() {}, report{phase: phaseTrying, why: whyAwaitingRules})
+		carry(t, &p.site, &p.hub)
+		p.want(t, status.Paths{Direct: 6})
+
+		p.site.setPaths(status.Paths{})
+		p.site.follow(func() {}, report{phase: phaseCurrent})
+		carry(t, &p.site, &p.hub)
+		p.want(t, status.Paths{})
+	})
+}
+
 func TestPathsArePaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p linkPair
