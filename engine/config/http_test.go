@@ -31,3 +31,19 @@ func TestPageAccess(t *testing.T) {
 		}
 	}
 }
+
+func TestTokenAdviceQuotesThePath(t *testing.T) {
+	cfg := Config{HTTP: ":1", HTTPTokenFile: filepath.Join(t.TempDir(), "my token")}
+	check := func(command string) {
+		t.Helper()
+		want := command + " '" + cfg.HTTPTokenFile + "'"
+		if _, err := cfg.PageToken(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("PageToken returns %v, want the advice %s", err, want)
+		}
+	}
+	check("base64 >")
+
+	os.WriteFile(cfg.HTTPTokenFile, []byte(strings.Repeat("x", minTokenLength)), 0o600)
+	os.Chmod(cfg.HTTPTokenFile, 0o644)
+	check("chmod o-rw")
+}
