@@ -52,18 +52,13 @@ func (p bridgePair) bridge(t *testing.T, b *build, flags ...string) (string, err
 }
 
 // checkBridge requires next to take over the mosquitto file that old has written, with all its values.
-// From format 2, old must also take over the file of next.
+// The old release must also take over the file of next.
 func checkBridge(t *testing.T, old, next *build) []string {
-	switch {
-	case old.isAtLeast("0.6.0"):
-		return slices.Concat(takeOverBridge(t, "upgrade", old, next, 2), takeOverBridge(t, "rollback", next, old, 2))
-	case old.isAtLeast("0.5.0"):
-		return takeOverBridge(t, "upgrade", old, next, 1)
-	}
-	return nil
+	return slices.Concat(takeOverBridge(t, "upgrade", old, next), takeOverBridge(t, "rollback", next, old))
 }
 
-func takeOverBridge(t *testing.T, step string, writer, reader *build, format int) []string {
+func takeOverBridge(t *testing.T, step string, writer, reader *build) []string {
+	const format = 2
 	p := newBridgePair(t, writer, reader)
 	written, err := p.bridge(t, writer)
 	must(t, err)
@@ -107,9 +102,6 @@ func (p bridgePair) installBridge(t *testing.T, b *build) string {
 
 // checkBridgeRelay requires each build's site to relay the bridge that the other build has installed, to that build's hub.
 func checkBridgeRelay(t *testing.T, old, next *build) []string {
-	if !old.isAtLeast("0.6.0") {
-		return nil
-	}
 	var breaks report
 	for _, h := range handovers(old, next) {
 		p := newBridgePair(t, old, next)
@@ -138,9 +130,6 @@ const (
 // checkRetained requires each build's relay to know which retained messages the site has published through the other
 // build. When the central broker repeats one on a later connection, the relay clears its retain flag.
 func checkRetained(t *testing.T, old, next *build) []string {
-	if !old.isAtLeast("0.7.0") {
-		return nil
-	}
 	var breaks report
 	for _, h := range handovers(old, next) {
 		p := newBridgePair(t, old, next)

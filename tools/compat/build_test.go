@@ -19,28 +19,28 @@ const hangGuard = time.Minute
 
 func requireOptIn(t *testing.T) {
 	if os.Getenv("COMPAT") == "" {
-		t.Skip("builds earlier releases; run: make compat")
-	}
-}
-
-// requireAllReleases skips a test whose release "make compat-core" does not build.
-func requireAllReleases(t *testing.T) {
-	requireOptIn(t)
-	if os.Getenv("COMPAT") == "core" {
-		t.Skip("builds a release other than the oldest and the last two; run: make compat")
+		t.Skip("builds the last release; run: make compat")
 	}
 }
 
 // A build is a source tree and the sheaf program that was compiled from it.
 type build struct {
-	release
+	isReleased      bool // isReleased is false for the working tree.
 	source, program string
 	flags           []string // flags are passed to the go command.
 	dropsRoot       bool     // dropsRoot makes the program run as ordinaryUser.
 }
 
-func compile(t *testing.T, r release, source string, flags ...string) *build {
-	b := &build{release: r, source: source, program: filepath.Join(t.TempDir(), "sheaf"), flags: flags}
+// compileRelease builds the last release.
+func compileRelease(t *testing.T, flags ...string) *build {
+	return compile(t, &build{isReleased: true, source: released.Checkout(t, released.Commit), flags: flags})
+}
+
+// compileTree builds the working tree.
+func compileTree(t *testing.T) *build { return compile(t, &build{source: "../.."}) }
+
+func compile(t *testing.T, b *build) *build {
+	b.program = filepath.Join(t.TempDir(), "sheaf")
 	b.goBuild(t, "-o", b.program, "./tools/sheaf")
 	return b
 }
@@ -48,7 +48,7 @@ func compile(t *testing.T, r release, source string, flags ...string) *build {
 // goBuild compiles a program. That of a release gets the Go release of its packages.
 func (b *build) goBuild(t *testing.T, args ...string) {
 	command := []string{"go", "build", "-buildvcs=false", "-ldflags=-s -w"}
-	if b.commit != "" {
+	if b.isReleased {
 		command = slices.Insert(command, 0, "env", released.Toolchain(t, (*exec.Cmd).Run))
 	}
 	_, err := run(t.Context(), b.source, command[0], slices.Concat(command[1:], b.flags, args)...)

@@ -58,7 +58,7 @@ func compareConfigs(t *testing.T, old, next *build) (breaks []string) {
 		text = boundPort.ReplaceAllStringFunc(text, func(line string) string { return withFreePort(t, line) })
 		must(t, os.WriteFile(config, []byte(text), 0o600))
 		args := []string{"up", "--check", "--config", config}
-		if _, err := old.sheaf(args...); err != nil && !old.lacksOnlyPermission(err) {
+		if _, err := old.sheaf(args...); err != nil {
 			return err
 		}
 		if _, err := next.sheaf(args...); err != nil {
@@ -76,20 +76,10 @@ func compareConfigs(t *testing.T, old, next *build) (breaks []string) {
 		must(t, compare(name+" with optional keys", optionalKey.ReplaceAllString(text, "$1")))
 	}
 	base := readFile(t, "testdata/older.toml")
-	for commit, edits := range variants {
-		for _, v := range edits {
-			if err := compare(v.to, strings.Replace(base, v.from, v.to, 1)); old.commit == commit {
-				must(t, err)
-			}
-		}
+	for _, v := range variants {
+		must(t, compare(v.to, strings.Replace(base, v.from, v.to, 1)))
 	}
 	return breaks
-}
-
-// lacksOnlyPermission reports whether "up --check" has failed for a valid file. Release 0.10.0 fails for a missing
-// permission, if it finds no other fault.
-func (b *build) lacksOnlyPermission(err error) bool {
-	return b.version == "0.10.0" && strings.Contains(err.Error(), "this user cannot start the gateway")
 }
 
 // withFreePort replaces the port at the end of a quoted address.
@@ -98,36 +88,28 @@ func withFreePort(t *testing.T, line string) string {
 	return line[:strings.LastIndex(line, ":")+1] + port + `"`
 }
 
-// variants are edits of testdata/older.toml, by the first release that accepts them.
-var variants = map[string][]struct{ from, to string }{
-	"5566e05": {
-		{"[[peer]]", "[peer]"},
-		{"[[forward]]", "[Forward]"},
-		{"endpoint", "Endpoint"},
-		{`from = "tcp:`, `from = "`},
-		{`"hub"`, `"a name\u001b[1m"`},
-		{`"10.1.0.1:1883"`, `"10.5.0.1:1883"`},
-		{"compress = 3", `stall = "0"`},
-		{"compress = 3", `listen = ":0"`},
-		{"compress = 3", `queue.bytes = -1`},
-		{"compress = 3", `similarity = ["none", "event"]`},
-		{"compress = 3", `carrier = ["quic", "plain"]`},
-		{"compress = 3", `queue = { bytes = 5000, Bytes = 6000 }`},
-		{"compress = 3", `window = {}`},
-		{"compress = 3", `metrics = "127.0.0.1:"`},
-		{":1884", ":"},
-	},
-	"c6558af": {
-		{"compress = 3", `budget = "1.024 GB/month"`},
-		{"compress = 3", `price = "1.500 EUR/1.000 MB"`},
-	},
-	"7a216be": {
-		{"compress = 3", `budget = "1.024 GB"`},
-		{"compress = 3", `window = "1.500 ms"`},
-		{"compress = 3", `memory.peer = "128.000 MiB"`},
-		{"compress = 3", `rate.bytes = "1.250 MB/s"`},
-	},
-	"03b5272": {
-		{"compress = 3", `billing_day = "15th"`},
-	},
+// variants are edits of testdata/older.toml with unusual spellings that the last release accepts.
+var variants = []struct{ from, to string }{
+	{"[[peer]]", "[peer]"},
+	{"[[forward]]", "[Forward]"},
+	{"endpoint", "Endpoint"},
+	{`from = "tcp:`, `from = "`},
+	{`"hub"`, `"a name\u001b[1m"`},
+	{`"10.1.0.1:1883"`, `"10.5.0.1:1883"`},
+	{"compress = 3", `stall = "0"`},
+	{"compress = 3", `listen = ":0"`},
+	{"compress = 3", `queue.bytes = -1`},
+	{"compress = 3", `similarity = ["none", "event"]`},
+	{"compress = 3", `carrier = ["quic", "plain"]`},
+	{"compress = 3", `queue = { bytes = 5000, Bytes = 6000 }`},
+	{"compress = 3", `window = {}`},
+	{"compress = 3", `metrics = "127.0.0.1:"`},
+	{":1884", ":"},
+	{"compress = 3", `budget = "1.024 GB/month"`},
+	{"compress = 3", `price = "1.500 EUR/1.000 MB"`},
+	{"compress = 3", `budget = "1.024 GB"`},
+	{"compress = 3", `window = "1.500 ms"`},
+	{"compress = 3", `memory.peer = "128.000 MiB"`},
+	{"compress = 3", `rate.bytes = "1.250 MB/s"`},
+	{"compress = 3", `billing_day = "15th"`},
 }

@@ -13,8 +13,6 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-
-	"sheaf/internal/testbed/released"
 )
 
 const fleetConfig = `key = "hub.key"
@@ -36,9 +34,6 @@ type fleet struct {
 // checkFleet upgrades a hub and requires it to use everything that the old release has stored.
 // Each build also joins the other's hub, with a token from the old release.
 func checkFleet(t *testing.T, old, next *build) []string {
-	if !old.isAtLeast(firstWithEnrolment) {
-		return nil
-	}
 	var breaks report
 	f := newFleet(t, old, next)
 	joinOld, joinNext := f.joiner(t, old), f.joiner(t, next)
@@ -71,48 +66,18 @@ func checkFleet(t *testing.T, old, next *build) []string {
 		breaks.add("the last use of an invitation", fmt.Errorf("the hub has %+v", after))
 	}
 
-	// The old release reads a new peer file, unless it has a newer key. It then asks for an upgrade.
+	// The old release reads a new peer file.
 	for i, flags := range [][]string{nil, {"--budget", "5 MB"}} {
 		name := fmt.Sprint("added", i)
 		add := []string{"peer", "add", name, "-c", f.path("hub.toml"), "--allowed", fmt.Sprint("10.97.0.", i), "--fingerprint", next.keygen(t, f.path(name+".key"))}
 		_, err := next.sheaf(append(add, flags...)...)
 		must(t, err)
 		out, _ := run(t.Context(), "", "sh", "-c", `"$0" up --check -c "$1" 2>&1 | grep -F "$2"`, old.program, f.path("hub.toml"), name+".toml")
-		if known := flags == nil || old.isAtLeast("0.2.0"); known && out != "" || !known && !strings.Contains(out, "upgrade sheaf") {
+		if out != "" {
 			breaks.add("a new peer file at an old hub", fmt.Errorf("with %q: %q", flags, out))
 		}
 	}
 	return breaks
-}
-
-// A hub that was rolled back to 789a015 must not take a replacement for the invitation of a new
-// site. New hardware with that release can use the token.
-func TestReplacementWithAnEarlierRelease(t *testing.T) {
-	requireAllReleases(t)
-	r := release{commit: firstWithEnrolment}
-	old, next := compile(t, r, released.Checkout(t, r.commit)), compile(t, release{}, "../..")
-	f := newFleet(t, old, next)
-	join, file := f.joiner(t, old), f.path("peers/pump-1.toml")
-	hub := f.start(t, old, "hub")
-	must(t, join("old"))
-	before := readFile(t, file)
-	var err error
-	f.token, err = next.sheaf("invite", "--replace", "pump-1", "-c", f.path("hub.toml"))
-	must(t, err)
-
-	// Without the peer, nothing but the invitation's version can stop the old hub.
-	_, err = old.sheaf("peer", "remove", "pump-1", "-c", f.path("hub.toml"))
-	must(t, err)
-	if err := join("new"); err == nil || !strings.Contains(err.Error(), "the hub refused") {
-		t.Fatalf("at the old hub: %v", err)
-	}
-	hub.stop()
-	writeFile(t, f.dir, "peers/pump-1.toml", before)
-	f.start(t, next, "hub")
-	must(t, join("new"))
-	if after := readFile(t, file); !strings.Contains(after, next.keygen(t, f.path("new/key"))) || !strings.Contains(readFile(t, f.path("new/sheaf.toml")), "10.98.0.1/32") {
-		t.Errorf("the hub has:\n%s\nand the site:\n%s", after, readFile(t, f.path("new/sheaf.toml")))
-	}
 }
 
 // newFleet lets old write a peer file for the pair's site, and an invitation.
@@ -185,7 +150,7 @@ func (f *fleet) inventory(t *testing.T, b *build) (v inventory) {
 	must(t, json.Unmarshal(list("peer list"), &v))
 	must(t, json.Unmarshal(list("port list"), &v.Ports))
 	must(t, json.Unmarshal(list("invite --list"), &v.Invitation))
-	if b.commit != "" && (len(v.Peers) == 0 || len(v.Ports) == 0 || v.Invitation.ID == "") {
+	if b.isReleased && (len(v.Peers) == 0 || len(v.Ports) == 0 || v.Invitation.ID == "") {
 		t.Fatalf("the lists were not understood: %+v", v)
 	}
 	return v

@@ -88,9 +88,6 @@ func (f *identityFleet) nameAtBroker(own ...tls.Certificate) (string, error) {
 // checkIdentities requires each build's hub to present the identities that the other build has stored, to the
 // devices behind the other build's site.
 func checkIdentities(t *testing.T, old, next *build) []string {
-	if !old.isAtLeast("0.4.0") {
-		return nil
-	}
 	f := newIdentityFleet(t, old)
 	f.token = f.give(t, old, "sensor", "invite", "depot")
 	f.requireFormat(t, "peers.identities/*.invitation", 1)
@@ -116,7 +113,7 @@ func checkIdentities(t *testing.T, old, next *build) []string {
 	for _, b := range []*build{old, next} {
 		list := f.command(t, b, "identity", "list", "--json")
 		if strings.Count(list, `"joined":true`) != len(devices)+1 || !strings.Contains(list, "sensor") {
-			breaks.add("the list of identities", fmt.Errorf("release %q has:\n%s", b.version, list))
+			breaks.add("the list of identities", fmt.Errorf("%s has:\n%s", b.source, list))
 		}
 	}
 	return breaks
@@ -125,9 +122,6 @@ func checkIdentities(t *testing.T, old, next *build) []string {
 // checkStrictIdentities requires each build's hub to honour the peer file in which the other build has reserved a
 // site's only identity for its device.
 func checkStrictIdentities(t *testing.T, old, next *build) []string {
-	if !old.isAtLeast("0.5.0") {
-		return nil
-	}
 	var breaks report
 	for _, m := range []mix{{"upgrade", next, old}, {"rollback", old, next}} {
 		f := newIdentityFleet(t, old)
@@ -148,9 +142,6 @@ func checkStrictIdentities(t *testing.T, old, next *build) []string {
 
 // checkTLSSite requires next to use the peer file that old has written for a site that joined with --tls.
 func checkTLSSite(t *testing.T, old, next *build) []string {
-	if !old.isAtLeast("0.5.0") {
-		return nil
-	}
 	f := newIdentityFleet(t, old)
 	f.token = f.command(t, old, "invite", "depot", "--reach", "10.2.0.10:1883")
 	join := f.joinerFrom(t, old, "testdata/jointls/main.go")

@@ -20,9 +20,6 @@ type guest struct {
 // checkLeases requires each build to know the addresses that a guest has used at the other build, before that guest
 // connects again.
 func checkLeases(t *testing.T, old, next *build) []string {
-	if !old.isAtLeast("0.10.0") {
-		return nil
-	}
 	const lease, claim = "10.7.0.77", "fd07::77"
 	var breaks report
 	for _, h := range handovers(old, next) {

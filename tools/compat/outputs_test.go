@@ -35,7 +35,7 @@ func checkOutputs(t *testing.T, old, next *build) []string {
 		defer site.stop()
 		must(t, err)
 		hub.await(t, func(s status) bool { return s.Peers[0].Up })
-		addHTTP(t, facts, p, old.basic)
+		addHTTP(t, facts, p)
 		addControl(facts, "", b, hub)
 		addControl(facts, "old command: ", old, hub)
 		if b == old {
@@ -96,7 +96,7 @@ func addJSON(facts set, path string, text json.RawMessage, depth int) {
 }
 
 // addHTTP adds the hub's HTTP routes and metrics.
-func addHTTP(t *testing.T, facts set, p *pair, basic bool) {
+func addHTTP(t *testing.T, facts set, p *pair) {
 	client := http.Client{Timeout: hangGuard, Transport: &http.Transport{DisableKeepAlives: true}}
 	get := func(address, route string) []byte {
 		resp, err := client.Get("http://" + address + route)
@@ -108,10 +108,8 @@ func addHTTP(t *testing.T, facts set, p *pair, basic bool) {
 		return body
 	}
 	addMetrics(t, facts, bytes.ReplaceAll(get(p.metrics, "/metrics"), []byte(p.dir), nil))
-	if !basic {
-		for _, route := range []string{"/", "/healthz", "/readyz", "/status", "/status?peer=site"} {
-			addJSON(facts, "GET "+route, get(p.page, route), liveDepth)
-		}
+	for _, route := range []string{"/", "/healthz", "/readyz", "/status", "/status?peer=site"} {
+		addJSON(facts, "GET "+route, get(p.page, route), liveDepth)
 	}
 }
 

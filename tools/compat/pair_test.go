@@ -76,7 +76,7 @@ func newPair(t *testing.T, old, next *build, transport string) *pair {
 	p.server = echoServer(t, nil)
 	writeFile(t, p.dir, "site.toml", fmt.Sprintf(siteConfig, transport, old.keygen(t, p.path("hub.key")), p.listen, p.entry))
 	hub := fmt.Sprintf(hubConfig, transport, p.siteFingerprint, p.listen, p.metrics, p.server)
-	if !old.basic && !old.coreOnly && transport != "plain" {
+	if transport != "plain" {
 		writeCredentials(t, p.dir)
 		writeFile(t, p.dir, "keylog", "")
 		hub += fmt.Sprintf(hubFeatures, p.page, p.server)
@@ -215,10 +215,10 @@ func (g *gateway) awaitSplit(t *testing.T) {
 // awaitEntry waits until a site listens for clients. A [[forward]] table opens its port only when a probe
 // has reached the server, which is some time after the peer has come up.
 func (g *gateway) awaitEntry(t *testing.T) {
-	g.await(t, func(status) bool { return g.basic || entryOpened.MatchString(g.log.String()) })
+	g.await(t, func(status) bool { return entryOpened.MatchString(g.log.String()) })
 }
 
-// entryOpened matches what a release logs when it has opened that port. A basic one opens it at the start.
+// entryOpened matches what a gateway logs when it has opened that port.
 var entryOpened = regexp.MustCompile(`server (is reachable|answers)`)
 
 var mismatch = regexp.MustCompile(`version|protocol`)

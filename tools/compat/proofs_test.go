@@ -3,16 +3,12 @@ package compat
 import (
 	"fmt"
 	"path/filepath"
-	"strings"
 	"testing"
 )
 
 // checkProofs requires each build to find the proof of a client certificate that the other build has stored, after its
 // hub has run. A hub deletes the files that it cannot assign to a site.
 func checkProofs(t *testing.T, old, next *build) []string {
-	if !old.isAtLeast("0.7.0") {
-		return nil
-	}
 	var breaks report
 	programs := map[*build]string{old: compileProofs(t, old), next: compileProofs(t, next)}
 	for _, h := range handovers(old, next) {
@@ -30,12 +26,8 @@ func checkProofs(t *testing.T, old, next *build) []string {
 // compileProofs builds testdata/proofs as a part of a build's engine, and returns the program's path.
 func compileProofs(t *testing.T, b *build) string {
 	const inEngine = "engine/compat/main.go"
-	text := readFile(t, "testdata/proofs/main.go")
-	if b.version == "0.7.0" { // That release has the package in another folder.
-		text = strings.Replace(text, "engine/internal/adoption/proofs", "engine/internal/proofs", 1)
-	}
 	dir := t.TempDir()
-	source := writeFile(t, dir, "main.go", text)
+	source := writeFile(t, dir, "main.go", readFile(t, "testdata/proofs/main.go"))
 	overlay := writeFile(t, dir, "overlay", fmt.Sprintf(`{"Replace": {%q: %q}}`, inEngine, source))
 	program := filepath.Join(dir, "proofs")
 	b.goBuild(t, "-overlay="+overlay, "-o", program, "./"+filepath.Dir(inEngine))

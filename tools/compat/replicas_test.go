@@ -21,9 +21,6 @@ enrol = { directory = "%[1]s/invitations", endpoint = "127.0.0.1:4747", pool = "
 // checkReplicas runs the builds as replicas of one hub. Each must act on the other's notes: a heartbeat, the arrival
 // of a site, and a request to reload. A note that is not understood ends the test with the replica's log.
 func checkReplicas(t *testing.T, old, next *build) []string {
-	if !old.isAtLeast("0.10.0") {
-		return nil
-	}
 	for _, h := range handovers(old, next) {
 		f := newFleet(t, old, next)
 		first, second := f.newReplicaHost(t), f.newReplicaHost(t)

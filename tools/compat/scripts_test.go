@@ -8,9 +8,6 @@ import (
 
 // checkLogs requires next to judge a broker's export as old does. Every sixth record is a login instead of a message.
 func checkLogs(t *testing.T, old, next *build) []string {
-	if !old.isAtLeast("0.9.0") {
-		return nil
-	}
 	var records strings.Builder
 	for i := range 200 {
 		fields := fmt.Sprintf(`"event":"message.publish","topic":"plant/%d/power","payload":"%d W"`, i%5, i*37%900)
@@ -37,9 +34,6 @@ func checkLogs(t *testing.T, old, next *build) []string {
 
 // checkInit requires next to create the files that old creates for a host's only gateway, whose file is not the service's.
 func checkInit(t *testing.T, old, next *build) []string {
-	if !old.isAtLeast("0.9.0") {
-		return nil
-	}
 	onFreshHost := func(script string, args ...string) (string, error) {
 		const mounts = `for dir in /etc /run /var/lib; do mount -t tmpfs -o mode=755 none $dir; done; `
 		return run(t.Context(), "", "unshare", append([]string{"--map-root-user", "--mount", "--net", "sh", "-ec", mounts + script}, args...)...)
@@ -62,9 +56,6 @@ func checkInit(t *testing.T, old, next *build) []string {
 // checkRootless requires an ordinary user's gateway to start without the key control, and to carry traffic.
 // The other build's commands must find that gateway.
 func checkRootless(t *testing.T, old, next *build) []string {
-	if !old.isAtLeast("0.10.0") {
-		return nil
-	}
 	var breaks report
 	for _, h := range handovers(old.withoutRoot(t), next.withoutRoot(t)) {
 		p := newPair(t, old, next, "plain")

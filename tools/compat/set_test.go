@@ -5,11 +5,9 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"strings"
 	"syscall"
 	"testing"
 
-	"sheaf/internal/testbed/released"
 	"sheaf/netstack/porttest"
 )
 
@@ -37,9 +35,6 @@ func (p *pair) exchangeSplit(t *testing.T, site *gateway) error {
 // checkSet runs each build's hub with a file that the other build has edited. The hub has no [split]
 // table, so its site must ask it for split mode.
 func checkSet(t *testing.T, old, next *build) []string {
-	if !old.isAtLeast("0.3.0") {
-		return nil
-	}
 	var breaks report
 	for _, m := range mixes(old, next) {
 		p := splitBySet(t, old, next, m.site)
@@ -53,9 +48,6 @@ func checkSet(t *testing.T, old, next *build) []string {
 
 // checkRefusal requires a client's connection in split mode to end if its server refuses it.
 func checkRefusal(t *testing.T, old, next *build) []string {
-	if !old.isAtLeast("0.2.0") {
-		return nil
-	}
 	var breaks report
 	for _, m := range mixes(old, next) {
 		p := newPair(t, old, next, "quic")
@@ -74,18 +66,4 @@ func checkRefusal(t *testing.T, old, next *build) []string {
 		hub.stop()
 	}
 	return breaks
-}
-
-// This follows the steps in docs/development/old-releases.md for a hub that returns to 0.2.0.
-func TestRollbackNeedsSplitTable(t *testing.T) {
-	requireAllReleases(t)
-	r := release{commit: "7a216be"}
-	old, tree := compile(t, r, released.Checkout(t, r.commit)), compile(t, release{}, "../..")
-	p := splitBySet(t, old, tree, tree)
-	if _, err := old.sheaf("up", "--check", "-c", p.path("hub.toml")); err == nil || !strings.Contains(err.Error(), "add a [split] table") {
-		t.Fatalf("without the table: %v", err)
-	}
-	p.extend(t, "hub", "[split]\n")
-	p.start(t, old, "hub")
-	must(t, p.exchangeSplit(t, p.start(t, tree, "site")))
 }

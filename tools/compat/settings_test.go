@@ -3,13 +3,10 @@ package compat
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
-
-	"sheaf/internal/testbed/released"
 )
 
-// siteSettings uses every key of the first release with site settings.
+// siteSettings uses most of the keys that a hub can send.
 const siteSettings = `[sites]
 serial = 2
 routes = ["10.2.0.0/24", "10.3.0.0/24"]
@@ -26,9 +23,6 @@ split = { window = "20ms", confirm_window = "10ms", urgent = ["alarm/#"], heartb
 // checkSettings sends settings from each build's hub to the other's site. It then changes the site's
 // build while the hub is down, so that the site has only the file that the first build has stored.
 func checkSettings(t *testing.T, old, next *build) []string {
-	if !old.isAtLeast("0.2.0") {
-		return nil
-	}
 	var breaks report
 	for _, m := range mixes(old, next) {
 		p := newPair(t, old, next, "quic")
@@ -58,30 +52,4 @@ func checkSettings(t *testing.T, old, next *build) []string {
 		site.stop()
 	}
 	return breaks
-}
-
-// Site settings at one end do not disturb a release that has none, and a hub says which sites are too old.
-func TestSettingsWithAnEarlierRelease(t *testing.T) {
-	requireAllReleases(t)
-	r := release{commit: "789a015"}
-	old, tree := compile(t, r, released.Checkout(t, r.commit)), compile(t, release{}, "../..")
-	t.Run("new hub", func(t *testing.T) {
-		p := newPair(t, old, tree, "quic")
-		p.extend(t, "hub", "[sites]\nprofile = 'metered'\n")
-		hub := p.start(t, tree, "hub")
-		_, err := p.connect(t, old)
-		must(t, err)
-		text, err := hub.sheaf("peer", "list", "--control", hub.control)
-		must(t, err)
-		if !strings.Contains(text, "settings: 1 too-old") {
-			t.Errorf("the list does not say that the site is too old:\n%s", text)
-		}
-	})
-	t.Run("new site", func(t *testing.T) {
-		p := newPair(t, old, tree, "quic")
-		writeFile(t, p.dir, "site.toml", "settings_from = 'hub'\n"+readFile(t, p.path("site.toml")))
-		p.start(t, old, "hub")
-		_, err := p.connect(t, tree)
-		must(t, err)
-	})
 }

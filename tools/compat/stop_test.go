@@ -10,12 +10,8 @@ import (
 	"time"
 )
 
-// checkStop stops each gateway of a mixed pair under a split connection that starts like TLS. Both hosts must get a
-// reset, except that nothing can help the host beside an old gateway that stops.
+// checkStop stops each gateway of a mixed pair under a split connection that starts like TLS. Both hosts must get a reset.
 func checkStop(t *testing.T, old, next *build) []string {
-	if !old.isAtLeast("0.2.0") {
-		return nil
-	}
 	var breaks report
 	for _, m := range mixes(old, next) {
 		for _, stopping := range []string{"hub", "site"} {
@@ -36,8 +32,7 @@ func checkStop(t *testing.T, old, next *build) []string {
 			_, clientEnd := io.ReadAll(client)
 			client.Close()
 			for role, end := range map[string]error{"site": clientEnd, "hub": <-serverEnded} {
-				isBeyondHelp := role == stopping && gateways[role].build == old
-				if !isBeyondHelp && !errors.Is(end, syscall.ECONNRESET) {
+				if !errors.Is(end, syscall.ECONNRESET) {
 					breaks.add(fmt.Sprintf("%s: the %s stops", m.name, stopping), fmt.Errorf("the host at the %s got %v", role, end))
 				}
 				gateways[role].stop()

@@ -65,16 +65,10 @@ type billList struct {
 
 // checkBills requires next to show the same bills as old does after a restart.
 func checkBills(t *testing.T, old, next *build) []string {
-	if !old.isAtLeast("0.2.0") {
-		return nil
-	}
 	f := newFleet(t, old, next)
 	must(t, os.Remove(f.path("peers/site.toml")))
 	f.command(t, old, "peer", "add", "site", "--fingerprint", f.siteFingerprint, "--allowed", "10.99.0.1",
 		"--reach", "10.2.0.10:1883", "--budget", "5 MB", "--price", "4 EUR/GB")
-	if old.version == "0.2.0" { // This spelling must keep its meaning, although 0.3.0 refuses it.
-		f.edit(t, "peers/site", "5 MB", "5.120 MB")
-	}
 	hub := f.start(t, old, "hub")
 	site, err := f.connect(t, old)
 	must(t, err)
@@ -114,9 +108,6 @@ func billDifference(before, after billList) error {
 // checkAddresses requires next to honour old's invitation for new hardware, and not to assign an
 // address that only old's record knows of.
 func checkAddresses(t *testing.T, old, next *build) []string {
-	if !old.isAtLeast("0.2.0") {
-		return nil
-	}
 	const used = "10.98.0.2"
 	f := newFleet(t, old, next)
 	join, invitation := f.joiner(t, next), f.token
@@ -150,9 +141,6 @@ func checkAddresses(t *testing.T, old, next *build) []string {
 // checkSubnets requires next to refuse the subnets that old has refused. Each gateway runs in a new
 // network namespace, so it finds no routes, as after a reboot.
 func checkSubnets(t *testing.T, old, next *build) []string {
-	if !old.isAtLeast("0.2.0") {
-		return nil
-	}
 	f := newFleet(t, old, next)
 	f.launcher = []string{"unshare", "--map-root-user", "--net"}
 	if _, err := run(t.Context(), "", f.launcher[0], append(f.launcher[1:], "sh", "-c", ": <>/dev/net/tun")...); err != nil {
@@ -195,9 +183,6 @@ enrol = { directory = "invitations", endpoint = "192.0.2.1:4747", pool = "10.98.
 // checkJoinNote requires the record that old's join has written for doctor to keep its meaning, and a repeated join
 // to leave it as it is.
 func checkJoinNote(t *testing.T, old, next *build) []string {
-	if !old.isAtLeast("0.4.0") {
-		return nil
-	}
 	f := newFleet(t, old, next)
 	f.token = f.command(t, old, "invite", "depot", "--subnet", "192.168.78.0/24", "--reach", "10.2.0.10:1883")
 	f.start(t, old, "hub")
@@ -219,9 +204,6 @@ var commentLine = regexp.MustCompile(`(?m)^#.*\n`)
 // checkJoinFacts requires each build to recognise a site that the other build has joined, by its stored facts alone.
 // The configuration loses its comments, which repeat those facts.
 func checkJoinFacts(t *testing.T, old, next *build) []string {
-	if !old.isAtLeast("0.6.0") {
-		return nil
-	}
 	var breaks report
 	f := newFleet(t, old, next)
 	f.start(t, old, "hub")

@@ -42,9 +42,6 @@ const (
 
 // checkTLS requires mixed pairs to decrypt TLS in both directions, wherever the keys come from.
 func checkTLS(t *testing.T, old, next *build) (breaks []string) {
-	if old.basic {
-		return nil
-	}
 	for _, source := range []keySource{hubKeyLog, siteKeyLog, termination} {
 		for role, builds := range map[string][2]*build{"hub": {old, next}, "site": {next, old}} {
 			p, client := newTLSPair(t, old, source)

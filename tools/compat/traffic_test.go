@@ -6,9 +6,6 @@ import (
 
 // checkTraffic connects the two builds in both roles and over every transport.
 func checkTraffic(t *testing.T, old, next *build) []string {
-	if old.basic { // Wire version 1 is no longer supported.
-		return nil
-	}
 	var breaks report
 	for _, transport := range []string{"quic", "tls", "plain"} {
 		for _, m := range mixes(old, next) {
@@ -38,13 +35,13 @@ func checkFiles(t *testing.T, old, next *build) (breaks []string) {
 		if total(after) < total(before) {
 			breaks = append(breaks, step.name+": month total lost")
 		}
-		if a, b := after.Saved.Month, before.Saved.Month; !old.basic && a.Name == b.Name && (a.Plain < b.Plain || a.Link < b.Link || a.Since != b.Since) {
+		if a, b := after.Saved.Month, before.Saved.Month; a.Name == b.Name && (a.Plain < b.Plain || a.Link < b.Link || a.Since != b.Since) {
 			breaks = append(breaks, step.name+": savings lost")
 		}
 		site, err := p.connect(t, step.build)
 		must(t, err)
 		before = hub.status(t)
-		if !old.basic && total(before) == 0 {
+		if total(before) == 0 {
 			t.Fatal("the hub counted no bytes")
 		}
 		site.stop()

@@ -12,9 +12,6 @@ import (
 // checkTransfers sends large messages in both directions, and requires each build to send chunks
 // and receipts that the other understands.
 func checkTransfers(t *testing.T, old, next *build) []string {
-	if !old.isAtLeast("0.2.0") {
-		return nil
-	}
 	large := make([]byte, 1<<20)
 	rand.Read(large)
 	var breaks report

@@ -1,4 +1,4 @@
-// Package released gives tests the source of earlier releases, from the repository's history.
+// Package released gives tests the source of the last release, from the repository's history.
 package released
 
 import (
@@ -11,6 +11,9 @@ import (
 	"path/filepath"
 	"testing"
 )
+
+// Commit and Version name the last release. It is the only one that tests build.
+const Commit, Version = "1d4371eb", "0.14.0"
 
 // Checkout returns a directory with the files of a commit. The path is the same in every run, so
 // that Go's build cache applies. The working directory must be inside the repository.
@@ -33,7 +36,7 @@ func Checkout(t *testing.T, commit string) string {
 // packagesGo selects the Go release with which the packages of the last release were built.
 const packagesGo = "GOTOOLCHAIN=go1.26.12"
 
-// Toolchain returns the environment variable that selects the Go release for an earlier release's source.
+// Toolchain returns the environment variable that selects the Go release for that release's source.
 // It selects the installed Go if that of the packages cannot be had. download runs a command that may need the network.
 func Toolchain(t *testing.T, download func(*exec.Cmd) error) string {
 	t.Helper()

@@ -1,4 +1,4 @@
-// Command jointls is like join, for a site that terminates TLS. It needs release 0.4.0 or later.
+// Command jointls is like join, for a site that terminates TLS.
 //
 //	jointls TOKEN CONFIG
 package main
