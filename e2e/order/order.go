@@ -3,8 +3,6 @@
 // Package order defines the protocol with which a test controls a virtual machine. Each request and
 // response is one line of JSON, on a serial port that the kernel does not write to.
 //
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
-//
 //	test  -> guest   {"id":7,"do":"ping","with":{"to":"10.2.0.10","count":20}}
 //	guest -> test    {"id":7,"result":{"sent":20,"got":20}}
 //

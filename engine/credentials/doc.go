@@ -3,8 +3,6 @@
 // change. It also caches TLS sessions. [Client] is the counterpart for outgoing
 // connections.
 //
-// This package is part of the sheaf program. Package sheaf lists the packages that are meant for other programs.
-//
 //	certificate, key --+
 //	client CA ---------+--> Credentials.Config: a *tls.Config for the next connection
 //	revocation list ---+         VerifyConnection checks the CRLs, WrapSession caches

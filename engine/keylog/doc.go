@@ -1,8 +1,6 @@
 // Package keylog stores TLS secrets from key logs in the SSLKEYLOGFILE format
 // (RFC 9850).
 //
-// This package is part of the sheaf program. Package sheaf lists the packages that are meant for other programs.
-//
 // A [Store] indexes secrets by the ClientHello's random, and serves as the
 // gateway's seal.Source. It receives lines from a capture through [Store.Add],
 // from a TLS server in this process through [Store.Writer], and from a growing

@@ -2,8 +2,6 @@
 // [Limiter] limits the lines that peers, hosts and unauthenticated clients can
 // cause. A [Writer] prevents a stalled reader or disk from delaying packets.
 // Both report how many lines they dropped.
-//
-// This package is part of the sheaf program. Package sheaf lists the packages that are meant for other programs.
 package logs
 
 import (

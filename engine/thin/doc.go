@@ -1,8 +1,6 @@
 // Package thin decides which frames of a lane travel in datagrams and which on its stream,
 // and restores their order at the other end (SPEC.md section 11).
 //
-// This package is part of the sheaf program. Package sheaf lists the packages that are meant for other programs.
-//
 // A small frame on a QUIC stream has about 60 bytes of overhead, plus 50 for the packet that
 // acknowledges it. A thin datagram has 46 bytes of overhead. It needs no separate acknowledgement,
 // because every frame reports how many of the peer's frames have been decoded.

@@ -3,8 +3,6 @@
 // every byte. That includes the envelope's content, which the packages engine/aggregate/codec and
 // engine/aggregate/model implement.
 //
-// This package is part of the sheaf program. Package sheaf lists the packages that are meant for other programs.
-//
 //	Hello -> AppendHello ~~> ParseHello -> Negotiate   once for each lane
 //	Frame -> AppendFrame ~~> ParseFrame                from then on
 //

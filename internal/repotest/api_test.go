@@ -12,12 +12,6 @@ import (
 	"testing"
 )
 
-// The documentation of each public package that doc.go does not list has one of these notes.
-const (
-	programNote       = "This package is part of the sheaf program."
-	compatibilityNote = "This package is kept public for compatibility."
-)
-
 // userPackages returns the directories of the packages that doc.go lists.
 func userPackages(t *testing.T) (dirs []string) {
 	for _, m := range regexp.MustCompile(`(?m)^//   - \[sheaf/(\S+)\]`).FindAllStringSubmatch(read(t, "doc.go"), -1) {
@@ -44,34 +38,6 @@ func parsePackage(t *testing.T, dir string) (files []*ast.File) {
 		files = append(files, f)
 	}
 	return files
-}
-
-func TestPublicPackagesSayWhomTheyAreFor(t *testing.T) {
-	users := userPackages(t)
-	graph := importGraph(t)
-	t.Setenv("GOOS", "linux") // The program links fewer packages on other systems.
-	linked := goList(t, "-deps", "./tools/sheaf")
-	for dir := range graph {
-		if dir == "sheaf" || strings.Contains("/"+dir, "/internal/") || strings.HasPrefix(dir, "examples/") {
-			continue
-		}
-		var doc string
-		var importable bool
-		for _, f := range parsePackage(t, dir) {
-			doc += f.Doc.Text()
-			importable = importable || f.Name.Name != "main" && ast.FileExports(f)
-		}
-		note, other := compatibilityNote, programNote
-		if slices.Contains(linked, "sheaf/"+dir) {
-			note, other = other, note
-		}
-		if importable && slices.Contains(users, dir) == strings.Contains(doc, note) {
-			t.Errorf("%s must be internal, or be listed in doc.go, or else say: %s", dir, note)
-		}
-		if strings.Contains(doc, other) {
-			t.Errorf("%s must not say: %s", dir, other)
-		}
-	}
 }
 
 // A typeName names a type of this module by its package's directory.

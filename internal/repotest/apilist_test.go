@@ -18,10 +18,8 @@ var updateAPI = flag.Bool("api", false, "rewrite "+apiFile)
 // A released name must keep working for good, so none may become public by accident.
 func TestPublicAPIIsListed(t *testing.T) {
 	list := apiList{t: t, packages: map[string][]*ast.File{}, names: map[string]bool{}}
-	for dir := range importGraph(t) {
-		if dir != "sheaf" && !strings.Contains("/"+dir+"/", "/internal/") {
-			list.addPackage(dir)
-		}
+	for _, dir := range userPackages(t) {
+		list.addPackage(dir)
 	}
 	names := slices.Sorted(maps.Keys(list.names))
 	if *updateAPI {

@@ -1,6 +1,4 @@
 // Package certtest makes certificates, keys and revocation lists for tests.
-//
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package certtest
 
 import (

@@ -1,8 +1,6 @@
 // Package firsthop is the default router of virtual machines that are attached directly to the gateway. It uses no
 // network interface of the host.
 //
-// This package is part of the sheaf program. Package sheaf lists the packages that are meant for other programs.
-//
 //	guest ~ link.Link            Ethernet frames of one guest
 //	          | input            check the source MAC and IP addresses         input.go
 //	          |   ARP, NDP       answered here                                 arp.go, ndp.go

@@ -1,7 +1,5 @@
 // Package link connects the gateway to the NICs of virtual machines. Each type of link exchanges Ethernet frames
 // with a hypervisor directly, without a network interface on the host.
-//
-// This package is part of the sheaf program. Package sheaf lists the packages that are meant for other programs.
 package link
 
 import "time"

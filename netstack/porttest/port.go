@@ -1,7 +1,5 @@
 // Package porttest finds loopback ports for tests that must know an address before
 // anything listens on it.
-//
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package porttest
 
 import (

@@ -24,6 +24,4 @@
 // little-endian and run Linux 5.8 or later. A NIC with a configured MAC address or MTU offers the CONFIG protocol
 // feature, through which crosvm reads them. QEMU does not use that feature for NICs and warns about it at each
 // start, but works normally.
-//
-// This package is part of the sheaf program. Package sheaf lists the packages that are meant for other programs.
 package vhostuser

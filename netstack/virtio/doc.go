@@ -17,6 +17,4 @@
 // Limits: packed rings (section 2.8) and addresses behind an IOMMU are rejected. Each of a ring's three parts must
 // lie within one memory region, while buffers and indirect tables may span adjacent regions. The host must be
 // little-endian, like the rings.
-//
-// This package is part of the sheaf program. Package sheaf lists the packages that are meant for other programs.
 package virtio

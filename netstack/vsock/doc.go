@@ -25,6 +25,4 @@
 //
 // Limits: datagrams and SOCK_SEQPACKET are not supported, and guests cannot reach each other. The device's event
 // queue is left to the front end, as QEMU expects.
-//
-// This package is part of the sheaf program. Package sheaf lists the packages that are meant for other programs.
 package vsock

@@ -2,7 +2,5 @@
 // truncated and malformed messages, the invariants of spans, scanners under splitting, loss and retransmission,
 // probes, and capture files. Each protocol's tests supply the tables, the generators and any special cases.
 //
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
-//
 // Only tests import it.
 package parsertest

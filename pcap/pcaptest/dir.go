@@ -1,7 +1,5 @@
 // Package pcaptest finds and loads captures for tests. The captures in testdata are always
 // present. Outside captures, of other projects and real brokers, are optional.
-//
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package pcaptest
 
 import (

@@ -1,7 +1,5 @@
 // Package registry indexes a gateway's peers by name, by key and by IP address.
 //
-// This package is part of the sheaf program. Package sheaf lists the packages that are meant for other programs.
-//
 // A gateway has one Registry. The tunnel uses it to authenticate connections, and the data path
 // uses it to route packets and to check their source addresses. Peers and routes are added and
 // removed one at a time, and no change or look-up scans the other peers.

@@ -2,8 +2,6 @@
 // control field is the arithmetic-coded part of a frame. Payload bytes that bypass the arithmetic coder are called
 // literals and travel beside it. engine/wire/SPEC.md specifies the format.
 //
-// This package is part of the sheaf program. Package sheaf lists the packages that are meant for other programs.
-//
 // Both ends of one direction of a lane keep the same state, and every frame updates it in the same way:
 //
 //	Encoder                                     Decoder

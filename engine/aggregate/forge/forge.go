@@ -3,8 +3,6 @@
 // A [Peer] drives a codec.Encoder directly, with groups, spans, holes and flows that no Merger would produce. Its
 // frames are well formed, but demand more than real traffic does. attacks.go has the frames that cost a receiver
 // most, and grammar.go builds frames from a fuzzer's input.
-//
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package forge
 
 import (

@@ -2,8 +2,6 @@
 // that it uses. Sections 3 and 5 of engine/wire/SPEC.md specify them. Package codec defines the syntax of the
 // control field.
 //
-// This package is part of the sheaf program. Package sheaf lists the packages that are meant for other programs.
-//
 //	values        -> writing Coder -> control field and literal bytes
 //	control field -> reading Coder -> values
 //

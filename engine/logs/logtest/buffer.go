@@ -1,6 +1,4 @@
 // Package logtest collects logs and process output for tests.
-//
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package logtest
 
 import (

@@ -1,7 +1,5 @@
 // Package uplot holds uPlot, a chart library for browsers, for pages that load nothing from
 // elsewhere. The files are those of the npm package uplot@1.6.32, unchanged.
-//
-// This package is part of the sheaf program. Package sheaf lists the packages that are meant for other programs.
 package uplot
 
 import _ "embed"

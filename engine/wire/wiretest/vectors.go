@@ -1,8 +1,6 @@
 // Package wiretest runs golden vectors. They are files in the testdata of each package that encodes a part
 // of a frame, and list values with their encoded bytes. Each vector cites a section of SPEC.md, so that
 // another implementation can be tested with the same files.
-//
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package wiretest
 
 import (

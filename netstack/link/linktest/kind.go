@@ -6,8 +6,6 @@
 //	func TestConformance(t *testing.T) { linktest.Run(t, linktest.Kind{ ... }) }
 //
 // The suite changes the process's umask and counts its descriptors, so no other test may run in parallel with it.
-//
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package linktest
 
 import (

@@ -3,8 +3,6 @@
 // Package vhosttest emulates a vhost-user front end and its guest, to test and benchmark back ends without a
 // virtual machine. It uses a real socket, shared memory and eventfds. It sends the same messages as QEMU in the
 // same order, and tests can also send arbitrary ones.
-//
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package vhosttest
 
 import (

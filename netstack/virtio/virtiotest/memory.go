@@ -2,8 +2,6 @@
 
 // Package virtiotest emulates the guest side of split virtqueues: guest memory and a driver. It is used to test,
 // fuzz and benchmark devices without a virtual machine.
-//
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package virtiotest
 
 import (

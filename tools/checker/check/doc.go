@@ -1,8 +1,6 @@
 // Package check verifies that messages sent through a broker reach every
 // subscriber exactly once, in order and unchanged.
 //
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
-//
 //	publishers --> broker --> subscribers        a [Run], over one [Way]
 //	     |                         |
 //	     +------- [History] -------+             hashes and times of all messages

@@ -1,8 +1,6 @@
 // Package capgen generates pub-sub traffic as a gateway on the broker's network would see it.
 // The output is a sequence of raw IP packets with timestamps, and is always the same for the same Config.
 //
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
-//
 // A workload runs as a discrete-event simulation. The broker and the client hosts have clocks.
 // Connections keep the state that Linux TCP shows on the wire: initial sequence numbers, timestamp offsets,
 // IP identification, windows and delayed acknowledgements. The applications exchange MQTT 3.1.1 messages over them:

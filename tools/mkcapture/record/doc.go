@@ -1,8 +1,6 @@
 // Package record captures the traffic of real clients and brokers, and needs neither a network nor root. Clients and
 // brokers talk through two gVisor TCP/IP stacks in this process, and the link between the stacks is recorded.
 //
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
-//
 //	client libraries -- stack --- link ---- stack -- forward -- broker
 //	10.1.0.1, ...                   |       10.2.0.10           on loopback
 //	                              capture

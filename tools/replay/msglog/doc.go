@@ -1,8 +1,6 @@
 // Package msglog reads logs of pub-sub messages and synthesises the packets that would have
 // carried them, so that traffic can be replayed without a capture.
 //
-// This package is part of the sheaf program. Package sheaf lists the packages that are meant for other programs.
-//
 //	text -> Reader -> Message -> Synthesiser -> pcap.Packet
 //
 // A log is JSON, CSV, or the output of mosquitto_sub or "nats sub". docs/reference/recordings.md lists the forms.

@@ -1,7 +1,5 @@
 // Package links defines the link profiles and MQTT loads on which sheaf is compared with plain
 // forwarding. The simulator runs them in virtual time, and `make bench-links` runs them live.
-//
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package links
 
 import (

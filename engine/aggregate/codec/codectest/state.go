@@ -1,8 +1,6 @@
 // Package codectest provides test packets and compares the compression states of an Encoder and a Decoder. Only
 // tests import it.
 //
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
-//
 // It finds the state by reflection, in a field named state. Package codec therefore need not export it, and
 // codec's own tests can import this package. The comparison also catches any field of the state that only one end
 // uses.

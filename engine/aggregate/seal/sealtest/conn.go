@@ -1,7 +1,5 @@
 // Package sealtest generates synthetic TLS connections for tests. It produces the records of both sides, encrypted
 // with known secrets, and splits them into TCP segments.
-//
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package sealtest
 
 import (
