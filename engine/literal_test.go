@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine/logs/logtest"
 	"sheaf/tunnel"
 )
 
@@ -33,27 +32,18 @@ func TestConfigLiteral(t *testing.T) {
 	defer g.Close()
 	must(t, g.Reload(&cfg))
 
-	lax := cfg
-	lax.Keepalive = Duration{Duration: 500 * time.Millisecond, Set: true}
-	warnings, err := Check(t.Context(), &lax)
-	must(t, err)
-	var logged logtest.Buffer
-	tolerant, err := New(&lax, slog.New(slog.NewTextHandler(&logged, nil)))
-	must(t, err)
-	defer tolerant.Close()
-	must(t, tolerant.Reload(&lax))
-	for _, text := range []string{strings.Join(warnings, "\n"), logged.String()} {
-		if !strings.Contains(text, "expected 1s to 1h") {
-			t.Errorf("no warning about the keepalive in %q", text)
-		}
-	}
-
-	cfg.Forward[0].To = "broker"
-	_, checkErr := Check(t.Context(), &cfg)
-	_, newErr := New(&cfg, log)
-	for _, err := range []error{checkErr, newErr, g.Reload(&cfg)} {
-		if !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), `to = "broker"`) {
-			t.Errorf("with an invalid server: %v", err)
+	for want, change := range map[string]func(*Config){
+		"expected 1s to 1h": func(c *Config) { c.Keepalive = Duration{Duration: 500 * time.Millisecond} },
+		`to = "broker"`:     func(c *Config) { c.Forward = []Forward{{From: "127.0.0.1:0", To: "broker"}} },
+	} {
+		invalid := cfg
+		change(&invalid)
+		_, checkErr := Check(t.Context(), &invalid)
+		_, newErr := New(&invalid, log)
+		for _, err := range []error{checkErr, newErr, g.Reload(&invalid)} {
+			if !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), want) {
+				t.Errorf("got %v, want an error with %s", err, want)
+			}
 		}
 	}
 }

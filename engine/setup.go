@@ -50,9 +50,10 @@ func newEnv(cfg *Config, key tunnel.Key, log *slog.Logger, network network) (_ *
 // because other programs notice them.
 func (g *Gateway) setUp(cfg *Config, log *slog.Logger, port Port, network network) (err error) {
 	// 1. The configuration, the key and the peer files are read.
-	if cfg, err = config.Accept(cfg); err != nil {
+	if err := cfg.Validate(); err != nil {
 		return err
 	}
+	cfg = config.Normalize(cfg)
 	logWarnings(log, cfg)
 	key, err := tunnel.LoadKey(cfg.Key)
 	if err != nil {

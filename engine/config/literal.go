@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"reflect"
 	"slices"
-	"time"
 )
 
 // Normalize returns c as [Parse] would have stored it. A Config that a program has built or changed
@@ -27,18 +26,15 @@ func Normalize(c *Config) *Config {
 // Validate returns the error that [Parse] would return for the same values, without a line number.
 // Unlike a file, c needs no source of traffic, because a program may bring its own port.
 func (c *Config) Validate() error {
-	if err := Normalize(c).checkLiteral(maxDuration); err != nil {
+	c = Normalize(c)
+	err := checkDecoded(reflect.ValueOf(*c))
+	if err == nil {
+		err = c.check()
+	}
+	if err != nil {
 		return fmt.Errorf("%w: %w", ErrConfig, printable{err})
 	}
 	return nil
-}
-
-// checkLiteral validates a normalized Config whose durations may be as long as longest.
-func (c *Config) checkLiteral(longest time.Duration) error {
-	if err := checkDecoded(reflect.ValueOf(*c), longest); err != nil {
-		return err
-	}
-	return c.check()
 }
 
 // standardize returns v in its standard spelling, and reports whether that differs from v. It copies
@@ -136,11 +132,11 @@ func setItem(v, key, value reflect.Value) {
 
 // checkDecoded makes the checks that a file's values undergo while they are decoded. Its error starts
 // with the key.
-func checkDecoded(v reflect.Value, longest time.Duration) error {
+func checkDecoded(v reflect.Value) error {
 	switch v.Type() {
 	case reflect.TypeFor[Duration]():
 		d := v.Interface().(Duration).Duration
-		return checkDuration(d, longest, d.String())
+		return checkDuration(d, d.String())
 	case reflect.TypeFor[Prefix]():
 		if !v.Interface().(Prefix).IsValid() {
 			return errors.New("expected a prefix like 10.2.0.0/24")
@@ -152,17 +148,17 @@ func checkDecoded(v reflect.Value, longest time.Duration) error {
 	switch v.Kind() {
 	case reflect.Pointer:
 		if !v.IsNil() {
-			return checkDecoded(v.Elem(), longest)
+			return checkDecoded(v.Elem())
 		}
 	case reflect.Struct:
 		for _, field := range fieldsOf(v.Type()) {
-			if err := checkDecoded(v.FieldByIndex(field.index), longest); err != nil {
+			if err := checkDecoded(v.FieldByIndex(field.index)); err != nil {
 				return fmt.Errorf("%s: %w", field.key, err)
 			}
 		}
 	case reflect.Slice:
 		for i := range v.Len() {
-			if err := checkDecoded(v.Index(i), longest); err != nil {
+			if err := checkDecoded(v.Index(i)); err != nil {
 				return fmt.Errorf("entry %d: %w", i+1, err)
 			}
 		}

@@ -27,7 +27,7 @@ const maxDuration = time.Hour
 // UnmarshalText parses a duration of up to one hour.
 func (d *Duration) UnmarshalText(b []byte) error {
 	v, err := quantity.ParseDuration(string(b))
-	if err := cmp.Or(err, checkDuration(v, maxDuration, string(b))); err != nil {
+	if err := cmp.Or(err, checkDuration(v, string(b))); err != nil {
 		return err
 	}
 	d.Duration = v
@@ -36,8 +36,8 @@ func (d *Duration) UnmarshalText(b []byte) error {
 }
 
 // checkDuration checks the range of a duration that was written as text.
-func checkDuration(d, longest time.Duration, text string) error {
-	if d < 0 || d > longest {
+func checkDuration(d time.Duration, text string) error {
+	if d < 0 || d > maxDuration {
 		return fmt.Errorf("%q is not between 0 and 1h", text)
 	}
 	return nil
