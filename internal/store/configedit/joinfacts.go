@@ -18,7 +18,7 @@ import (
 const joinFactsVersion = 1
 
 // JoinFacts holds what join has learnt from the hub, and the gateway has no use for. Join stores the facts beside the
-// configuration. It also writes them as comments, which is where sheaf 0.5.0 and earlier look for them.
+// configuration.
 type JoinFacts struct {
 	Name string `json:"name"` // Name is what the hub calls the site.
 	// Invitation and Key identify the token and the site's key, so that a repeated join recognises its configuration.
@@ -34,14 +34,13 @@ type storedJoinFacts struct {
 	Written Written `json:"written,omitzero"`
 }
 
-// JoinFactsPath returns the file with the facts for a configuration file. A hub's file has the same name as a site's,
-// so that sheaf 0.10.0 can purge it.
+// JoinFactsPath returns the file with the facts for a configuration file. A hub's file has the same name as a site's.
 func JoinFactsPath(configFile string) string {
 	return strings.TrimSuffix(configFile, filepath.Ext(configFile)) + ".join"
 }
 
-// ReadJoinFacts returns the stored facts of a configuration file, or else those in its comments. They are zero if join
-// has not written the configuration. If the stored file is unusable, the comments' facts are returned with the error.
+// ReadJoinFacts returns the stored facts of a configuration file, or else their older form in its comments. They are zero
+// if there is neither. If the stored file is unusable, the comments' facts are returned with the error.
 func ReadJoinFacts(configFile string) (JoinFacts, error) {
 	stored, err := readStored(configFile)
 	return stored.JoinFacts, err

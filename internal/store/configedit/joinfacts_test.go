@@ -15,6 +15,7 @@ const factsOfFormat1 = `{"version": 1, "name": "plant-7", "invitation": "k3", "k
 
 func TestReadJoinFacts(t *testing.T) {
 	const stored, commented = "plant-7 k3 abc-def [10.1.0.0/24] [10.99.0.1:1883] [10.99.0.1:1883]", "old i k [] [] []"
+	const comments = `# Written by "sheaf join" for invitation i and key k.` + "\n# The hub calls this site old.\n"
 	padding := strings.Repeat(" ", config.MaxFileSize-len(factsOfFormat1))
 	for name, c := range map[string]struct{ file, want, problem string }{
 		"format 1":       {factsOfFormat1, stored, "<nil>"},
@@ -25,7 +26,7 @@ func TestReadJoinFacts(t *testing.T) {
 		"later format":   {`{"version": 2}`, commented, "cannot read format 2"},
 	} {
 		path := filepath.Join(t.TempDir(), "sheaf.toml")
-		for file, text := range map[string]string{path: JoinFacts{Name: "old", Invitation: "i", Key: "k"}.Comments(), JoinFactsPath(path): c.file} {
+		for file, text := range map[string]string{path: comments, JoinFactsPath(path): c.file} {
 			if text == "" {
 				continue
 			}

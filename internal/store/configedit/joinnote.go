@@ -1,27 +1,34 @@
 package configedit
 
 import (
-	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"sheaf/internal/base/lazyregexp"
 )
 
-// A JoinNote is the part of [JoinFacts] that describes a site's invitation. In the configuration it is a comment,
-// because earlier releases would refuse a table.
+// JoinHeader is the first line of a configuration that join writes.
+const JoinHeader = writtenByJoin + ". docs/reference/configuration.md describes every key."
+
+const writtenByJoin = `# Written by "sheaf join"`
+
+// IsWrittenByJoin reports whether the text of a configuration has the comment that join begins it with.
+func IsWrittenByJoin(text string) bool { return strings.Contains(text, writtenByJoin) }
+
+// A JoinNote is the part of [JoinFacts] that describes a site's invitation.
 type JoinNote struct {
 	LANs    []netip.Prefix   `json:"lans"`
 	Brokers []netip.AddrPort `json:"brokers"`
-	// Managed lists the brokers to which the hub makes the TLS connections. It has a line of its own, which
-	// earlier releases ignore.
+	// Managed lists the brokers to which the hub makes the TLS connections.
 	Managed []netip.AddrPort `json:"managed"`
 }
 
+// These expressions match the older form of the facts, as comments in the configuration.
 var (
 	joinNote = lazyregexp.New(`(?m)^# For "sheaf doctor" \(version 1\): it was invited with the LANs \[(.*?)\] and the brokers \[(.*)\]\.` +
-		`(?:\r?\n# For "sheaf bridge" \(version 1\): the hub makes the TLS connections for \[(.*)\]\.)?`)
-	nameNote   = lazyregexp.New(`# The hub calls this site (\S+)\.`)
+		`(?:\r?\n# For "sheaf bridge" \(version 1\): the hub makes the TLS connections for \[(.*)\]\.)?(?:\r?\n)?`)
+	nameNote   = lazyregexp.New(`# The hub calls this site (\S+)\.(?:\r?\n)?`)
 	originNote = lazyregexp.New(`# Written by "sheaf join" for invitation (\w+) and key ([\w-]+)\.`)
 )
 
@@ -40,38 +47,20 @@ func parseComments(text string) (f JoinFacts) {
 	return f
 }
 
-// Comments returns the facts as comments, without the last line ending.
-func (f JoinFacts) Comments() string {
-	return f.originComment() + "\n" + f.nameComment() + "\n" + f.Invited().String()
-}
-
-// UpdateComments replaces those of the comments that a configuration has.
-func (f JoinFacts) UpdateComments(text string) string {
-	text = originNote().ReplaceAllLiteralString(text, f.originComment())
-	text = nameNote().ReplaceAllLiteralString(text, f.nameComment())
-	return f.Invited().Update(text)
-}
-
-func (f JoinFacts) originComment() string {
-	return fmt.Sprintf(`# Written by "sheaf join" for invitation %s and key %s.`, f.Invitation, f.Key)
-}
-
-func (f JoinFacts) nameComment() string { return "# The hub calls this site " + f.Name + "." }
-
-// String returns the comment, without a line ending.
-func (n JoinNote) String() string {
-	text := fmt.Sprintf(`# For "sheaf doctor" (version 1): it was invited with the LANs %v and the brokers %v.`,
-		n.LANs, n.Brokers)
-	if len(n.Managed) > 0 {
-		text += "\n" + fmt.Sprintf(`# For "sheaf bridge" (version 1): the hub makes the TLS connections for %v.`,
-			n.Managed)
+// DropStaleComments removes the older form of the facts from a configuration, unless it agrees with f.
+func (f JoinFacts) DropStaleComments(text string) string {
+	if parseComments(text).equal(f) {
+		return text
 	}
-	return text
+	text = originNote().ReplaceAllLiteralString(text, JoinHeader)
+	text = nameNote().ReplaceAllLiteralString(text, "")
+	return joinNote().ReplaceAllLiteralString(text, "")
 }
 
-// Update replaces the comment in a configuration, if that has one.
-func (n JoinNote) Update(text string) string {
-	return joinNote().ReplaceAllLiteralString(text, n.String())
+func (f JoinFacts) equal(other JoinFacts) bool {
+	a, b := f.Invited(), other.Invited()
+	return f.Name == other.Name && f.Invitation == other.Invitation && f.Key == other.Key &&
+		slices.Equal(a.LANs, b.LANs) && slices.Equal(a.Brokers, b.Brokers) && slices.Equal(a.Managed, b.Managed)
 }
 
 // ParseJoinNote finds the comment in a configuration. It reports false if there is no valid one.

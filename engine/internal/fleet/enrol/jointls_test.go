@@ -122,11 +122,19 @@ func TestJoinFactsOutliveTheComments(t *testing.T) {
 			t.Errorf("got %s and %v, want %s", got, err, want)
 		}
 	}
-	// A site of 0.5.0 has only the comments, and a join without a token stores them.
+	// A site may have the facts only as comments, and a join without a token stores them.
+	const comments = `# Written by "sheaf join" for invitation a and key b.
+# The hub calls this site plant.
+# For "sheaf doctor" (version 1): it was invited with the LANs [] and the brokers [].
+# For "sheaf bridge" (version 1): the hub makes the TLS connections for [10.99.0.1:1883].`
+	must(t, os.WriteFile(o.Config, []byte(strings.Replace(readText(t, o.Config), configedit.JoinHeader, comments, 1)), 0o644))
 	must(t, os.Remove(configedit.JoinFactsPath(o.Config)))
 	wantFacts("plant [10.99.0.1:1883]")
 	_, _, err = Join(t.Context(), JoinOptions{Config: o.Config})
 	must(t, err)
+	if text := readText(t, o.Config); strings.Contains(text, "LANs []") {
+		t.Errorf("the configuration keeps a stale comment:\n%s", text)
+	}
 	must(t, os.WriteFile(o.Config, regexp.MustCompile(`(?m)^#.*`).ReplaceAll([]byte(readText(t, o.Config)), nil), 0o644))
 	wantFacts("plant [10.99.0.1:1883]")
 
@@ -141,13 +149,13 @@ func TestJoinRecordsTheManagedBroker(t *testing.T) {
 	o := h.listen(h.server.Handle)
 	_, _, err := Join(t.Context(), o)
 	must(t, err)
-	if note, _ := configedit.ParseJoinNote(readText(t, o.Config)); fmt.Sprint(note.Managed) != "[10.99.0.1:1883]" {
+	if note := readFacts(t, o.Config).Invited(); fmt.Sprint(note.Managed) != "[10.99.0.1:1883]" {
 		t.Errorf("the note is %v", note)
 	}
 	h.cfg.Upstreams[0].Plaintext = true
 	_, _, err = Join(t.Context(), JoinOptions{Config: o.Config})
 	must(t, err)
-	if note, _ := configedit.ParseJoinNote(readText(t, o.Config)); note.Managed != nil {
+	if note := readFacts(t, o.Config).Invited(); note.Managed != nil {
 		t.Errorf("without TLS, the note is %v", note)
 	}
 }

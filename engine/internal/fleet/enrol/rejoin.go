@@ -67,7 +67,7 @@ func (o *JoinOptions) readEarlier() (*siteConfig, error) {
 // load parses the configuration, finds the token's hub in it, and tries the edits.
 func (c *siteConfig) load(o *JoinOptions, keyPath string) (err error) {
 	switch {
-	case c.facts.Invitation == "":
+	case c.facts.Invitation == "" && !configedit.IsWrittenByJoin(c.text):
 		return errors.New("join did not write it")
 	case c.facts.Invitation == o.Token.ID() && !c.repeated:
 		return errors.New("it was written for this token with another key")
@@ -200,7 +200,7 @@ func (c *siteConfig) edit(o *JoinOptions, g *Grant, key tunnel.Key) siteEdit {
 	if !o.hasToken() {
 		e.facts.Name = g.Name
 		e.facts.Note = g.facts(t, key).Note
-		e.text = e.facts.Note.Update(e.text)
+		e.text = e.facts.DropStaleComments(e.text)
 		return e
 	}
 	if c.repeated && !c.renumbered(g) {
@@ -222,7 +222,7 @@ func (c *siteConfig) edit(o *JoinOptions, g *Grant, key tunnel.Key) siteEdit {
 		}
 	}
 	e.facts = g.facts(t, key)
-	e.text = e.facts.UpdateComments(e.text)
+	e.text = e.facts.DropStaleComments(e.text)
 	return e
 }
 
@@ -242,7 +242,10 @@ func (o *JoinOptions) update(g *Grant, key tunnel.Key) error {
 		return e.err
 	}
 	if e.text == c.text {
-		return e.facts.Store(o.Config)
+		if err := e.facts.Store(o.Config); err != nil || c.repeated {
+			return err
+		}
+		return o.forgetOtherKeys()
 	}
 	if err := checkSite([]byte(e.text), key); err != nil {
 		return fmt.Errorf("with the edits in %s, %w", o.Config, err)

@@ -62,7 +62,7 @@ func TestRejoinKeepsEdits(t *testing.T) {
 	s.edit("\n[tun]\n", "profile = 'metered' # by hand\n[tun]\nmtu = 1300\n", `"10.2.0.0/24"]`, "\n  '10.7.0.0/24', # archive\n]")
 	s.Attached = prefixes("10.99.0.2/32") // The gateway is running.
 	first := s.reinvite()
-	want := strings.NewReplacer(first.ID(), s.Token.ID(), "10.99.0.2", "10.99.0.3", "'10.7.0.0/24'", `'10.7.0.0/24', "10.2.0.0/24"`).Replace(readText(t, s.Config))
+	want := strings.NewReplacer("10.99.0.2", "10.99.0.3", "'10.7.0.0/24'", `'10.7.0.0/24', "10.2.0.0/24"`).Replace(readText(t, s.Config))
 	if changes := s.join(); changes != "[address is now 10.99.0.3/32 instead of 10.99.0.2/32 allowed now also has 10.2.0.0/24]" {
 		t.Errorf("the changes are %s", changes)
 	}
@@ -77,16 +77,44 @@ func TestRejoinKeepsEdits(t *testing.T) {
 	}
 }
 
+func readFacts(t *testing.T, configFile string) configedit.JoinFacts {
+	t.Helper()
+	facts, err := configedit.ReadJoinFacts(configFile)
+	must(t, err)
+	return facts
+}
+
+// Doctor tells the user to delete a damaged file, and to join again.
+func TestJoinRestoresItsFacts(t *testing.T) {
+	s := newSite(t)
+	text, want := readText(t, s.Config), readFacts(t, s.Config)
+	if strings.Contains(text, want.Invitation) {
+		t.Errorf("the configuration repeats the facts:\n%s", text)
+	}
+	for _, token := range []Token{s.Token, {}} {
+		must(t, os.Remove(configedit.JoinFactsPath(s.Config)))
+		s.Token = token
+		changes := s.join()
+		got := readFacts(t, s.Config)
+		if changes != "" || got.Name != want.Name || fmt.Sprint(got.Invited()) != fmt.Sprint(want.Invited()) {
+			t.Errorf("got %+v with the changes %q, want %+v and none", got, changes, want)
+		}
+	}
+}
+
 func TestRejoinWithANewKey(t *testing.T) {
 	s := newSite(t)
 	s.Token, s.Attached = s.replacement(), prefixes("10.99.0.2/32")
 	path := filepath.Join(filepath.Dir(s.Config), keyName)
 	must(t, os.Remove(path))
-	if changes := s.join(); changes != "[]" {
+	if changes := s.join(); changes != "" {
 		t.Errorf("the changes are %s", changes)
 	}
 	key, err := tunnel.LoadKey(path)
 	must(t, err)
+	if facts := readFacts(t, s.Config); facts.Invitation != s.Token.ID() || facts.Key != keyID(key) {
+		t.Errorf("the facts are %+v, want the new token and key", facts)
+	}
 	if s.NameOf(key.Fingerprint()) != "plant" {
 		t.Errorf("the hub has %v", s.peers)
 	}

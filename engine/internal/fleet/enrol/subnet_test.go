@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"sheaf/engine/config"
-	"sheaf/internal/store/configedit"
 )
 
 func TestJoinWithoutATokenRecordsANewLAN(t *testing.T) {
@@ -20,7 +19,7 @@ func TestJoinWithoutATokenRecordsANewLAN(t *testing.T) {
 	p.Allowed = append(p.Allowed, config.Prefix{Prefix: lan})
 	_, _, err = Join(t.Context(), JoinOptions{Config: o.Config})
 	must(t, err)
-	if note, _ := configedit.ParseJoinNote(readText(t, o.Config)); !slices.Contains(note.LANs, lan) {
+	if note := readFacts(t, o.Config).Invited(); !slices.Contains(note.LANs, lan) {
 		t.Errorf("the site has recorded %v", note.LANs)
 	}
 }

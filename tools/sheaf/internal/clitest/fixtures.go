@@ -169,3 +169,10 @@ func Edited(t *testing.T, path string, replace ...string) string {
 	}
 	return f.Name()
 }
+
+// JoinComment returns the comment with which a configuration alone can describe a site's invitation.
+// Each argument is a list whose items are separated by spaces.
+func JoinComment(lans, brokers, managed string) string {
+	return `# For "sheaf doctor" (version 1): it was invited with the LANs [` + lans + "] and the brokers [" + brokers + "].\n" +
+		`# For "sheaf bridge" (version 1): the hub makes the TLS connections for [` + managed + "]."
+}

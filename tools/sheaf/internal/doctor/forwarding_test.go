@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"sheaf/engine/status"
-	"sheaf/internal/store/configedit"
 	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/clitest"
 )
@@ -20,14 +19,14 @@ func (x *trial) reaching(allowed, keys string) {
 
 func TestForwardingDependsOnThisSide(t *testing.T) {
 	const off, unneeded = "warn forwarding net.ipv4.ip_forward is 0", "ok forwarding not needed"
-	lan := configedit.JoinNote{LANs: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/16")}}.String()
+	lan := clitest.JoinComment("10.1.0.0/16", "", "")
 	for name, test := range map[string]struct {
 		allowed, keys        string
 		router               bool
 		forwarding, firewall string
 	}{
 		"site with a LAN":              {"10.99.0.2", lan, false, off, "FAIL"},
-		"site without a LAN":           {"10.2.0.0/24", configedit.JoinNote{}.String(), true, "skip forwarding not checked: the site had no LAN", ""},
+		"site without a LAN":           {"10.2.0.0/24", clitest.JoinComment("", "", ""), true, "skip forwarding not checked: the site had no LAN", ""},
 		"earlier site":                 {"10.99.0.2", "", false, "skip forwarding", ""},
 		"earlier site on a router":     {"10.99.0.2", "", true, off, "warn"},
 		"broker on the tunnel address": {"10.2.0.0/24", "reach = ['10.99.0.1:1883']", true, unneeded, ""},

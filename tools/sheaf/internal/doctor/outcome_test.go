@@ -12,7 +12,6 @@ import (
 	"testing"
 
 	"sheaf/engine/status"
-	"sheaf/internal/store/configedit"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 
@@ -83,7 +82,7 @@ func TestBanIsOneFaultAtTheHub(t *testing.T) {
 func TestSiteWithoutTrafficProbesItsInvitedBroker(t *testing.T) {
 	for broker, probed := range map[string]bool{"10.2.0.10:1883": true, "10.3.0.10:1883": false} {
 		x := &trial{T: t, fakeHost: newFakeHost(t), broken: true}
-		x.top(configedit.JoinNote{Brokers: []netip.AddrPort{netip.MustParseAddrPort(broker)}}.String())
+		x.top(clitest.JoinComment("", broker, ""))
 		x.start()
 		x.status.Peers[0].Verdicts = []status.Verdict{{Question: status.QuestionReachability, Answer: status.AnswerUnknown}}
 		if out := strings.Join(x.findings("outcome"), "\n"); strings.Contains(out, "warn broker "+broker+" refuses") != probed {

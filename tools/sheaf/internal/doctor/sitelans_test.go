@@ -3,6 +3,7 @@ package doctor
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/netip"
 	"strings"
 	"testing"
@@ -10,7 +11,6 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/status"
-	"sheaf/internal/store/configedit"
 	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/clitest"
 )
@@ -32,7 +32,7 @@ func (x *trial) attach(name, address string) {
 // joinAsRouter makes up a running site that routes siteLAN. It has joined with some LANs, and the hub now has others.
 func (x *trial) joinAsRouter(joined, atHub []netip.Prefix) {
 	x.reaching("10.2.0.0/24", "")
-	x.top(configedit.JoinFacts{Name: "plant-7", Note: &configedit.JoinNote{LANs: joined}}.Comments())
+	x.top("# The hub calls this site plant-7.\n" + clitest.JoinComment(strings.Trim(fmt.Sprint(joined), "[]"), "", ""))
 	x.attach("lan0", "192.168.1.1/24")
 	x.start()
 	x.host.askHub = func(context.Context, string) (*engine.Grant, error) {

@@ -18,7 +18,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sheaf/internal/store/configedit"
 	"sheaf/netstack/certtest"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
@@ -44,14 +43,8 @@ type fixture struct {
 }
 
 func siteConfig(mode, brokers, managed string) string {
-	parse := func(list string) (all []netip.AddrPort) {
-		for word := range strings.FieldsSeq(list) {
-			all = append(all, netip.MustParseAddrPort(word))
-		}
-		return all
-	}
 	return fmt.Sprintf("%s\n%v\nkey = 'key'\ncontrol = 'off'\n%s\n[[peer]]\nname = 'hub'\nendpoint = 'hub.test:4747'\nfingerprint = 'FINGERPRINT'\n"+
-		"allowed = ['10.99.0.1', '10.2.0.0/24', 'fd00::1']\n", "# The hub calls this site plant-7.", configedit.JoinNote{Brokers: parse(brokers), Managed: parse(managed)}, mode)
+		"allowed = ['10.99.0.1', '10.2.0.0/24', 'fd00::1']\n", "# The hub calls this site plant-7.", clitest.JoinComment("", brokers, managed), mode)
 }
 
 func newFixture(t *testing.T, changes files) *fixture {
