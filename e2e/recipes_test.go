@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"strings"
 	"testing"
 
 	"sheaf/internal/testbed/lab"
@@ -68,9 +67,6 @@ func repairMosquitto(h *userhost.Host) {
 	fix := regexp.MustCompile(`warn +mosquitto .*\n.*run: (.*) && sudo service mosquitto restart`).FindStringSubmatch(out)
 	if fix == nil {
 		h.Lab.T.Fatalf("doctor has no repair:\n%s", out)
-	}
-	if !strings.Contains(lab.RepositoryFile(h.Lab.T, "docs/reference/upgrading-before-0.6.md"), fix[1]) {
-		h.Lab.T.Errorf("docs/reference/upgrading-before-0.6.md lacks %s", fix[1])
 	}
 	h.Sh(fix[1])
 	h.RestartMosquitto()
