@@ -70,9 +70,41 @@ func CheckOutput(path string, kind OutputKind, inputs ...Input) error {
 	return nil
 }
 
+// CreatePrivate is like [os.Create], but no other user can read the file, even if it replaces one that they could.
+// The caller has asked CheckOutput.
+func CreatePrivate(path string) (*os.File, error) {
+	const private = 0o600
+
+	// A new file is safer than a new mode, because another user may own the old file or have it open.
+	if info, err := os.Lstat(path); err == nil && info.Mode().IsRegular() {
+		_ = os.Remove(path) // A file that cannot be removed is overwritten below.
+	}
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, private)
+	if !errors.Is(err, fs.ErrExist) {
+		return f, err
+	}
+
+	// The path is a link, a pipe, a terminal, or a file in a directory that this user cannot change.
+	f, err = os.OpenFile(path, os.O_RDWR|os.O_CREATE, private)
+	if err != nil {
+		return nil, err
+	}
+	info, err := f.Stat()
+	if err == nil && info.Mode().IsRegular() {
+		if err = f.Chmod(private); err == nil {
+			err = f.Truncate(0)
+		}
+	}
+	if err != nil {
+		f.Close()
+		return nil, fmt.Errorf("cannot keep the file from other users, so name a new one: %w", err)
+	}
+	return f, nil
+}
+
 // checkCreation tries to create a file, so that a long run is not wasted on an output that cannot be written.
 func checkCreation(path string) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, fs.ErrExist) { // The path is a symbolic link whose target does not exist yet.
 		return nil
 	}

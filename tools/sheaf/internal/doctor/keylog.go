@@ -72,7 +72,8 @@ func (d *doctor) checkKeyLog(t *engine.TLS) {
 		return
 	}
 	if owner, err := ownerOf(t.KeyLog); err == nil && !d.isRunning() && d.account.UID == 0 && owner != 0 {
-		d.warn(subjectKeyLog, fixf("none if the gateway will run as that user; otherwise: chown root %s", t.KeyLog),
+		d.warn(subjectKeyLog,
+			fixf("none if the gateway will run as that user; otherwise: chown root %s", display.ShellQuote(t.KeyLog)),
 			"%s belongs to another user, so a gateway that runs as root cannot read it after dropping privileges",
 			t.KeyLog)
 	}

@@ -150,7 +150,7 @@ requires Linux and CAP_NET_RAW.
 from 0 to 100 ms, so it takes about eight times as long.
 
 --html and --out never overwrite an input. --html replaces only an HTML page, and
---out only a capture from an earlier --out.
+--out only a capture from an earlier --out. Only you can read either file.
 
 --guests adds a table of virtual machines. The bytes of a frame are divided among
 its packets in proportion to their sizes.

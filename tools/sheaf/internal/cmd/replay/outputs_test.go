@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"sheaf/tools/sheaf/internal/cli"
@@ -60,4 +61,31 @@ func TestOutputsReplaceTheirOwnKind(t *testing.T) {
 		replayText(t, sensorLog(1, 1, 1), "--out", out, "--html", link)
 	}
 	clitest.WantWords(t, clitest.ReadText(t, filepath.Join(dir, "page.html")), "Would sheaf help?")
+}
+
+func TestOutputsArePrivate(t *testing.T) {
+	defer syscall.Umask(syscall.Umask(0o022))
+	for _, flag := range []string{"--out", "--html"} {
+		t.Chdir(t.TempDir())
+		for _, name := range []string{"old", "target"} {
+			clitest.WriteText(t, name, "")
+			clitest.Must(t, os.Chmod(name, 0o666))
+		}
+		clitest.Must(t, os.Symlink("target", "link"), os.Symlink("absent", "dangling"))
+		reader, err := os.Open("old")
+		clitest.Must(t, err)
+		defer reader.Close()
+
+		for _, name := range []string{"new", "old", "link", "dangling"} {
+			replayText(t, sensorLog(1, 1, 1), flag, name)
+			info, err := os.Stat(name)
+			clitest.Must(t, err)
+			if info.Mode() != 0o600 || info.Size() == 0 {
+				t.Errorf("%s %s: %d bytes with mode %v, want content with mode 0600", flag, name, info.Size(), info.Mode())
+			}
+		}
+		if n, _ := reader.Read(make([]byte, 1)); n > 0 {
+			t.Errorf("%s: a reader of the replaced file can read the new one", flag)
+		}
+	}
 }

@@ -329,7 +329,7 @@ func writeCaptureHints(w io.Writer, p *replay.Report) {
 	if p.Live != nil && p.Live.Joined > 0 {
 		fmt.Fprintf(w, "\n  hint: %s exceeded the MTU and would be split on a real link. "+
 			"To capture\n  the individual packets, run: ethtool -K %s gro off gso off tso off\n",
-			display.Count(p.Live.Joined, "packet"), display.Escape(p.File))
+			display.Count(p.Live.Joined, "packet"), display.ShellQuote(p.File))
 	}
 	if p.Copies > 0 {
 		fmt.Fprintf(w, "\n  Ignored %s already captured on another interface (common with tcpdump -i any).\n",

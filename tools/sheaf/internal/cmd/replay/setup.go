@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"sheaf/internal/base/brokeraddr"
+	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/forecast"
 )
 
@@ -51,13 +52,9 @@ func cloudAdvice(b *forecast.Broker) step {
 	}
 	text := fmt.Sprintf("Next, use the cloud set-up, because the broker belongs to %s (see docs/cloud.md):",
 		brokeraddr.Provider(b.Name))
-	return newStep(text, fmt.Sprintf("%s --broker %s://%s", initCommand, scheme, b.Name))
+	return newStep(text, initCommand+" --broker "+display.ShellQuote(scheme+"://"+b.Name))
 }
 
 func adoptCommand(b *forecast.Broker) string {
-	setting := "adopt+=" + b.Server()
-	if b.Name == "" && b.Address.Addr().Is6() { // A shell would expand the brackets.
-		setting = "'" + setting + "'"
-	}
-	return "sudo sheaf set " + setting
+	return "sudo sheaf set " + display.ShellQuote("adopt+="+b.Server())
 }
