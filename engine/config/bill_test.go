@@ -11,14 +11,14 @@ import (
 
 var plainPeerFile = fmt.Sprintf("fingerprint = %q\nallowed = '10.1.0.0/16'\n", tunnel.Fingerprint{1})
 
-func TestPeerFileStatesTheOldestVersionThatHasItsKeys(t *testing.T) {
+func TestPeerFileStatesItsVersion(t *testing.T) {
 	for keys, want := range map[string]string{
-		"":                                "version = 1\nallowed",
-		"version = 2":                     "version = 1\nallowed",
-		"budget = '1.5 GB'":               "version = 2\nallowed = ['10.1.0.0/16']\nbudget = '1500 MB/month'\n",
-		"version = 1\nbudget = '1 KiB'":   "version = 2\nallowed = ['10.1.0.0/16']\nbudget = '1024 B/month'\n",
-		"version = 2\nprice = '$1/3 MB'":  "version = 2\nallowed = ['10.1.0.0/16']\nprice = '333.3333333333333 $/GB'\n",
-		"version = 1\nprice = '0 EUR/GB'": "version = 2\nallowed = ['10.1.0.0/16']\nprice = '0 EUR/GB'\n",
+		"":                                "version = 3\nallowed",
+		"version = 2":                     "version = 3\nallowed",
+		"budget = '1.5 GB'":               "version = 3\nallowed = ['10.1.0.0/16']\nbudget = '1500 MB/month'\n",
+		"version = 1\nbudget = '1 KiB'":   "version = 3\nallowed = ['10.1.0.0/16']\nbudget = '1024 B/month'\n",
+		"version = 2\nprice = '$1/3 MB'":  "version = 3\nallowed = ['10.1.0.0/16']\nprice = '333.3333333333333 $/GB'\n",
+		"version = 1\nprice = '0 EUR/GB'": "version = 3\nallowed = ['10.1.0.0/16']\nprice = '0 EUR/GB'\n",
 	} {
 		p, err := ParsePeer("a", []byte(plainPeerFile+keys))
 		if err != nil {

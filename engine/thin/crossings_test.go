@@ -20,7 +20,7 @@ func TestLossesPerCrossingMatchTheLink(t *testing.T) {
 		"satellite":         {5 * time.Second, 300 * ms, true},
 	} {
 		random := rand.New(rand.NewPCG(1, 2))
-		l := newLink(t, c.delay, Config{Repeats: true})
+		l := newLink(t, c.delay, Config{})
 		l.b.cfg.PeerMaySleep = true
 		l.a.fate = func(Datagram) []time.Duration {
 			if random.Float64() < loss {
@@ -55,7 +55,7 @@ func TestLossesPerCrossingMatchTheLink(t *testing.T) {
 
 func TestSleepingRadioLosesNoCrossings(t *testing.T) {
 	for sleep := 500 * ms; sleep < 3*time.Second; sleep += 10 * ms {
-		l := newLink(t, 50*ms, Config{Repeats: true})
+		l := newLink(t, 50*ms, Config{})
 		l.a.cfg.PeerMaySleep = true
 		l.exchange()
 		l.run(time.Minute)
@@ -74,7 +74,7 @@ func TestSleepingRadioLosesNoCrossings(t *testing.T) {
 
 func TestRequestCountsWhileThePeerIsAwake(t *testing.T) {
 	for pause, want := range map[time.Duration]uint64{minAwake - 1: 1, minAwake: 0} {
-		l := newLink(t, 50*ms, Config{Repeats: true, PeerMaySleep: true})
+		l := newLink(t, 50*ms, Config{PeerMaySleep: true})
 		l.exchange()
 		l.run(l.delay + pause)
 		l.a.fate = loseOnce(2)

@@ -162,7 +162,7 @@ func TestPauses(t *testing.T) {
 	}
 	l.a.fate, l.b.fate = lose(), lose()
 	losses(maxPause + 2*goodRun*time.Second)
-	l.a.fate = lose(l.a.written + 1)
+	l.a.fate = loseOnce(l.a.written + 1)
 	if n := losses(2 * time.Second); n != 1 || !l.a.write(10, true) {
 		t.Errorf("after %d lost on a path that has been good again, the pause is %v", n, l.a.gate.pause)
 	}
@@ -176,7 +176,7 @@ func FuzzAnyFate(f *testing.F) { f.Fuzz(rapid.MakeFuzz(anyFate)) }
 
 func anyFate(t *rapid.T) {
 	times := rapid.SampledFrom([]time.Duration{0, 0, 0, ms, 20 * ms, 240 * ms, 400 * ms, 3 * time.Second})
-	l := newLink(t, rapid.SampledFrom([]time.Duration{0, 25 * ms, 300 * ms}).Draw(t, "delay"), Config{Padded: rapid.Bool().Draw(t, "padded"), Repeats: rapid.Bool().Draw(t, "repeats")})
+	l := newLink(t, rapid.SampledFrom([]time.Duration{0, 25 * ms, 300 * ms}).Draw(t, "delay"), Config{Padded: rapid.Bool().Draw(t, "padded")})
 	l.b.cfg.Off = rapid.IntRange(0, 9).Draw(t, "off") == 5
 	sides := []*side{l.a, l.b}
 	for _, s := range sides {
@@ -213,8 +213,11 @@ func TestWorkedExample(t *testing.T) {
 	e.Rebuilt(0, true, 1)
 	e.Write(&out, 0, frame, 1, true)
 	e.Repair(&out, time.Second)
-	if d := out.Datagrams[1]; d.Number != 2 || d.Flags != 1 || hex.EncodeToString(d.Payload) != "11223344aa" {
-		t.Errorf("datagram %x", d)
+	e.Repair(&out, 2*time.Second)
+	for i, flags := range []byte{0x01, 0x09} {
+		if d := out.Datagrams[1+i]; d.Number != 2 || d.Flags != flags || hex.EncodeToString(d.Payload) != "11223344aa" {
+			t.Errorf("datagram %x, want frame 2 with the flags %02x", d, flags)
+		}
 	}
 	if got := hex.EncodeToString(out.Stream); got != "0101"+"0a11223344aa"+"0202" {
 		t.Errorf("stream %s", got)

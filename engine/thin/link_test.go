@@ -108,7 +108,7 @@ func (s *side) send(out Output) {
 	l := s.link
 	for _, d := range out.Datagrams {
 		isRepeat := d.Flags&flagRepeat != 0
-		if d.Number <= s.highest[isRepeat] || isRepeat && !s.cfg.Repeats {
+		if d.Number <= s.highest[isRepeat] {
 			l.t.Fatalf("datagram %d with flags %#x follows %v", d.Number, d.Flags, s.highest)
 		}
 		s.highest[isRepeat] = d.Number

@@ -58,7 +58,7 @@ func TestRepeats(t *testing.T) {
 		"one more":                      {loseOnce(2, 3, 4, 5, 6), lose(), burst(maxRepeats + 1), 480, 1020, 0, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := newLink(t, 40*ms, Config{Repeats: true})
+			l := newLink(t, 40*ms, Config{})
 			l.exchange()
 			l.run(time.Minute)
 			began, before := l.now, l.a.datagrams+l.b.datagrams
@@ -81,7 +81,7 @@ func TestRepeats(t *testing.T) {
 // Repeats would delay the repair on a path that drops all datagrams, and would hide from the transport that
 // the round trip has grown.
 func TestPathInDoubtGetsNoRepeats(t *testing.T) {
-	l := newLink(t, 40*ms, Config{Repeats: true})
+	l := newLink(t, 40*ms, Config{})
 	var streamed []bool
 	for _, lost := range []bool{true, false, true, false, true, true, true} {
 		before := l.a.writes
@@ -99,7 +99,7 @@ func TestPathInDoubtGetsNoRepeats(t *testing.T) {
 
 func TestRepeatsCountTowardsTheRate(t *testing.T) {
 	for size, wantStream := range map[int]bool{10: false, MaxPayload: true} {
-		l := newLink(t, 40*ms, Config{Repeats: true, MaxRate: func() int { return 100 }})
+		l := newLink(t, 40*ms, Config{MaxRate: func() int { return 100 }})
 		l.exchange()
 		l.run(time.Minute)
 		l.a.fate = loseOnce(2)

@@ -11,7 +11,7 @@ import (
 // TestHelloErrors follows the steps of a handshake. ParseHello reports a malformed Hello, and Negotiate
 // reports invalid limits.
 func TestHelloErrors(t *testing.T) {
-	good := Hello{Min: 1, Max: 2, Limits: DefaultLimits}
+	good := Hello{Min: MinVersion, Max: Version, Limits: DefaultLimits}
 	edit := func(change func(*Hello)) string {
 		h := good
 		change(&h)
@@ -28,10 +28,6 @@ func TestHelloErrors(t *testing.T) {
 		{"another protocol", "GET / HTTP/1.1\r\n\r\n", ErrHello},
 		{"another protocol's first byte", "G", ErrHello},
 		{"nearly", "sheafs", ErrHello},
-		{"of version 1", edit(func(h *Hello) { h.Min, h.Max = 1, 1 }), nil},
-		{"of version 1, more behind", edit(func(h *Hello) { h.Min, h.Max = 1, 1 }) + "x", nil},
-		{"of version 1, a byte less", edit(func(h *Hello) { h.Min, h.Max = 1, 1 })[:HelloLen1-1], ErrShort},
-		{"as long as one of version 1", edit(func(*Hello) {})[:HelloLen1], ErrShort},
 		{"a byte less", edit(func(*Hello) {})[:HelloLen-1], ErrShort},
 		{"bits not known", edit(func(*Hello) {})[:HelloLen-1] + "\xfe", nil},
 		{"version 0", edit(func(h *Hello) { h.Min = 0 }), ErrHello},
@@ -46,7 +42,7 @@ func TestHelloErrors(t *testing.T) {
 		{"too many templates", edit(func(h *Hello) { h.Limits.Templates = MaxTemplates + 1 }), ErrHello},
 		{"no bodies", edit(func(h *Hello) { h.Limits.Bodies = 0 }), nil},
 		{"most bodies", edit(func(h *Hello) { h.Limits.Bodies = MaxBodies }), nil},
-		{"too many bodies", edit(func(h *Hello) { h.Limits.Bodies = MaxBodies + 1 }), ErrHello},
+		{"too many bodies", edit(func(h *Hello) { h.Limits.Bodies = MaxBodies + 256 }), ErrHello},
 		{"no packets", edit(func(h *Hello) { h.Limits.Packets = 0 }), ErrHello},
 		{"most packets", edit(func(h *Hello) { h.Limits.Packets = MaxPackets }), nil},
 		{"too many packets", edit(func(h *Hello) { h.Limits.Packets = MaxPackets + 1 }), ErrHello},
@@ -68,8 +64,6 @@ func TestHelloErrors(t *testing.T) {
 			want := HelloLen
 			if err != nil {
 				want = 0
-			} else if h.Max == 1 {
-				want = HelloLen1
 			}
 			if n != want {
 				t.Errorf("%d bytes, want %d", n, want)
@@ -81,26 +75,21 @@ func TestHelloErrors(t *testing.T) {
 	}
 }
 
-// Bit 0 of the flags is defined from version 2, and bit 1 from version 3. The other bits belong to later
-// versions.
 func TestHelloFlags(t *testing.T) {
 	for _, tt := range []struct {
-		max, flags  byte
+		flags       byte
 		ends, seals bool
 	}{
-		{2, 0, false, false},
-		{2, 1, true, false},
-		{2, 0xff, true, false},
-		{3, 0, false, false},
-		{3, 1, true, false},
-		{3, 2, false, true},
-		{3, 0xfc, false, false},
-		{3, 0xff, true, true},
+		{0, false, false},
+		{1, true, false},
+		{2, false, true},
+		{0xfc, false, false},
+		{0xff, true, true},
 	} {
-		b := AppendHello(nil, Hello{Min: 1, Max: tt.max, Limits: DefaultLimits})
+		b := AppendHello(nil, Hello{Min: MinVersion, Max: Version, Limits: DefaultLimits})
 		b[HelloLen-1] = tt.flags
 		if h, _, err := ParseHello(b); err != nil || h.Ends != tt.ends || h.Seals != tt.seals {
-			t.Errorf("version %d, flags %#x: ends %v, seals %v, %v", tt.max, tt.flags, h.Ends, h.Seals, err)
+			t.Errorf("flags %#x: ends %v, seals %v, %v", tt.flags, h.Ends, h.Seals, err)
 		}
 	}
 }
@@ -108,11 +97,9 @@ func TestHelloFlags(t *testing.T) {
 var genHello = rapid.Custom(func(t *rapid.T) Hello {
 	h := Hello{Min: uint8(rapid.IntRange(1, 255).Draw(t, "min"))}
 	h.Max = uint8(rapid.IntRange(int(h.Min), 255).Draw(t, "max"))
-	if h.Max > 1 {
-		copy(h.Instance[:], rapid.SliceOfN(rapid.Byte(), 8, 8).Draw(t, "instance"))
-		h.Ends = rapid.Bool().Draw(t, "ends")
-		h.Seals = h.Max > 2 && rapid.Bool().Draw(t, "seals")
-	}
+	copy(h.Instance[:], rapid.SliceOfN(rapid.Byte(), 8, 8).Draw(t, "instance"))
+	h.Ends = rapid.Bool().Draw(t, "ends")
+	h.Seals = rapid.Bool().Draw(t, "seals")
 	h.Limits = Limits{
 		Flows:     rapid.Uint32Range(1, MaxFlows).Draw(t, "flows"),
 		Templates: rapid.Uint32Range(1, MaxTemplates).Draw(t, "templates"),
@@ -120,7 +107,7 @@ var genHello = rapid.Custom(func(t *rapid.T) Hello {
 		Packets:   rapid.Uint32Range(1, MaxPackets).Draw(t, "packets"),
 		Bytes:     rapid.Uint32Range(MaxPacket, MaxBytes).Draw(t, "bytes"),
 	}
-	h.Limits = h.Limits.unpack(h.Max)
+	h.Limits = h.Limits.unpack()
 	return h
 })
 
@@ -128,7 +115,7 @@ func TestHellos(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		h := genHello.Draw(t, "hello")
 		b := AppendHello(nil, h)
-		if len(b) != HelloLen && (h.Max > 1 || len(b) != HelloLen1) {
+		if len(b) != HelloLen {
 			t.Fatalf("%d bytes", len(b))
 		}
 		got, n, err := ParseHello(b)
@@ -158,7 +145,7 @@ func TestNegotiate(t *testing.T) {
 		{"equal", offer(1, Version, DefaultLimits), offer(1, Version, DefaultLimits), Version, DefaultLimits},
 		{"the smaller", offer(1, 1, DefaultLimits), offer(1, 1, small), 1, small},
 		{"each by itself", offer(1, 1, DefaultLimits), offer(1, 1, mixed), 1,
-			Limits{Flows: 1 << 18, Templates: 20, Bodies: 8 << 20, Packets: 1 << 13, Bytes: 4 << 20}},
+			Limits{Flows: 1 << 18, Templates: 20, Bodies: 8 << 20, Packets: 1 << 13, Bytes: 4 << 20, Model: 4 << 20, History: 4 << 20}},
 		{"newest in common", offer(1, 3, small), offer(2, 5, small), 3, small},
 		{"touching", offer(1, 2, small), offer(2, 9, small), 2, small},
 		{"nothing in common", offer(1, 1, small), offer(2, 3, small), 0, Limits{}},

@@ -1,7 +1,6 @@
 package wire
 
 import (
-	"encoding/binary"
 	"errors"
 	"testing"
 )
@@ -26,32 +25,12 @@ func TestSizesAreNegotiated(t *testing.T) {
 	}
 }
 
-func TestOlderPeerAgreesOnBodies(t *testing.T) {
-	own, older := helloWithSizes(1<<20, 1<<22), helloWithSizes(0, 0)
-	older.Max, older.Limits.Bodies = SizesVersion-1, MaxBodies
-	want := older.Limits
-	want.Bodies = binary.BigEndian.Uint32(AppendHello(nil, own)[16:])
-	if _, got, err := Negotiate(own, older); err != nil || got != want {
-		t.Errorf("got %+v, %v; want %+v", got, err, want)
-	}
-}
-
 func TestInvalidSizes(t *testing.T) {
 	for _, size := range []uint32{1, MinSize / 2, MinSize + 1, 3 << 20, 2 * MaxSize} {
 		for _, h := range []Hello{helloWithSizes(size, 0), helloWithSizes(0, size)} {
 			if _, _, err := Negotiate(h, helloWithSizes(0, 0)); !errors.Is(err, ErrHello) {
 				t.Errorf("%+v: got %v", h.Limits, err)
 			}
-		}
-	}
-}
-
-func TestVersion6IsNegotiated(t *testing.T) {
-	for _, version := range []uint8{5, 6, Version} {
-		theirs := helloWithSizes(MinSize, 0)
-		theirs.Max, theirs.Limits.Version6 = version, true
-		if _, got, err := Negotiate(helloWithSizes(MinSize, 0), theirs); err != nil || got.Version6 != (version == 6) {
-			t.Errorf("version %d: got %+v, %v", version, got, err)
 		}
 	}
 }

@@ -21,7 +21,6 @@ type adoptionCase struct {
 	Carriers []string
 	Split    bool
 	Metered  bool
-	OldHub   bool // The hub is limited to an older wire version.
 	Broker   brokerSpec
 	Faults   []incident
 	Devices  []deviceSpec
@@ -228,7 +227,7 @@ func (c *adoptionCase) due(d *deviceSpec, n int) time.Duration {
 
 func (c *adoptionCase) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "seed %d: %v, %v, split: %v, metered: %v, old hub: %v, broker %+v", c.Seed, c.Link, c.Carriers, c.Split, c.Metered, c.OldHub, c.Broker)
+	fmt.Fprintf(&b, "seed %d: %v, %v, split: %v, metered: %v, broker %+v", c.Seed, c.Link, c.Carriers, c.Split, c.Metered, c.Broker)
 	if c.OneHost {
 		b.WriteString(", on one host")
 	}

@@ -17,7 +17,8 @@ func generateAdoption(seed uint64) *adoptionCase {
 	g := adoptionGenerator{rand.New(rand.NewPCG(seed, 2)), &adoptionCase{Seed: seed}}
 	g.Link = newLink(oneOf(g.Rand, 20*ms, 100*ms, 100*ms, 600*ms), oneOf[int](g.Rand, 64e3, 256e3, 10e6))
 	g.Carriers = oneOf(g.Rand, []string{"quic", "tls"}, []string{"quic", "tls"}, []string{"quic"}, []string{"tls"})
-	g.Split, g.Metered, g.OldHub = !g.oneIn(3), g.oneIn(2), g.oneIn(5)
+	g.Split, g.Metered = !g.oneIn(3), g.oneIn(2)
+	g.oneIn(5) // This draw is unused, and keeps the scenario of each seed the same.
 	g.Broker = brokerSpec{
 		IPv6: g.oneIn(4), OnHub: g.oneIn(3), SpeaksFirst: g.oneIn(6), TLS: oneOf(g.Rand, noTLS, noTLS, tlsPassedThrough, tlsEndsAtHub),
 	}

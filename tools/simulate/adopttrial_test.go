@@ -233,9 +233,6 @@ func (t *adoptionTrial) prepare(s *site, g *engine.Gateway) {
 	if s.isHub && t.Broker.OnHub {
 		addOwnAddresses(s, g, t.Broker.address().Addr())
 	}
-	if s.isHub && t.OldHub {
-		limitWireVersion(g, olderWire)
-	}
 }
 
 // addOwnAddresses tells a gateway that its host has some addresses. Without a TUN interface it does not ask the kernel.

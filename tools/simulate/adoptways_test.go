@@ -77,8 +77,6 @@ func (c *adoptionCase) cheapestWay(d *deviceSpec) (_ adoptedWay, needsTrials boo
 		return unchangedInTunnel, best != unchangedInTunnel
 	case d.Firmware == knowsOnlyCBC, d.Firmware == sendsOtherName, d.Firmware == sendsNoName && c.Broker.HasDefaultCertificate:
 		return unchangedInTunnel, false
-	case d.Firmware == failsOnTickets && c.getsTicketsFromSite():
-		return unchangedInTunnel, true
 	}
 	return best, false
 }
@@ -90,7 +88,7 @@ func (c *adoptionCase) hidesItsFailure(d *deviceSpec) bool {
 		return true
 	}
 	pipelinesAtQoS0 := d.Pipelines && (d.Kind != sleepingDevice || d.QoS == 0)
-	breaksOff := d.Firmware == breaksAtLogin && c.Broker.isDecryptable() || d.Firmware == failsOnTickets && c.getsTicketsFromSite()
+	breaksOff := d.Firmware == breaksAtLogin && c.Broker.isDecryptable()
 	return pipelinesAtQoS0 && breaksOff
 }
 
@@ -111,9 +109,6 @@ func (c *adoptionCase) mustGetIn(device int) bool {
 	d := &c.Devices[device]
 	return d.Defect == "" && !c.hidesItsFailure(d) && !c.failsLikeABrokenTwin(device)
 }
-
-// getsTicketsFromSite reports whether the site sends tickets whatever the broker does, because its hub cannot tell it.
-func (c *adoptionCase) getsTicketsFromSite() bool { return c.OldHub && c.bestWay() == decryptedAtSite }
 
 // calm returns when the fault has ended and all devices have begun.
 func (t *adoptionTrial) calm() time.Duration {

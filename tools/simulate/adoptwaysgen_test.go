@@ -10,7 +10,8 @@ func generateWays(seed uint64) *adoptionCase {
 	g := adoptionGenerator{rand.New(rand.NewPCG(seed, 4)), &adoptionCase{Seed: seed}}
 	g.Link = newLink(oneOf(g.Rand, 20*ms, 100*ms, 100*ms, 600*ms), oneOf[int](g.Rand, 64e3, 256e3, 10e6))
 	g.Carriers = oneOf(g.Rand, []string{"quic", "tls"}, []string{"quic", "tls"}, []string{"quic"}, []string{"tls"})
-	g.Split, g.Metered, g.OldHub = !g.oneIn(4), !g.oneIn(3), g.oneIn(8)
+	g.Split, g.Metered = !g.oneIn(4), !g.oneIn(3)
+	g.oneIn(8) // This draw is unused, and keeps the scenario of each seed the same.
 	g.Watch = oneOf(g.Rand, minute, minute, minute, 20*minute)
 	g.Broker = brokerSpec{
 		IPv6: g.oneIn(4), OnHub: g.oneIn(3),

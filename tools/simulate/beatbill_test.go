@@ -3,12 +3,16 @@
 package simulate
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"os"
+	"slices"
+	"sync"
 	"testing"
 	"time"
 
+	"sheaf/internal/core/split/beat"
 	"sheaf/internal/testbed/sites"
 )
 
@@ -18,6 +22,8 @@ import (
 type beatSite struct {
 	*beatCase
 	counted span
+	// letsBeatsCross keeps both gateways from repeating any beat.
+	letsBeatsCross bool
 }
 
 // newBeatSite returns a site whose clients connect at different phases of their interval. It is counted for at least
@@ -53,10 +59,9 @@ type beatBill struct {
 }
 
 // bill runs the site, and fails the test if a client is disconnected.
-func (b beatSite) bill(t *testing.T, s *simulator, way way, oldWire ...int) (bill beatBill) {
+func (b beatSite) bill(t *testing.T, s *simulator, way way) (bill beatBill) {
 	t.Helper()
 	c := *b.beatCase
-	c.OldWire = oldWire
 	c.Seed = number(t, "SEED", 0)
 	run := newBeatTrial(t, &c)
 	add := func(w *world, sign float64) {
@@ -68,6 +73,9 @@ func (b beatSite) bill(t *testing.T, s *simulator, way way, oldWire ...int) (bil
 		}
 	}
 	run.observe = func(w *world) {
+		if b.letsBeatsCross {
+			b.stopRepeats(w)
+		}
 		w.sleepUntil(b.counted.from)
 		add(w, -1)
 		w.sleepUntil(b.counted.to)
@@ -80,6 +88,29 @@ func (b beatSite) bill(t *testing.T, s *simulator, way way, oldWire ...int) (bil
 	}
 	s.judge(t, run, p, replayOf(t))
 	return bill
+}
+
+// A nonRepeater is a gateway that can repeat no beats.
+type nonRepeater struct{ beat.Gateway }
+
+func (nonRepeater) Heartbeat() time.Duration { return 0 }
+
+// stopRepeats waits until all clients have connected, and then lets all their beats cross. No key does that.
+func (b beatSite) stopRepeats(w *world) {
+	last := slices.MaxFunc(b.Clients, func(a, b beatClient) int { return cmp.Compare(a.Begin, b.Begin) })
+	w.sleepUntil(last.Begin + 3*sec)
+	for _, site := range w.gateways() {
+		for _, p := range peersOf(site.running()) {
+			split := field(p, "Split")
+			mu := field(split, "mu").Interface().(sync.Locker)
+			mu.Lock()
+			for _, c := range field(split, "conns").Elem().Seq2() {
+				gateway := field(field(field(field(c, "core"), "beats"), "conn"), "gateway").Interface().(*beat.Gateway)
+				*gateway = nonRepeater{*gateway}
+			}
+			mu.Unlock()
+		}
+	}
 }
 
 // sweep returns the cases of a wide sweep that a test runs: every nth, or with -short the first. SWEEP=1 selects all.
@@ -124,7 +155,7 @@ func steadyTraffic(from role, percent time.Duration, isConfirmed bool) func(time
 	}
 }
 
-// A site pays no more with repeated beats than with a peer that lets them all cross. The tolerance is about one packet
+// A site pays no more with repeated beats than with gateways that let them all cross. The tolerance is about one packet
 // in the bill of a site whose beats are rare.
 func TestBeatsCostNoMoreThanBefore(t *testing.T) {
 	const tolerance = 1.03
@@ -149,7 +180,9 @@ func TestBeatsCostNoMoreThanBefore(t *testing.T) {
 	s := newSimulator(t)
 	for _, site := range sweep(59, all) {
 		t.Run(site.name, func(t *testing.T) {
-			before := site.bill(t, s, splitWay, 1).link
+			crossing := site.beatSite
+			crossing.letsBeatsCross = true
+			before := crossing.bill(t, s, splitWay).link
 			atMost(t, "MB a month", site.bill(t, s, splitWay).link, before*tolerance)
 		})
 	}

@@ -25,10 +25,8 @@ type beatCase struct {
 	Heartbeat time.Duration
 	// AdoptsTLS gives the clients TLS, and makes the hub adopt their servers with the certificate.
 	AdoptsTLS bool
-	// OldWire lists the gateways that are limited to the last wire version without repeated beats.
-	OldWire []int
-	Faults  []faultSpec
-	Clients []beatClient
+	Faults    []faultSpec
+	Clients   []beatClient
 }
 
 // A beatClient describes a client and its server.
@@ -99,8 +97,8 @@ func generateBeats(seed uint64) *beatCase {
 	g.Metered = g.oneIn(2)
 	g.Windows = oneOf(g.Rand, windowSpec{}, windowSpec{}, windowSpec{10 * sec, sec}, slowWindows)
 	g.Heartbeat = oneOf(g.Rand, 0, 0, 0, 10*sec, 5*minute)
-	if g.oneIn(12) {
-		g.OldWire = []int{g.IntN(2)}
+	if g.oneIn(12) { // These draws are unused, and keep the scenario of each seed the same.
+		g.IntN(2)
 	}
 
 	pace := oneOf(g.Rand, 2*sec, 5*sec, 10*sec, 30*sec, minute, 2*minute)

@@ -25,9 +25,6 @@ const (
 	disconnected      promise = "a connection ends that lasts without sheaf"
 )
 
-// beatlessWire is the last wire version in which the beats of these protocols all cross the link.
-const beatlessWire = 13
-
 // A beatTrial is one run of a case of keepalives, with gateways or over a plain link. Each client has a server address
 // of its own, by which the server knows what that client sends.
 type beatTrial struct {
@@ -95,11 +92,6 @@ func (t *beatTrial) splitPlan() *plan {
 	p.setUp = t.setUp
 	p.script = t.run
 	p.configure = t.configure
-	p.prepare = func(s *site, g *engine.Gateway) {
-		if slices.Contains(t.OldWire, s.number) {
-			limitWireVersion(g, beatlessWire)
-		}
-	}
 	return p
 }
 

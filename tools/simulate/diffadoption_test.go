@@ -69,9 +69,6 @@ func (g *generator) mergeSites() {
 	for i := range g.Faults {
 		g.Faults[i].Gateway = merged(g.Faults[i].Gateway)
 	}
-	for i := range g.OldWire {
-		g.OldWire[i] = merged(g.OldWire[i])
-	}
 	for i := range g.Clients {
 		g.Clients[i].Site = 0
 	}

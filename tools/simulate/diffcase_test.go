@@ -36,7 +36,6 @@ type fleetSpec struct {
 	SpareHub bool
 	Managed  bool // The sites have no [split] table, and take their settings from the hubs.
 	Metered  bool
-	OldWire  []int // These gateways are limited to an older wire version.
 }
 
 // A faultSpec describes a fault, or something that an operator does.

@@ -45,8 +45,8 @@ func (g *generator) chooseFleet() {
 	for i := range g.Servers {
 		g.Servers[i].Upstream = g.oneIn(5)
 	}
-	if g.oneIn(5) {
-		g.OldWire = []int{g.gateway()}
+	if g.oneIn(5) { // These draws are unused, and keep the scenario of each seed the same.
+		g.gateway()
 	}
 	if stopsDuringBacklog {
 		g.stopDuringBacklog()

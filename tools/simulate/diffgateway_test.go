@@ -15,7 +15,6 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
-	"sheaf/engine/wire"
 	"sheaf/internal/base/connmem"
 	"sheaf/internal/testbed/netem"
 )
@@ -88,21 +87,6 @@ func (t *trial) prepare(s *site, g *engine.Gateway) {
 			own = append(own, server.Addr)
 		}
 		addOwnAddresses(s, g, own...)
-	}
-	if slices.Contains(t.OldWire, s.number) {
-		limitWireVersion(g, olderWire)
-	}
-}
-
-// olderWire is the last wire version in which split mode and adoption differ from today's for these hosts.
-const olderWire = 11
-
-// limitWireVersion limits a gateway to a wire version. No key does that.
-func limitWireVersion(g *engine.Gateway, version uint8) {
-	for _, p := range peersOf(g) {
-		for _, lane := range field(p, "Lanes").Elem().Seq2() {
-			field(lane, "Hello").Interface().(*wire.Hello).Max = version
-		}
 	}
 }
 

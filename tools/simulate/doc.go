@@ -66,8 +66,8 @@
 // Each seed of TestDifferential gives a scenario in each of these families:
 //
 //   - A fleet has up to three sites and two hubs, with clients and servers of several protocols.
-//     It has faults of links, gateways and servers, changes of settings, a memory limit, upstreams with TLS and
-//     identities, and a gateway with an older wire version.
+//     It has faults of links, gateways and servers, changes of settings, a memory limit, and upstreams with TLS and
+//     identities.
 //   - An adopted fleet has the same clients and faults at one site, whose hub adopts their servers. It runs in split
 //     or packet mode. MQTT may use TLS, which passes through or ends at either gateway. Some clients abandon their
 //     handshakes, or close behind a backlog while their server writes.
@@ -126,7 +126,7 @@
 //     own timeout is too long for that, it may notice a frozen peer two intervals later than without gateways.
 //
 // The tests in beatbill_test.go use the same hosts. They measure the bills, the bytes without sheaf and the time to
-// notice a cut link, and compare small sites with a peer of wire version 13.
+// notice a cut link, and compare small sites with gateways that let all beats cross.
 //
 // # Kept scenarios
 //

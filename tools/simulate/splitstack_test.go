@@ -40,13 +40,9 @@ func field(v reflect.Value, name string) reflect.Value {
 	return reflect.NewAt(f.Type(), f.Addr().UnsafePointer())
 }
 
-// partOf returns a pointer to the field of a gateway that has the given path. Release 0.8.0, whose quality this
-// simulator also records, has the path's last field in the gateway itself.
+// partOf returns a pointer to the field of a gateway that has the given path.
 func partOf(g *engine.Gateway, path ...string) reflect.Value {
 	v := reflect.ValueOf(g)
-	if _, isNested := v.Type().Elem().FieldByName("parts"); !isNested {
-		path = path[len(path)-1:]
-	}
 	for _, name := range path {
 		v = field(v, name)
 	}

@@ -33,7 +33,7 @@
 //
 //	codec.go      frame head and the basic properties of a group
 //	members.go    the members of a group; contexts.go announces new flows
-//	spans.go      payloads; mixed.go, edits.go, legacy.go and copies.go code their bodies
+//	spans.go      payloads; mixed.go, edits.go, editmodel.go and copies.go code their bodies
 //	columns.go    header fields, with layouts.go, options.go, sack.go, timestamps.go
 //	              and checksums.go; values.go codes the contents of holes
 //	learn.go      the state update after a group

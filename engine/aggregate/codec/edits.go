@@ -6,15 +6,15 @@ import (
 )
 
 // This file codes a body as a list of edits to an earlier body (SPEC.md section 5). Directions that isolate flows
-// use edits, because the edit model is small enough for each template to have its own. Peers of wire versions 4
-// and 5 use edits with one shared model.
+// use edits, because the edit model is small enough for each template to have its own. Directions without a
+// body model use edits with one shared model.
 
 // edit codes an edit with a template's private model p, or with the shared model if p is nil.
 func (x *codec) edit(p *private, dst []byte, e *model.Edit) ([]byte, error) {
 	if p != nil {
 		return p.model.Code(&x.coder, dst, e)
 	}
-	return x.legacyModel().Code(&x.coder, dst, e)
+	return x.sharedEditModel().Code(&x.coder, dst, e)
 }
 
 // codeEdit codes a span's body of at most limit bytes as an edit of the newest body of its template. A new

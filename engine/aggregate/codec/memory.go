@@ -131,12 +131,12 @@ func (s *state) modelBytes() int {
 	if s.models == nil {
 		return 0
 	}
-	return s.models.mix.Size() + legacyModelBytes*b2i(s.models.body != nil)
+	return s.models.mix.Size() + sharedEditModelBytes*b2i(s.models.body != nil)
 }
 
 func maxModelBytes(l wire.Limits) int {
 	if l.Model == 0 {
-		return legacyModelBytes
+		return sharedEditModelBytes
 	}
 	return mix.Overhead + int(l.Model)
 }

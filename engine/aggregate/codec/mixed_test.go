@@ -42,18 +42,18 @@ func event(seed, n int) string { return fmt.Sprintf(`{"id":"%x"}`, seededBytes(s
 
 func TestOnlyTheModelInUseIsAllocated(t *testing.T) {
 	for name, tt := range map[string]struct {
-		cfg           Config
-		mixed, legacy bool
+		cfg          Config
+		mixed, edits bool
 	}{
-		"default":    {Config{}, true, false},
-		"older peer": {Config{Limits: legacyLimits}, false, true},
-		"private":    {Config{Private: true}, false, false},
+		"default":  {Config{}, true, false},
+		"no model": {Config{Limits: editLimits}, false, true},
+		"private":  {Config{Private: true}, false, false},
 	} {
 		x := newExchange(t, tt.cfg)
 		x.send(0, new(publisher).publish(event(0, 8))...)
 		x.send(1, codectest.Segment{Down: true, Flags: 0x10}.Packet())
-		if m := x.decoder(0).models; (m.mix != nil) != tt.mixed || (m.body != nil) != tt.legacy {
-			t.Errorf("%s: mixing model %t, legacy model %t", name, m.mix != nil, m.body != nil)
+		if m := x.decoder(0).models; (m.mix != nil) != tt.mixed || (m.body != nil) != tt.edits {
+			t.Errorf("%s: mixing model %t, edit model %t", name, m.mix != nil, m.body != nil)
 		}
 		if n := x.decoder(1).modelBytes(); n != 0 {
 			t.Errorf("%s: a direction without payload has %d bytes of models", name, n)
@@ -127,8 +127,6 @@ func TestBulkTransferLeavesTheModel(t *testing.T) {
 
 func TestModelGrowsOnlyIfBothEndsHaveMemoryToSpare(t *testing.T) {
 	const small, large = 64 << 10, 256 << 10
-	version6 := wire.DefaultLimits
-	version6.Version6 = true
 	for name, tt := range map[string]struct {
 		limits           wire.Limits
 		sender, receiver int
@@ -137,7 +135,6 @@ func TestModelGrowsOnlyIfBothEndsHaveMemoryToSpare(t *testing.T) {
 		"both":              {wire.DefaultLimits, large, 2*large - 1, large},
 		"only the sender":   {wire.DefaultLimits, large, 0, small},
 		"only the receiver": {wire.DefaultLimits, 0, wire.MaxSize, small},
-		"an older peer":     {version6, large, large, small},
 	} {
 		x, p, random := newExchange(t, Config{Limits: tt.limits}), new(publisher), rand.New(rand.NewPCG(1, 2))
 		run := func(messages int) int {

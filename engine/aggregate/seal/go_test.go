@@ -339,4 +339,9 @@ func (c *session) openUpdate(t *testing.T, records []byte, down *Keys) *Keys {
 }
 
 // suitesOfGo returns the supported suites that crypto/tls enables by default.
-func suitesOfGo() []Suite { return Suites()[:len(baseSuites)] }
+func suitesOfGo() []Suite {
+	return []Suite{
+		AES128GCM13, AES256GCM13, ChaCha20Poly130513, ECDSAAES128GCM, ECDSAAES256GCM, RSAAES128GCM, RSAAES256GCM,
+		RSAChaCha20Poly1305, ECDSAChaCha20Poly1305,
+	}
+}

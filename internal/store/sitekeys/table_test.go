@@ -3,10 +3,10 @@ package sitekeys
 import (
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 
 	"sheaf/engine/config"
-	"sheaf/engine/wire"
 )
 
 // namesOf returns the paths of the keys of a table.
@@ -29,9 +29,6 @@ func TestEveryKeyOfSitesHasOneRow(t *testing.T) {
 		if k.derived == "" {
 			rows = append(rows, k.Name)
 		}
-		if k.Since != 0 && (k.Since < wire.NoteVersion || k.Since > wire.Version) {
-			t.Errorf("%s starts with wire version %d", k.Name, k.Since)
-		}
 	}
 	fields := namesOf("", reflect.TypeFor[config.Sites]())
 	slices.Sort(rows)
@@ -42,8 +39,8 @@ func TestEveryKeyOfSitesHasOneRow(t *testing.T) {
 }
 
 func TestKeptNamesFollowTheBitsOfAReport(t *testing.T) {
-	for bit, want := range []string{"hub", "routes", "profile", "window", "quiet", "ack_wait", "ping_wait", "split", "protocols", "redirect", "adopt"} {
-		if got := Kept(1 << bit).Names(); !slices.Equal(got, []string{want}) {
+	for bit, want := range []string{"hub", "routes", "profile", "window", "quiet", "ack_wait", "ping_wait", "split", "protocols", "", "adopt"} {
+		if got := Kept(1 << bit).Names(); strings.Join(got, " ") != want {
 			t.Errorf("bit %d is %q, want %s", bit, got, want)
 		}
 	}

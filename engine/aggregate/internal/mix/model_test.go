@@ -31,7 +31,7 @@ type end struct {
 	buf    []byte
 }
 
-func newWriter(limit int) *end { return writerOf(New(limit, false)) }
+func newWriter(limit int) *end { return writerOf(New(limit)) }
 
 func writerOf(m *Model) *end {
 	e := &end{model: m}
@@ -41,7 +41,7 @@ func writerOf(m *Model) *end {
 
 // reader finishes a writer and returns a reader of its output.
 func (e *end) reader() *end {
-	r := &end{model: New(e.model.limit, e.model.version6)}
+	r := &end{model: New(e.model.limit)}
 	r.coder.Read(e.coder.Finish())
 	r.coder.Literals = e.coder.Literals
 	return r
@@ -119,17 +119,18 @@ func TestRandomBytesTakeTheLightMixer(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for -short: make test-full")
 	}
-	for _, format := range []Format{Text, Binary} {
+	// The figures are those of a model that gives every byte to the full mixer.
+	for format, full := range map[Format]struct{ bytes, tables int }{Text: {12235, 16 << 20}, Binary: {12244, 8 << 20}} {
 		steps := resizing(2000, maxSize, maxSize)
 		for i := range steps {
 			s := &steps[i]
 			s.Bytes, s.Limit, s.Format = append([]byte("x1"), s.Bytes...), 10, format
 		}
-		light, full := roundTrip(t, maxSize, steps), roundTripOf(t, writerOf(New(maxSize, true)), steps)
-		// Fewer contexts claim fewer buckets, so the tables grow less.
-		if light.model.size > full.model.size/2 || light.coder.Len() > full.coder.Len()*102/100 {
-			t.Errorf("format %d: %d bytes with tables of %d, and in version 6 %d with %d",
-				format, light.coder.Len(), light.model.size, full.coder.Len(), full.model.size)
+		// Fewer contexts claim fewer buckets, so the tables grow less than those of the full mixer.
+		light := roundTrip(t, maxSize, steps)
+		if light.model.size > full.tables/2 || light.coder.Len() > full.bytes*102/100 {
+			t.Errorf("format %d: %d bytes with tables of %d, and the full mixer takes %d with %d",
+				format, light.coder.Len(), light.model.size, full.bytes, full.tables)
 		}
 	}
 }
@@ -167,14 +168,10 @@ func appendEncoded(b []byte, r reading) []byte {
 
 // The vectors pin the wire format. `make test-cross` checks them on other CPUs.
 func TestGoldenVectors(t *testing.T) {
-	checkVectors(t, "testdata/vectors.txt", true)
-	checkVectors(t, "testdata/vectors7.txt", false)
-}
-
-func checkVectors(t *testing.T, path string, version6 bool) {
+	const path = "testdata/vectors.txt"
 	var got []byte
 	record := func(name string, limit int, steps []step) {
-		w := writerOf(New(limit, version6))
+		w := writerOf(New(limit))
 		for _, s := range steps {
 			if _, err := w.code(s); err != nil {
 				t.Fatal(err)
@@ -182,7 +179,7 @@ func checkVectors(t *testing.T, path string, version6 bool) {
 		}
 		b := w.coder.Finish()
 		got = fmt.Appendf(got, "%s limit=%d length=%d sha256=%x\n", name, limit, len(b), sha256.Sum256(b))
-		roundTripOf(t, writerOf(New(limit, version6)), steps)
+		roundTripOf(t, writerOf(New(limit)), steps)
 	}
 	for _, e := range encodings {
 		record(e.name, 1<<20, segments(samples(1000, e.append), 200))
@@ -190,11 +187,9 @@ func checkVectors(t *testing.T, path string, version6 bool) {
 	}
 	record("extremes", 1<<20, extremes())
 	record("resized", 1<<20, resizing(3*shrinkPeriod, 1<<18, 1))
-	if !version6 {
-		record("encoded", 1<<20, segments(samples(1000, appendEncoded), 200))
-	}
+	record("encoded", 1<<20, segments(samples(1000, appendEncoded), 200))
 	record("noise", 1<<20, keyed(100, 100, 64))
-	if *update && !version6 {
+	if *update {
 		if err := os.WriteFile(path, got, 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -329,7 +324,7 @@ func FuzzRead(f *testing.F) {
 	f.Add(w.coder.Finish())
 	f.Fuzz(func(t *testing.T, data []byte) {
 		const limit = 300
-		r := &end{model: New(4*smallest, false)}
+		r := &end{model: New(4 * smallest)}
 		r.coder.Read(data)
 		r.coder.Literals = data
 		for i := range 100 {

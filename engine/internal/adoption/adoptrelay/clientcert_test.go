@@ -352,19 +352,6 @@ func TestDeviceWithoutACertificateGetsNone(t *testing.T) {
 	})
 }
 
-// Such a site would not ask the device, which the broker would then take for one without a certificate.
-func TestOlderSiteLeavesClientCertificatesToTheHub(t *testing.T) {
-	forEachVersion(t, func(r *certificateRig) {
-		r.broker(tls.VerifyClientCertIfGiven, nil)
-		pump := r.device("pump")
-		r.settle(pump)
-		r.isOld = true
-		r.want("at an older site", pump, "hub", 1, 1)
-		r.wantLogins("pump")
-		r.wantReason("before 0.7.0")
-	})
-}
-
 func TestDeviceSelectsItsCertificateByTheBrokersCAs(t *testing.T) {
 	forEachVersion(t, func(r *certificateRig) {
 		cfg := r.client()

@@ -198,18 +198,6 @@ func TestBrokerMaySpeakFirstAfterTheHandshake(t *testing.T) {
 	})
 }
 
-func TestSiteAndHubOfWireVersion11StillEndTLSAtTheSite(t *testing.T) {
-	r, own := newSiteRig(t)
-	r.isOld = true
-	r.listen(&tls.Config{Certificates: []tls.Certificate{own}, MaxVersion: tls.VersionTLS12})
-	cfg := r.client()
-	cfg.ClientSessionCache = tls.NewLRUClientSessionCache(1)
-	r.want("at first", cfg, "site", 2, 1)
-	if state := r.want("later", cfg, "site", 1, 1); !state.DidResume {
-		t.Error("the device cannot resume its session")
-	}
-}
-
 // A proxy gives its default certificate to a device that sends no server name.
 func TestOneDevicesAnswerDoesNotDecideForAnother(t *testing.T) {
 	atBothEnds(t, func(r *siteRig, _ tls.Certificate, end string) {

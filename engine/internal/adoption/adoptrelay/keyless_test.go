@@ -59,8 +59,8 @@ func (e forgingEnd) ReportHandshake(report []byte) {
 type siteRig struct {
 	*tlsRig
 	server *keyless.Server
-	// isOld makes the site speak wire version 11, and isFull leaves it no memory for TLS.
-	isOld, isFull bool
+	// isFull leaves the site no memory for TLS.
+	isFull bool
 	// forge replaces the site's report of a handshake, and may be nil.
 	forge func(report []byte) []byte
 }
@@ -95,7 +95,6 @@ func (r *siteRig) client() *tls.Config {
 // open returns the site's end of a new stream, and a channel that is closed when the hub has finished with it.
 func (r *siteRig) open() (site *keylesstest.End, hub hubEnd, done <-chan struct{}) {
 	site, hub.End = keylesstest.NewStream()
-	site.IsOld = r.isOld
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)

@@ -29,7 +29,6 @@ type rig struct {
 	own      tls.Certificate
 	reserved int
 	isFull   bool
-	isOld    bool // isOld gives the hub wire version 11.
 	failure  error
 }
 
@@ -51,7 +50,6 @@ func (r *rig) reserve() (release func(), ok bool) {
 
 func (r *rig) connect() (*Conn, *keylesstest.End) {
 	site, hub := keylesstest.NewStream()
-	site.IsOld = r.isOld
 	return r.NewConn(site, netip.AddrPort{}), hub
 }
 
@@ -109,7 +107,7 @@ func (r *rig) establish() (*tls.Conn, *deviceConn, *keylesstest.End) {
 // A device that closes with an unread ticket resets its connection, and loses the bytes that it has yet to send.
 func TestTicketWaitsForTheServersFirstBytes(t *testing.T) {
 	r := newRig(t)
-	if err := r.correct(&Offer{HasTLS13: true}, &Answer{Profile: &Profile{SendsTickets: true}}); err != nil {
+	if err := r.correct(&Offer{HasTLS13: true}, &Answer{Profile: Profile{SendsTickets: true}}); err != nil {
 		t.Fatal(err)
 	}
 	c, hub := r.connect()
@@ -233,7 +231,7 @@ func TestClientCertificateIsBounded(t *testing.T) {
 	const others = 1 << 10 // This is more than the rest of the handshake.
 	for size, want := range map[int]error{maxHandshake - others: nil, maxHandshake + tlshello.MaxContent: errLongHandshake} {
 		r := newRig(t)
-		_ = r.correct(new(Offer), &Answer{Profile: &Profile{AsksForCertificate: true}})
+		_ = r.correct(new(Offer), &Answer{Profile: Profile{AsksForCertificate: true}})
 		own := r.own
 		for len(slices.Concat(own.Certificate...))+3*len(own.Certificate)+len(r.own.Leaf.Raw) < size {
 			own.Certificate = append(own.Certificate, r.own.Leaf.Raw)

@@ -16,7 +16,7 @@ func TestQuestionOnTheWire(t *testing.T) {
 		ServerName: "b", Protocols: []string{"h2", "mqtt"}, HasTLS13: true, Chain: ChainID([]byte("12345678")),
 		Protocol: "mqtt", ToSign: ToSign{Message: []byte(verifyPrefix + transcript), Hash: 4, IsPSS: true},
 	}
-	want := "\x07" + "12345678" + "\x01b" + "\x08\x02h2\x04mqtt" + "\x02\x04" + transcript
+	want := "\x0f" + "12345678" + "\x01b" + "\x08\x02h2\x04mqtt" + "\x02\x04" + transcript
 	got, err := AppendQuestion(nil, q)
 	parsed, parseErr := ParseQuestion(got)
 	if string(got) != want || err != nil || !reflect.DeepEqual(parsed, q) {
@@ -30,19 +30,15 @@ func TestQuestionOnTheWire(t *testing.T) {
 }
 
 func TestProfileOnTheWire(t *testing.T) {
-	profile := &Profile{StopsAtTLS12: true, SendsTickets: true}
+	profile := Profile{StopsAtTLS12: true, SendsTickets: true}
 	q := &Question{HasTLS13: true, WantsStaple: true, Chain: ChainID([]byte("12345678")), Profile: profile}
 	const rest = "12345678\x00\x00\x00\x00"
 	got, _ := AppendQuestion(nil, q)
 	if parsed, err := ParseQuestion(got); string(got) != "\x79"+rest || !reflect.DeepEqual(parsed, q) {
 		t.Errorf("the question is %q, which parses as %+v, %v", got, parsed, err)
 	}
-	q.Profile = nil
-	if got, _ := AppendQuestion(nil, q); string(got) != "\x01"+rest {
-		t.Errorf("the question for an older hub is %q", got)
-	}
-	if _, err := ParseQuestion([]byte("\x20" + rest)); err != ErrMalformed {
-		t.Errorf("a part of a profile gives %v", err)
+	if _, err := ParseQuestion([]byte("\x21" + rest)); err != ErrMalformed {
+		t.Errorf("a question without the profile's flag gives %v, want ErrMalformed", err)
 	}
 	a := &Answer{Verdict: Corrected, Protocol: "p", Profile: profile}
 	got, _ = AppendAnswer(nil, a)
@@ -53,7 +49,7 @@ func TestProfileOnTheWire(t *testing.T) {
 
 func TestRequestForACertificateOnTheWire(t *testing.T) {
 	names := Authorities{[]byte("ab"), []byte("c")}
-	profile := &Profile{AsksForCertificate: true, Authorities: names.ID()}
+	profile := Profile{AsksForCertificate: true, Authorities: names.ID()}
 	q := &Question{Chain: ChainID([]byte("12345678")), Profile: profile, ToSign: ToSign{Message: []byte("m"), Hash: 4}}
 	got, _ := AppendQuestion(nil, q)
 	if parsed, err := ParseQuestion(got); string(got) != "\x8812345678\x00\x00\x00\x04\xba\x78\x16\xbfm" || !reflect.DeepEqual(parsed, q) {
@@ -78,7 +74,7 @@ func TestRequestForACertificateOnTheWire(t *testing.T) {
 func TestAuthoritiesAreBounded(t *testing.T) {
 	for size, fits := range map[int]bool{maxAuthorities - 2: true, maxAuthorities - 1: false} {
 		names := Authorities{make([]byte, size)}
-		text, _ := AppendAnswer(nil, &Answer{Verdict: Corrected, Profile: &Profile{AsksForCertificate: true}, Authorities: names})
+		text, _ := AppendAnswer(nil, &Answer{Verdict: Corrected, Profile: Profile{AsksForCertificate: true}, Authorities: names})
 		_, err := ParseAnswer(text)
 		if kept := AuthoritiesOf(&tls.CertificateRequestInfo{AcceptableCAs: names}); (kept != nil) != fits || (err == nil) != fits {
 			t.Errorf("of a name of %d bytes, the hub keeps %d, and the site says %v", size, len(kept), err)

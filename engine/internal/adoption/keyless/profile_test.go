@@ -84,16 +84,13 @@ func TestHandshakeThatGetsNoTurnIsLeftToTheHub(t *testing.T) {
 func TestOnlyASilentDevicesHandshakeIsReported(t *testing.T) {
 	for name, c := range map[string]struct {
 		silence time.Duration
-		isOld   bool
 		want    bool
 	}{
-		"below the delay": {reportDelay - time.Nanosecond, false, false},
-		"at the delay":    {reportDelay, false, true},
-		"to an older hub": {time.Minute, true, false},
+		"below the delay": {reportDelay - time.Nanosecond, false},
+		"at the delay":    {reportDelay, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t)
-			r.isOld = c.isOld
 			r.hasClientBegun.Store(true)
 			device, raw, _ := r.establish()
 			defer raw.site.Close()

@@ -57,7 +57,7 @@ func (s *signingTrial) want(when string, expected tls.Certificate, name, message
 	}
 	answer, why := s.judge(question, func(*tls.Config) (tls.ConnectionState, error) {
 		s.meetings++
-		return tls.ConnectionState{PeerCertificates: []*x509.Certificate{s.atBroker.Leaf}}, nil
+		return tls.ConnectionState{Version: tls.VersionTLS13, PeerCertificates: []*x509.Certificate{s.atBroker.Leaf}}, nil
 	})
 	isSigned := len(answer.Signature) > 0
 	if answer.Verdict != verdict || isSigned != (verdict == keyless.Approved) || s.meetings != meetings {
@@ -107,7 +107,6 @@ func (silentSite) NextQuestion(ctx context.Context) ([]byte, error) {
 func TestHubHoldsItsLastFlightOnlyForAWhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := new(StandIn).newDeviceConn(t.Context(), &Device{Site: new(Site), Asker: silentSite{}})
-		v.isReported = true
 		v.awaitDevice(t.Context())
 		if held := time.Since(v.began); held != maxHold || v.hasFinished {
 			t.Errorf("the hub has waited for %v, and takes the handshake for finished: %v", held, v.hasFinished)

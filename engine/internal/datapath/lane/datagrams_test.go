@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"sheaf/engine/thin"
-	"sheaf/engine/wire"
 	"sheaf/tunnel"
 )
 
@@ -86,7 +85,6 @@ func TestWhichWayFramesGo(t *testing.T) {
 		"sparse":                 {func(*Lane) {}, false, [4]int64{2, 0, 1, 0}},
 		"padded":                 {func(l *Lane) { l.Codec.Pad = 64 }, false, [4]int64{2, 0, 1, 0}},
 		"a peer that sends none": {func(l *Lane) { l.StreamOnly = true }, false, [4]int64{2, 0, 0, 2}},
-		"an older peer":          {func(l *Lane) { l.Hello.Max = wire.ThinVersion - 1 }, false, [4]int64{0, 2, 0, 1}},
 		"a path that takes none": {func(*Lane) {}, true, [4]int64{1, 2, 1, 2}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -145,20 +143,13 @@ func TestNonsenseInADatagram(t *testing.T) {
 	}
 }
 
-func TestBulkLaneHasDatagramsFromVersion9(t *testing.T) {
-	for version, want := range map[uint8]int64{4: 0, 8: 0, 9: 1} {
-		synctest.Test(t, func(t *testing.T) {
-			b, ends := newThinBench(t, func(i int, l *Lane) {
-				l.Class = tunnel.ClassBulk
-				if i == 1 {
-					l.Hello.Max = version
-				}
-			})
-			b.send(0, "poll")
-			time.Sleep(time.Minute)
-			if got, sent := b.received(1), ends[0].sent.Load(); !slices.Equal(got, []string{"poll"}) || sent != want {
-				t.Errorf("version %d: %q came in %d datagrams, want %d", version, got, sent, want)
-			}
-		})
-	}
+func TestBulkLaneHasDatagrams(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, ends := newThinBench(t, func(_ int, l *Lane) { l.Class = tunnel.ClassBulk })
+		b.send(0, "poll")
+		time.Sleep(time.Minute)
+		if got, sent := b.received(1), ends[0].sent.Load(); !slices.Equal(got, []string{"poll"}) || sent != 1 {
+			t.Errorf("%q came in %d datagrams, want 1", got, sent)
+		}
+	})
 }

@@ -21,23 +21,19 @@ func TestRecordsBeforeAFrame(t *testing.T) {
 	request := wire.AppendEcho(nil, wire.Echo{ID: 1})
 	reply := wire.AppendEcho(nil, wire.Echo{Reply: true, Program: "v1"})
 	for name, test := range map[string]struct {
-		version uint8
 		class   tunnel.Class
 		records []byte
 		allowed bool
 	}{
-		"none":                      {wire.Version, tunnel.ClassMessages, nil, true},
-		"an offer and echoes":       {wire.Version, tunnel.ClassMessages, slices.Concat(offer, request, reply), true},
-		"echoes on the bulk lane":   {wire.Version, tunnel.ClassBulk, slices.Concat(reply, request), true},
-		"an offer after an echo":    {wire.Version, tunnel.ClassMessages, slices.Concat(reply, offer), false},
-		"two offers":                {wire.Version, tunnel.ClassMessages, slices.Concat(offer, offer), false},
-		"an offer on the bulk lane": {wire.Version, tunnel.ClassBulk, offer, false},
-		"an offer before version 7": {wire.SplitVersion - 1, tunnel.ClassMessages, offer, false},
-		"an echo before version 5":  {wire.EchoVersion - 1, tunnel.ClassMessages, request, false},
-		"a note on the bulk lane":   {wire.Version, tunnel.ClassBulk, wire.AppendNote(nil, wire.Note{}), false},
-		"a stamp":                   {wire.Version, tunnel.ClassBulk, []byte{recordtype.Stamp, 0, 3}, true},
-		"a stamp before version 13": {stampVersion - 1, tunnel.ClassBulk, []byte{recordtype.Stamp, 0, 3}, false},
-		"a mark without datagrams":  {wire.Version, tunnel.ClassMessages, []byte{recordtype.Lack, 1}, false},
+		"none":                      {tunnel.ClassMessages, nil, true},
+		"an offer and echoes":       {tunnel.ClassMessages, slices.Concat(offer, request, reply), true},
+		"echoes on the bulk lane":   {tunnel.ClassBulk, slices.Concat(reply, request), true},
+		"an offer after an echo":    {tunnel.ClassMessages, slices.Concat(reply, offer), false},
+		"two offers":                {tunnel.ClassMessages, slices.Concat(offer, offer), false},
+		"an offer on the bulk lane": {tunnel.ClassBulk, offer, false},
+		"a note on the bulk lane":   {tunnel.ClassBulk, wire.AppendNote(nil, wire.Note{}), false},
+		"a stamp":                   {tunnel.ClassBulk, []byte{recordtype.Stamp, 0, 3}, true},
+		"a mark without datagrams":  {tunnel.ClassMessages, []byte{recordtype.Lack, 1}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -47,7 +43,6 @@ func TestRecordsBeforeAFrame(t *testing.T) {
 				}
 				_ = codec.Merger.Add(0, udpPacket(1, 4000, "packet"))
 				hello := NewHello([8]byte{}, false)
-				hello.Max = test.version
 				says := codec.Merger.Flush(append(wire.AppendHello(nil, hello), test.records...), 0, aggregate.FlushEnd)
 
 				b := newBenchWith(t, func(i int, l *Lane) {

@@ -69,21 +69,6 @@ func TestPingsBetweenFrames(t *testing.T) {
 	})
 }
 
-func TestNoEchoesForVersion4(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b, ends := newThinBench(t, func(i int, l *Lane) {
-			introduce(i, l)
-			l.Hello.Max = wire.EchoVersion - uint8(i)
-		})
-		_, err := b.ends[0].Ping(t.Context())
-		b.send(0, "packet")
-		time.Sleep(time.Second)
-		if err != ErrNoEchoes || b.ends[0].About() != nil || len(b.received(1)) != 1 || ends[0].ended() != nil {
-			t.Errorf("%v; %q came; %v", err, b.received(1), ends[0].ended())
-		}
-	})
-}
-
 // A reply before its request answers nothing.
 func TestPingUnanswered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

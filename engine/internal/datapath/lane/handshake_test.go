@@ -33,7 +33,6 @@ func TestHandshakeDeclinedFirst(t *testing.T) {
 		want string
 	}{
 		"newer":   {wire.AppendHello(nil, helloOf(4, 7)), "versions 2 to 3 here, 4 to 7 there"},
-		"older":   {wire.AppendHello(nil, helloOf(1, 1)), "versions 2 to 3 here, 1 to 1 there"},
 		"garbage": {[]byte("GET / HTTP/1.1\r\n"), "not a sheaf gateway"},
 		"same":    {wire.AppendHello(nil, own), errDeaf.Error()},
 		"nothing": {nil, errDeaf.Error()},
@@ -68,7 +67,6 @@ func TestHandshake(t *testing.T) {
 	}{
 		"same":                      {says: wire.AppendHello(nil, own)},
 		"one in common":             {says: wire.AppendHello(nil, helloOf(3, 9))},
-		"older":                     {says: wire.AppendHello(nil, helloOf(1, 1)), told: tunnel.ReasonVersion, want: tunnel.ReasonVersion, cause: status.CauseNewer, text: "versions 2 to 3 here, 1 to 1 there"},
 		"newer":                     {says: wire.AppendHello(nil, helloOf(4, 7)), told: tunnel.ReasonVersion, want: tunnel.ReasonVersion, cause: status.CauseOlder, text: "versions 2 to 3 here, 4 to 7 there"},
 		"impossible":                {says: wire.AppendHello(nil, helloOf(3, 2)), told: tunnel.ReasonProtocol, want: wire.ErrHello, cause: status.CauseProtocol, text: "versions 3 to 2"},
 		"limit":                     {says: wire.AppendHello(nil, narrow), told: tunnel.ReasonLimit, want: wire.ErrHello, cause: status.CauseLimit, text: "limit of flows is 0"},
@@ -114,20 +112,18 @@ func TestHandshake(t *testing.T) {
 	}
 }
 
-// A reset in place of a Hello is what programs of version 1 answer one that
-// they do not agree with; other resets are what they say.
+// A reset in place of a Hello points to another version only if it has no reason.
 func TestHandshakeReset(t *testing.T) {
 	for _, test := range []struct {
 		reset *tunnel.ResetError
 		cause status.Cause
 		text  string
 	}{
-		{&tunnel.ResetError{Reason: tunnel.ReasonCorrupt, Remote: true}, status.CauseNewer, "versions 2 to 3 here, 1 to 1 there"},
 		{&tunnel.ResetError{Reason: tunnel.ReasonUnknown, Remote: true}, status.CauseVersion, "may run another version"},
 		{&tunnel.ResetError{Reason: tunnel.ReasonShutdown, Remote: true}, "", "the gateway is shutting down"},
 		{&tunnel.ResetError{Reason: tunnel.ReasonCorrupt}, "", "digest"},
 	} {
-		err := noHello(helloOf(2, 3), &tunnel.PeerError{Peer: "x", Op: "read", Err: test.reset})
+		err := noHello(&tunnel.PeerError{Peer: "x", Op: "read", Err: test.reset})
 		if !strings.Contains(err.Error(), test.text) || CauseOf(err) != test.cause {
 			t.Errorf("%v became %q, cause %q", test.reset, err, CauseOf(err))
 		}

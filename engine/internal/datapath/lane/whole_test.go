@@ -107,7 +107,7 @@ func wiresOn(path tunnel.Path) [2]*wireEnd {
 	return w
 }
 
-// Only a fast bulk lane between two new gateways carries super-segments. On every lane, they come out as their segments,
+// Only a fast bulk lane carries super-segments. On every lane, they come out as their segments,
 // and a host's packet that looks like one comes out as it went in.
 func TestSuperSegmentsCrossALane(t *testing.T) {
 	for _, c := range []struct {
@@ -122,8 +122,6 @@ func TestSuperSegmentsCrossALane(t *testing.T) {
 		{"unknown path", tunnel.Path{}, func(int, *Lane) {}, 0},
 		{"messages lane", fastPath, func(_ int, l *Lane) { l.Class = tunnel.ClassMessages }, 0},
 		{"no history", fastPath, func(_ int, l *Lane) { l.Hello.Limits.History = 0 }, 0},
-		{"old sender", fastPath, func(i int, l *Lane) { l.Hello.Max = uint8(wholeVersion - 1 + i) }, 0},
-		{"old receiver", fastPath, func(i int, l *Lane) { l.Hello.Max = uint8(wholeVersion - i) }, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -160,7 +158,7 @@ func TestVerbatimSuperSegment(t *testing.T) {
 	})
 }
 
-// The super-segments that wait when an epoch ends are split if the next peer is older.
+// The super-segments that wait when an epoch ends are split if the next epoch has no history.
 func TestQueuedSuperSegmentsOutliveTheirEpoch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		first := wiresOn(fastPath)
@@ -174,7 +172,7 @@ func TestQueuedSuperSegmentsOutliveTheirEpoch(t *testing.T) {
 			t.Error("a lane without an epoch wants super-segments")
 		}
 		b.sendWhole(whole)
-		b.ends[1].Hello.Max = wholeVersion - 1
+		b.ends[1].Hello.Limits.History = 0
 		for i, w := range wiresOn(fastPath) {
 			b.next[i] <- w
 		}

@@ -11,7 +11,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sheaf/engine/wire"
 	"sheaf/internal/base/system"
 	"sheaf/internal/base/tcpsegment"
 	"sheaf/internal/core/split/servers"
@@ -142,17 +141,6 @@ func TestServerLosesItsTrust(t *testing.T) {
 	}
 }
 
-func TestOlderPeerIsNotAsked(t *testing.T) {
-	bubble(t, func(t *testing.T, l *link) {
-		l.down()
-		l.version = wire.SplitVersion
-		l.up()
-		if a := <-l.syn(l.nextClient()); a != (answer{}) {
-			t.Errorf("the SYN's answer is %+v, want an acceptance at once", a)
-		}
-	})
-}
-
 func TestOutageLeavesFewAttemptsBehind(t *testing.T) {
 	bubble(t, func(t *testing.T, l *link) {
 		l.down()
@@ -209,7 +197,6 @@ func (l *link) failServer() *atomic.Int64 {
 	return attempts
 }
 
-// A hub of wire version 9 would probe the server if the site opened any further stream.
 func TestFailedServerSeesOnlyTheClientsAttempts(t *testing.T) {
 	bubble(t, func(t *testing.T, l *link) {
 		const retries = 100
@@ -230,8 +217,7 @@ func TestFailedServerSeesOnlyTheClientsAttempts(t *testing.T) {
 	})
 }
 
-// A site of wire version 9 asks for probes with a stream from port 0, and stops asking after a refusal.
-func TestRequestForProbesIsDeclined(t *testing.T) {
+func TestStreamFromPortZeroIsRefused(t *testing.T) {
 	bubble(t, func(t *testing.T, l *link) {
 		attempts := l.failServer()
 		a := <-l.syn(netip.AddrPortFrom(l.nextClient().Addr(), 0))

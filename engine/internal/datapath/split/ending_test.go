@@ -566,21 +566,16 @@ func TestDrainResetsTLSAfterItsBytes(t *testing.T) {
 	}
 }
 
-// A hub before wire version 11 flushes and sends a FIN when it stops.
-func TestFINOfAnOlderPeersStopBecomesAReset(t *testing.T) {
-	for version, want := range map[uint8]error{tlsResetVersion - 1: net.ErrClosed, tlsResetVersion: io.EOF} {
-		bubble(t, func(t *testing.T, l *link) {
-			l.down()
-			l.version = version
-			l.up()
-			client, server := l.connect(tlsRecord)
-			server.send(tlsRecord)
-			now := server.lock()
-			l.hub.link.Session.Flush(now)
-			server.core.CloseWrite(now)
-			server.unlock()
-			time.Sleep(sec)
-			client.want(tlsRecord, want)
-		})
-	}
+// A gateway that stops resets the streams that may carry TLS, so a FIN that follows a flush is the host's.
+func TestFINAfterAFlushIsPassedOn(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		client, server := l.connect(tlsRecord)
+		server.send(tlsRecord)
+		now := server.lock()
+		l.hub.link.Session.Flush(now)
+		server.core.CloseWrite(now)
+		server.unlock()
+		time.Sleep(sec)
+		client.want(tlsRecord, io.EOF)
+	})
 }

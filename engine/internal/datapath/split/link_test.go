@@ -17,7 +17,6 @@ import (
 
 	"sheaf/engine/internal/datapath/hosttcp"
 	"sheaf/engine/internal/datapath/prefixmap"
-	"sheaf/engine/wire"
 	"sheaf/internal/core/split/hold"
 	"sheaf/netstack"
 	"sheaf/parsers/builtin"
@@ -49,7 +48,6 @@ type link struct {
 	site, hub *gateway
 	stop      func()
 	port      uint16
-	version   uint8
 
 	mu     sync.Mutex
 	frames int
@@ -62,7 +60,7 @@ type link struct {
 // bubble runs a test in virtual time. The site's windows are 10 s, and the hub has the defaults.
 func bubble(t *testing.T, test func(*testing.T, *link)) {
 	synctest.Test(t, func(t *testing.T) {
-		l := &link{t: t, start: time.Now().Add(-sec), version: wire.Version}
+		l := &link{t: t, start: time.Now().Add(-sec)}
 		l.site, l.hub = l.newGateway(10*sec), l.newGateway(burst)
 		l.up()
 		defer func() {
@@ -117,8 +115,8 @@ func (l *link) up() {
 	toSite, toHub := make(chan frame, 1000), make(chan frame, 1000)
 	siteWake, hubWake := make(chan struct{}, 1), make(chan struct{}, 1)
 	siteOffer, hubOffer := l.site.Offer(), l.hub.Offer()
-	l.site.Begin(hubOffer, l.version, func() { signal(siteWake) }, func(error) { cancel() })
-	l.hub.Begin(siteOffer, l.version, func() { signal(hubWake) }, func(error) { cancel() })
+	l.site.Begin(hubOffer, func() { signal(siteWake) }, func(error) { cancel() })
+	l.hub.Begin(siteOffer, func() { signal(hubWake) }, func(error) { cancel() })
 	site, hub := l.site.Peer, l.hub.Peer
 	ends.Go(func() { l.run(ctx, site, siteWake, toSite, toHub) })
 	ends.Go(func() { l.run(ctx, hub, hubWake, toHub, toSite) })

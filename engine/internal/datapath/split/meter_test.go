@@ -4,30 +4,23 @@ import (
 	"math"
 	"testing"
 	"time"
-
-	"sheaf/engine/wire"
 )
 
 // The client pings six times as often as its keepalive suggests. Only a statement can reveal that to the hub.
-func TestStatementsNeedVersion8(t *testing.T) {
-	for version, want := range map[uint8]float64{wire.SplitVersion: 1.0 / 6, statementVersion: 1} {
-		bubble(t, func(t *testing.T, l *link) {
-			l.down()
-			l.version = version
-			l.up()
-			client, _ := l.connect(connect)
-			for range 360 {
-				time.Sleep(5 * sec)
-				client.send(ping)
-				client.want(pong, nil)
-			}
-			site, hub := l.site.Counters(), l.hub.Counters()
-			share := float64(hub.AvoidedSent+hub.AvoidedReceived) / float64(site.AvoidedSent+site.AvoidedReceived)
-			if math.Abs(share-want) > 0.05 {
-				t.Errorf("version %d: the hub counts %.2f of the site's figure, want %.2f", version, share, want)
-			}
-		})
-	}
+func TestStatementsReachTheHub(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		client, _ := l.connect(connect)
+		for range 360 {
+			time.Sleep(5 * sec)
+			client.send(ping)
+			client.want(pong, nil)
+		}
+		site, hub := l.site.Counters(), l.hub.Counters()
+		share := float64(hub.AvoidedSent+hub.AvoidedReceived) / float64(site.AvoidedSent+site.AvoidedReceived)
+		if math.Abs(share-1) > 0.05 {
+			t.Errorf("the hub counts %.2f of the site's figure, want all of it", share)
+		}
+	})
 }
 
 // The hub cannot guess the client's TCP keepalives. Its own messages replace the heartbeat, so the site sends nothing but

@@ -176,13 +176,6 @@ func TestHostWithoutIPv6(t *testing.T) {
 	}
 }
 
-func TestSiteNoticesACopiedKeyAtAnOlderHub(t *testing.T) {
-	o := newHub(t).listen(func(netip.Addr, tunnel.Fingerprint, []byte) []byte { return grantWith(`"name":"pump-C"`) })
-	o.Suffix = "D"
-	_, _, err := Join(t.Context(), o)
-	wantError(t, err, "already joined as pump-C")
-}
-
 func TestSiteGetsTheCurrentHubs(t *testing.T) {
 	h := newHub(t)
 	o := h.listen(h.server.Handle)

@@ -1,7 +1,6 @@
 package enrol
 
 import (
-	"encoding/json"
 	"fmt"
 	"net/netip"
 	"os"
@@ -95,19 +94,6 @@ func TestJoinWithImpossibleTLSKeepsTheToken(t *testing.T) {
 			t.Errorf("%s: joining again with the same token, without --tls: %v", name, err)
 		}
 	}
-}
-
-func TestOlderHubRefusesTLSBeforeItUsesTheToken(t *testing.T) {
-	h := newTLSHub(t)
-	o := h.listen(func(from netip.Addr, key tunnel.Fingerprint, message []byte) []byte {
-		var known struct{ Secret []byte }
-		_ = json.Unmarshal(message, &known)
-		message, _ = json.Marshal(known)
-		return h.server.Handle(from, key, message)
-	})
-	o.TLS = true
-	_, _, err := Join(t.Context(), o)
-	wantError(t, err, "0.4.0 or later on the hub")
 }
 
 func TestJoinFactsOutliveTheComments(t *testing.T) {

@@ -10,7 +10,6 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/status"
-	"sheaf/engine/wire"
 	_ "sheaf/internal/testbed/testenv"
 )
 
@@ -22,19 +21,13 @@ func adopting(servers ...string) *config.Sites {
 	return s
 }
 
-func TestOlderSitesGetNoAdoptedServers(t *testing.T) {
+func TestAdoptedServersInADocument(t *testing.T) {
 	fleet := &config.Sites{Protocols: []string{"mqtt@1"}}
 	d := Encode(fleet, adopting("[2001:db8::1]:8883", "192.0.2.1:1883", "192.0.2.1:1883"))
-	for version, want := range map[uint8]string{
-		8: `{"version":1} [protocols adopt]`,
-		9: `{"version":1,"protocols":["mqtt@1"]} [adopt]`,
-		10: `{"version":1,"protocols":["mqtt@1"],"adopt":{"servers":[{"server":"192.0.2.1:1883"},{"server":"[2001:db8::1]:8883","tls":true}],` +
-			`"from":["10.1.0.0/24"]}} []`,
-	} {
-		older, unsupported := d.forVersion(version)
-		if got := fmt.Sprint(string(older.text), " ", unsupported); got != want {
-			t.Errorf("version %d gets\n%s, want\n%s", version, got, want)
-		}
+	const want = `{"version":1,"protocols":["mqtt@1"],` +
+		`"adopt":{"servers":[{"server":"192.0.2.1:1883"},{"server":"[2001:db8::1]:8883","tls":true}],"from":["10.1.0.0/24"]}}`
+	if string(d.text) != want {
+		t.Errorf("the document is\n%s, want\n%s", d.text, want)
 	}
 	if again := Encode(must(d.decode()), nil); again.ID() != d.ID() {
 		t.Errorf("decoding and encoding gives %s", again.text)
@@ -56,7 +49,7 @@ func TestAdoptedServersAreBounded(t *testing.T) {
 		t.Errorf("the hub sends %d servers and %d subnets", len(sent.Adopted), len(sent.AdoptedFrom))
 	}
 	for _, excess := range []*config.Sites{{Adopted: s.Adopted}, {AdoptedFrom: s.AdoptedFrom}} {
-		if _, err := encode(excess, 10).decode(); err == nil {
+		if _, err := encode(excess).decode(); err == nil {
 			t.Errorf("a site accepts %d servers and %d subnets", len(excess.Adopted), len(excess.AdoptedFrom))
 		}
 	}
@@ -167,8 +160,8 @@ func TestSiteThatAwaitsItsRulesHasItsPorts(t *testing.T) {
 		wake := func() {}
 		new(Rollout).Offer(&hub, d)
 		site.follow(wake, report{id: d.id, phase: phaseTrying, why: why})
-		hub.Begin(wire.Version, wake)
-		site.Begin(wire.Version, wake)
+		hub.Begin(wake)
+		site.Begin(wake)
 		carry(t, &site, &hub)
 		wantState(t, &hub, status.SettingsTrying)
 		if got := hub.Coverage(); got != want {

@@ -11,9 +11,9 @@ import (
 
 func TestBridgeNotes(t *testing.T) {
 	var hub, site Link
-	begin := func(version uint8) {
-		hub.Begin(version, func() {})
-		site.Begin(version, func() {})
+	begin := func() {
+		hub.Begin(func() {})
+		site.Begin(func() {})
 	}
 	want := func(b status.Bridge, bytes int) {
 		t.Helper()
@@ -31,7 +31,7 @@ func TestBridgeNotes(t *testing.T) {
 		}
 	}
 	var fine status.Bridge
-	begin(behindVersion)
+	begin()
 	want(fine, 0)
 	for _, c := range bridgeConditions[1:] {
 		site.ReportBridge(status.Bridge{Condition: c, Inflight: status.BridgeInflight{Limit: 20, Needed: 50}})
@@ -44,13 +44,8 @@ func TestBridgeNotes(t *testing.T) {
 	want(limited, 9)
 	refuse(nil, []byte{0, 0}, []byte{byte(len(bridgeConditions))}, []byte{1, 0, 20, 0, 50}, []byte{5, 0, 20, 0}, []byte{5, 0, 20, 0, 50, 0})
 
-	begin(bridgeVersion - 1)
-	want(fine, 0)
-	begin(bridgeVersion)
-	want(status.Bridge{Condition: status.BridgeStalled}, 5)
-	site.ReportBridge(status.Bridge{Condition: status.BridgeDropping})
-	want(status.Bridge{Condition: status.BridgeDropping}, 5)
-	site.ReportBridge(status.Bridge{Condition: status.BridgeRefused})
+	begin() // Each epoch repeats the condition.
+	want(limited, 9)
+	site.ReportBridge(fine)
 	want(fine, 5)
-	refuse([]byte{firstConditions}, []byte{5, 0, 20, 0, 50})
 }

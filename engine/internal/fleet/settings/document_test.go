@@ -96,7 +96,7 @@ func FuzzDocument(f *testing.F) {
 	})
 }
 
-// TestDocumentsKeepTheirText compares with what release 0.4.0 sends. Another hash would make every site
+// TestDocumentsKeepTheirText pins the text of a document. Another hash would make every site
 // try its settings again when its hub is upgraded.
 func TestDocumentsKeepTheirText(t *testing.T) {
 	d := hubDocument(`serial = 4
@@ -109,18 +109,14 @@ quiet = '0'
 ack_wait = '20ms'
 ping_wait = '90s'
 split = { enabled = false, window = '9s', confirm_window = '2s', urgent = 'a/<b>', server = '10.2.0.1:1', heartbeat = '2m' }` + hubTable("a", 1))
-	version8 := `{"version":1,"serial":4,` +
+	const want = `{"version":1,"serial":4,` +
 		`"hubs":[{"name":"a","fingerprint":["0400000-0000000-0000000-0000000-0000000-0000000-0000000-001MZJ7"],"endpoint":"gw:1"}],` +
 		`"routes":["10.2.0.0/24","10.3.0.1/32"],"profile":"metered",` +
 		`"window":"1s","quiet":"0s","ack_wait":"20ms","ping_wait":"1m30s",` +
-		`"split":{"enabled":false,"window":"9s","confirm_window":"2s","urgent":["a/\u003cb\u003e"],"server":["10.2.0.1:1"],"heartbeat":"2m0s"}`
-	for version, want := range map[uint8]string{
-		7: version8 + `}`, 8: version8 + `}`,
-		9: version8 + `,"protocols":["mqtt@11883"]}`, 10: version8 + `,"protocols":["mqtt@11883"]}`,
-	} {
-		if got, _ := d.forVersion(version); string(got.text) != want {
-			t.Errorf("version %d gets\n%s, want\n%s", version, got.text, want)
-		}
+		`"split":{"enabled":false,"window":"9s","confirm_window":"2s","urgent":["a/\u003cb\u003e"],"server":["10.2.0.1:1"],"heartbeat":"2m0s"},` +
+		`"protocols":["mqtt@11883"]}`
+	if string(d.text) != want {
+		t.Errorf("the document is\n%s, want\n%s", d.text, want)
 	}
 	if again := Encode(must(d.decode()), nil); again.ID() != d.ID() {
 		t.Errorf("decoding and encoding gives %s", again.text)

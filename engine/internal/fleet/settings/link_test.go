@@ -37,27 +37,23 @@ func wantState(t *testing.T, hub *Link, want status.SettingsState) {
 func TestLink(t *testing.T) {
 	var hub, site Link
 	wake, d := func() {}, serial(1, "")
-	connect := func(version uint8) (bytes int) {
+	connect := func() (bytes int) {
 		hub.End()
 		site.End()
-		hub.Begin(version, wake)
-		site.Begin(version, wake)
+		hub.Begin(wake)
+		site.Begin(wake)
 		bytes = carry(t, &hub, &site) + carry(t, &site, &hub)
 		hub.Introduced()
 		return bytes + carry(t, &hub, &site) + carry(t, &site, &hub)
 	}
-	if n := connect(wire.Version); n != 0 || hub.Status() != nil {
+	if n := connect(); n != 0 || hub.Status() != nil {
 		t.Errorf("gateways without settings exchange %d bytes", n)
 	}
 	new(Rollout).Offer(&hub, d)
 	wantState(t, &hub, status.SettingsNoConsent)
 	site.follow(wake, report{})
-	if n := connect(wire.NoteVersion - 1); n != 0 {
-		t.Errorf("an older peer gets %d bytes", n)
-	}
-	wantState(t, &hub, status.SettingsTooOld)
 
-	connect(wire.Version)
+	connect()
 	wantState(t, &hub, status.SettingsBehind)
 	if site.take().document.ID() != d.ID() || carry(t, &hub, &site) != 0 {
 		t.Error("the document was not sent exactly once")
@@ -65,7 +61,7 @@ func TestLink(t *testing.T) {
 	site.follow(wake, report{id: d.ID()})
 	carry(t, &site, &hub)
 	wantState(t, &hub, status.SettingsCurrent)
-	if n := connect(wire.Version); n != 26 || site.take() != (inbox{hash: d.ID()}) {
+	if n := connect(); n != 26 || site.take() != (inbox{hash: d.ID()}) {
 		t.Errorf("unchanged settings cost %d bytes", n)
 	}
 
@@ -92,8 +88,8 @@ func TestHubWithoutSettingsWithdrawsThem(t *testing.T) {
 	var hub, site Link
 	wake := func() {}
 	site.follow(wake, report{id: serial(1, "").ID()})
-	hub.Begin(wire.Version, wake)
-	site.Begin(wire.Version, wake)
+	hub.Begin(wake)
+	site.Begin(wake)
 	carry(t, &site, &hub)
 	wantState(t, &hub, status.SettingsBehind)
 	carry(t, &hub, &site)
@@ -116,12 +112,12 @@ func TestRolloutSpacesOnlyConnectedSites(t *testing.T) {
 		links := make([]Link, 5)
 		for i := range links {
 			if l := &links[i]; i != 1 {
-				l.Begin(wire.Version, func() {})
-				must(0, l.Receive(wire.Note{Kind: wire.NoteReport, Body: appendReport(nil, wire.Version, report{})}))
+				l.Begin(func() {})
+				must(0, l.Receive(wire.Note{Kind: wire.NoteReport, Body: appendReport(nil, report{})}))
 			}
 			r.Offer(&links[i], serial(1, ""))
 		}
-		links[4].Begin(wire.Version, func() {}) // A site that connects does not wait.
+		links[4].Begin(func() {}) // A site that connects does not wait.
 		for _, want := range [][]int{{0, 4}, {2}, {3}, nil} {
 			synctest.Wait()
 			var got []int
@@ -140,13 +136,13 @@ func TestRolloutSpacesOnlyConnectedSites(t *testing.T) {
 
 func TestOnlyANewEpochConfirms(t *testing.T) {
 	var l Link
-	l.Begin(wire.Version, func() {})
+	l.Begin(func() {})
 	l.reconnect(func() {})
 	l.Introduced()
 	if l.isAccepted() {
 		t.Error("the old connection counts")
 	}
-	l.Begin(wire.Version, func() {})
+	l.Begin(func() {})
 	if l.isAccepted() {
 		t.Error("a Hello counts")
 	}
@@ -172,43 +168,37 @@ func TestNoteLengths(t *testing.T) {
 }
 
 func FuzzReport(f *testing.F) {
-	f.Add(appendReport(nil, wire.Version, report{phase: 200, kept: 255, why: "\x1b[2J\n" + strings.Repeat("é", 200)}))
+	f.Add(appendReport(nil, report{phase: 200, kept: 255, why: "\x1b[2J\n" + strings.Repeat("é", 200)}))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if r, err := parseReport(b, wire.Version); err == nil && (r.status().State == "" || strings.ContainsAny(r.why, "\x1b\n") || len(r.why) > maxWhy) {
+		if r, err := parseReport(b); err == nil && (r.status().State == "" || strings.ContainsAny(r.why, "\x1b\n") || len(r.why) > maxWhy) {
 			t.Errorf("the accepted report is %+v, want a state, and a reason of at most maxWhy bytes without control characters", r)
 		}
 	})
 }
 
-func TestProtocolsGoOnlyToSitesThatKnowThem(t *testing.T) {
-	whole, reduced := hubDocument("window = '9ms'\nprotocols = ['mqtt@11883']"), hubDocument("window = '9ms'")
-	for _, test := range []struct {
-		version     uint8
-		kept        sitekeys.Kept
-		document    *Document
-		unsupported []string
-		coverage    Coverage
-	}{
-		{8, sitekeys.KeptSplit, reduced, []string{"protocols"}, Coverage{}},
-		{9, sitekeys.KeptSplit, whole, nil, Coverage{Clients: true, Servers: true}},
-		{9, sitekeys.KeptRedirect, whole, nil, Coverage{Clients: true, Unsettled: true}},
+func TestCoverageFollowsTheSitesReport(t *testing.T) {
+	d := hubDocument("window = '9ms'\nprotocols = ['mqtt@11883']")
+	for kept, want := range map[sitekeys.Kept]Coverage{
+		sitekeys.KeptSplit:     {Clients: true, Servers: true},
+		sitekeys.KeptProtocols: {Clients: true},
 	} {
 		var hub, site Link
 		wake := func() {}
-		new(Rollout).Offer(&hub, whole)
+		new(Rollout).Offer(&hub, d)
 		site.follow(wake, report{})
-		hub.Begin(test.version, wake)
-		site.Begin(test.version, wake)
+		hub.Begin(wake)
+		site.Begin(wake)
 		carry(t, &site, &hub)
 		carry(t, &hub, &site)
-		if got := site.take().document; got.ID() != test.document.ID() || hub.Coverage() != (Coverage{Unsettled: true}) {
-			t.Fatalf("version %d gets %s, and the hub assumes %+v", test.version, textOf(got), hub.Coverage())
+		if got := site.take().document; got.ID() != d.ID() || hub.Coverage() != (Coverage{Unsettled: true}) {
+			t.Fatalf("the site gets %s, and the hub assumes %+v", textOf(got), hub.Coverage())
 		}
-		site.follow(wake, report{id: test.document.id, kept: test.kept})
+
+		site.follow(wake, report{id: d.id, kept: kept})
 		carry(t, &site, &hub)
 		wantState(t, &hub, status.SettingsCurrent)
-		if s := hub.Status(); !slices.Equal(s.Unsupported, test.unsupported) || !slices.Equal(s.Local, test.kept.Names()) || hub.Coverage() != test.coverage {
-			t.Errorf("%+v: got %+v and %+v", test, s, hub.Coverage())
+		if s := hub.Status(); !slices.Equal(s.Local, kept.Names()) || hub.Coverage() != want {
+			t.Errorf("the site keeps %v: got %+v and %+v, want %+v", kept.Names(), s, hub.Coverage(), want)
 		}
 	}
 }

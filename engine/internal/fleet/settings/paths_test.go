@@ -22,10 +22,10 @@ type linkPair struct {
 }
 
 // connect starts an epoch, and returns the size of the site's first notes.
-func (p *linkPair) connect(t *testing.T, version uint8) int {
+func (p *linkPair) connect(t *testing.T) int {
 	p.site.follow(func() {}, report{})
-	p.hub.Begin(version, func() {})
-	p.site.Begin(version, func() { p.woken.Store(true) })
+	p.hub.Begin(func() {})
+	p.site.Begin(func() { p.woken.Store(true) })
 	return carry(t, &p.site, &p.hub)
 }
 
@@ -38,9 +38,9 @@ func (p *linkPair) want(t *testing.T, want status.Paths) {
 
 func TestPathsReachTheHub(t *testing.T) {
 	var p linkPair
-	bare := p.connect(t, pathsVersion-1)
-	if n := p.connect(t, pathsVersion); n != bare {
-		t.Errorf("a site with nothing to report writes %d bytes, and an older one %d", n, bare)
+	bare := len(wire.AppendNote(nil, wire.Note{Kind: wire.NoteReport, Body: appendReport(nil, report{})}))
+	if n := p.connect(t); n != bare {
+		t.Errorf("a site with nothing to report writes %d bytes, want the %d of its report", n, bare)
 	}
 	p.want(t, status.Paths{})
 	direct := status.Paths{Direct: 3, DirectWhy: "refused", FirewallFault: "no nft"}
@@ -52,34 +52,16 @@ func TestPathsReachTheHub(t *testing.T) {
 	if p.hub.Paths() != nil || p.hub.RequestReconnect() {
 		t.Error("the hub knows the paths of a site that is offline")
 	}
-	p.connect(t, pathsVersion)
+	p.connect(t)
 	p.want(t, direct)
 	p.site.setPaths(status.Paths{})
-	p.connect(t, pathsVersion)
+	p.connect(t)
 	p.want(t, status.Paths{})
-}
-
-func TestOlderGatewaysGetNoNewNotes(t *testing.T) {
-	for version := uint8(4); version < pathsVersion; version++ {
-		var p linkPair
-		bare := p.connect(t, version)
-		p.site.setPaths(status.Paths{Direct: 1})
-		if n := p.connect(t, version); n != bare || p.hub.Paths() != nil {
-			t.Errorf("version %d: the site writes %d bytes instead of %d, and the hub has %+v", version, n, bare, p.hub.Paths())
-		}
-		if p.hub.RequestReconnect() || carry(t, &p.hub, &p.site) != 0 {
-			t.Errorf("version %d is asked to reconnect", version)
-		}
-		err := errors.Join(p.hub.Receive(wire.Note{Kind: wire.NotePaths}), p.site.Receive(wire.Note{Kind: wire.NoteReconnect}))
-		if err != nil || p.site.take().reconnect {
-			t.Errorf("version %d does not skip the new kinds: %v", version, err)
-		}
-	}
 }
 
 func TestRequestToReconnect(t *testing.T) {
 	var p linkPair
-	p.connect(t, pathsVersion)
+	p.connect(t)
 	if !p.hub.RequestReconnect() || carry(t, &p.hub, &p.site) == 0 || !p.site.take().reconnect {
 		t.Error("the request does not arrive")
 	}
@@ -96,7 +78,7 @@ func TestRequestToReconnect(t *testing.T) {
 func TestPathsAccompanyAReport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p linkPair
-		p.connect(t, pathsVersion)
+		p.connect(t)
 		p.site.setPaths(status.Paths{Direct: 6})
 		p.site.follow(func() {}, report{phase: phaseTrying, why: whyAwaitingRules})
 		carry(t, &p.site, &p.hub)
@@ -112,7 +94,7 @@ func TestPathsAccompanyAReport(t *testing.T) {
 func TestPathsArePaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p linkPair
-		p.connect(t, pathsVersion)
+		p.connect(t)
 		devices := 0
 		// change returns the seconds until the hub has the new count. The writer runs only when it is woken.
 		change := func() (seconds int) {
@@ -167,7 +149,7 @@ func TestPathsAreBounded(t *testing.T) {
 		"a long fault":     "\x00\x01\x00x" + full,
 	} {
 		var p linkPair
-		p.connect(t, pathsVersion)
+		p.connect(t)
 		if err := p.hub.Receive(wire.Note{Kind: wire.NotePaths, Body: []byte(body)}); !errors.Is(err, wire.ErrFrame) {
 			t.Errorf("%s: Receive gives %v, want ErrFrame", name, err)
 		}
@@ -195,7 +177,7 @@ func FuzzPaths(f *testing.F) {
 
 func TestEndOfTheDirectPathIsDated(t *testing.T) {
 	var l Link
-	l.Begin(pathsVersion, func() {})
+	l.Begin(func() {})
 	for i, direct := range []int{0, 2, 1, 0} {
 		err := l.Receive(wire.Note{Kind: wire.NotePaths, Body: appendPaths(nil, status.Paths{Direct: direct})})
 		if ended := l.DirectEnded(); err != nil || ended.IsZero() != (i < 3) {

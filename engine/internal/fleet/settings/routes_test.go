@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"sheaf/engine/internal/host/hostnet"
-	"sheaf/engine/wire"
 	"sheaf/internal/store/sitekeys"
 )
 
@@ -139,25 +138,16 @@ func TestAcceptedRouteWaitsForTheHostsEqualRoute(t *testing.T) {
 }
 
 func TestHubLearnsOfADeclinedRoute(t *testing.T) {
-	for _, test := range []struct {
-		version   uint8
-		kept      sitekeys.Kept
-		why, want string
-	}{
-		{wire.Version, sitekeys.KeptRoutes, "declines a route", "declines a route"},
-		{declinedVersion, sitekeys.KeptRoutes, "", ""},
-		{declinedVersion - 1, sitekeys.KeptRoutes, "", "declines a route or has additional ones, and its release does not say which"},
-		{declinedVersion - 1, sitekeys.KeptHubs, "", ""},
-	} {
+	for _, why := range []string{"declines a route", ""} {
 		var hub, site Link
 		d := serial(1, "")
 		new(Rollout).Offer(&hub, d)
-		hub.Begin(test.version, func() {})
-		site.Begin(test.version, func() {})
-		site.follow(func() {}, report{id: d.ID(), kept: test.kept, why: test.why})
+		hub.Begin(func() {})
+		site.Begin(func() {})
+		site.follow(func() {}, report{id: d.ID(), kept: sitekeys.KeptRoutes, why: why})
 		carry(t, &site, &hub)
-		if got := hub.Status().Why; got != test.want {
-			t.Errorf("%+v: the hub has %q", test, got)
+		if got := hub.Status().Why; got != why {
+			t.Errorf("the hub has the reason %q, want %q", got, why)
 		}
 	}
 }

@@ -46,12 +46,10 @@ func TestBypassVerdicts(t *testing.T) {
 		"the hub sees them too":      {&Bypass{Site: "pump", Adopts: true, Paths: direct, Found: found(Bypassing{Cause: NotSteered})}, []string{"no 3 devices"}},
 		"direct devices at a site":   {&Bypass{Adopts: true, Paths: direct}, []string{"unknown 3 devices on the direct path: a ban"}},
 		"no direct devices":          {&Bypass{Site: "pump", Adopts: true, Paths: new(status.Paths)}, []string{"yes .* reports no device"}},
-		"a site that does not count": {&Bypass{Site: "pump", Adopts: true}, []string{"unknown not checked: the site needs release"}},
+		"a site that does not count": {&Bypass{Site: "pump", Adopts: true}, []string{"unknown not checked: the site has not reported"}},
 
 		"at a site":          {&Bypass{Found: one}, fix(atSite(""))},
 		"at a hub":           {&Bypass{Site: "pump", Found: one}, fix(atHub(""))},
-		"an old hub":         {&Bypass{Found: one, Obstacle: PeerTooOld}, fix(atSite("; before that, upgrade sheaf on the hub [^;]*"))},
-		"an old site":        {&Bypass{Site: "pump", Found: one, Obstacle: PeerTooOld}, fix(atHub("; before that, upgrade sheaf on the site [^;]*"))},
 		"userspace mode":     {&Bypass{Found: one, Obstacle: Userspace}, fix(`point the clients .* \| $`)},
 		"no settings":        {&Bypass{Site: "pump", Found: one, Obstacle: NoSettings}, fix(`route the server .* \| $`)},
 		"a site without LAN": {&Bypass{Site: "pump", Found: one, HasNoLAN: true}, fix(atHub("; the hub knows no LAN [^;]*"))},

@@ -32,7 +32,7 @@ func TestBoundsOfSavings(t *testing.T) {
 func encryptedSavings(plain, link, encrypted, unbroken uint64) Savings {
 	return Savings{
 		Period: monitor.Period{Reading: monitor.Reading{Plain: plain, Link: link, Encrypted: encrypted}, Length: time.Hour, Busiest: broker},
-		Peer:   "far", TLS: TLSServer{Ciphertext: advice.Ciphertext{Server: broker, Unbroken: unbroken}, CanAdopt: true},
+		Peer:   "far", TLS: TLSServer{Ciphertext: advice.Ciphertext{Server: broker, Unbroken: unbroken}},
 	}
 }
 
@@ -68,7 +68,6 @@ func TestFixForTLS(t *testing.T) {
 		"hub with keys":   {atHub, func(s *TLSServer) { s.IsHere, s.HasKeys = true, true }, `status --verbose.* \| $`},
 		"site":            {atSite, func(s *TLSServer) { s.IsRouted = true }, `on the hub.* adopt\+=10.2.0.10:1883` + files + ` \| $`},
 		"site, adopted":   {atSite, func(*TLSServer) {}, `on the hub.* adopt\+=HOST:1883` + files + ` \| $`},
-		"old site":        {atHub, func(s *TLSServer) { s.IsHere, s.CanAdopt = true, false }, manual},
 		"site's server":   {atSite, func(s *TLSServer) { s.IsHere = true }, manual},
 		"at another site": {atHub, func(s *TLSServer) { s.IsHere, s.IsRouted = true, true }, manual},
 		"no settings":     {settings.RoleNone, func(s *TLSServer) { s.IsHere = true }, manual},

@@ -50,15 +50,9 @@ func TestFeedToASilentClientIsNotTLS(t *testing.T) {
 }
 
 func TestTLSIsClosedOnlyByItsHosts(t *testing.T) {
-	const (
-		handshake = `
-			0s client sends HELLO
-			100ms broker gets HELLO`
-		oldHub = handshake + `
-			1s client has an old peer`
-		oldSite = handshake + `
-			1s broker has an old peer`
-	)
+	const handshake = `
+		0s client sends HELLO
+		100ms broker gets HELLO`
 	for name, script := range map[string]string{
 		"the site stops": handshake + `
 			1s client sends BYTES
@@ -108,41 +102,7 @@ func TestTLSIsClosedOnlyByItsHosts(t *testing.T) {
 			1s broker loses its gateway
 			1s broker gets EOF
 			1.1s client gets EOF`,
-		// An older gateway's stop looks like a flush, followed by a close of its host.
-		"an older hub stops": oldHub + `
-			2s broker flushes
-			2.2s broker sends BYTES
-			2.2s broker closes
-			2.3s client gets BYTES
-			2.55s client gets RESET`,
-		"an older site stops": oldSite + `
-			2s client flushes
-			2s client closes
-			2.1s broker gets RESET`,
-		"the reset for its stop does not wait for ever": oldHub + `
-			2s client pauses
-			2s broker flushes
-			2s broker sends BYTES
-			2s broker closes
-			2m2.1s client gets RESET`,
-		"an older hub passes on its host's close": oldHub + `
-			2s broker flushes
-			3s client stalls
-			3s broker closes
-			4s broker flushes
-			5s client resumes
-			5s client gets EOF`,
-		"an older site closes an unknown protocol": `
-			0s client connects
-			1s broker has an old peer
-			1s broker stalls
-			1s client flushes
-			1s client sends BYTES
-			1s client closes
-			2s broker resumes
-			2s broker gets BYTES
-			2s broker gets EOF`,
-		"a current hub's close is its host's": handshake + `
+		"a close after a flush is the host's": handshake + `
 			2s broker flushes
 			2s broker closes
 			2.1s client gets EOF`,

@@ -52,19 +52,6 @@ func TestBeatScripts(t *testing.T) {
 			1m1s client closes
 			1m1.1s broker gets EOF
 			10m0s end`,
-		"an old peer gets every beat": `
-			0s client has an old peer
-			0s client sends STOMP
-			100ms broker gets STOMP
-			100ms broker sends CONNECTED
-			200ms client gets CONNECTED
-			20s client sends EOL
-			20.1s broker gets EOL
-			40s client sends EOL
-			40.1s broker gets EOL
-			1m0s client sends EOL
-			1m0.1s broker gets EOL
-			10m0s end`,
 		"a PONG that cannot be found any more resets both ends": `
 			0s client sends LOGIN
 			100ms broker gets LOGIN

@@ -54,7 +54,7 @@ func TestClientTLSMustBeAnnounced(t *testing.T) {
 	client, server := p.connect(1000)
 	client.SetClientTLS(p.now, largestTLS, prompt)
 	if f := p.pass(p.site); len(f.segments) > 0 {
-		t.Error("an older peer would get a segment")
+		t.Error("a stream without the announcement has sent a segment")
 	}
 	client.AnnounceTLS()
 	client.SetClientTLS(p.now, largestTLS, prompt)

@@ -95,27 +95,6 @@ func TestUnknownOutcomeIsARefusal(t *testing.T) {
 	}
 }
 
-func TestOlderPeerGetsOnlyItsOwnSegments(t *testing.T) {
-	p := newPair(t)
-	p.site.SetExtended(false)
-	p.hub.SetExtended(false)
-	client, server := p.connect(1)
-	server.SetHint(1)
-	server.Refuse(p.now, NoRoom)
-	var flags []uint8
-	for _, b := range p.pass(p.hub).segments {
-		var g Segment
-		g.Parse(b)
-		flags = append(flags, uint8(g.flags))
-	}
-	if want := []uint8{uint8(flagSYN | flagACK), uint8(flagACK | flagRST | flagPSH)}; !slices.Equal(flags, want) {
-		t.Errorf("the flags are %x, want %x", flags, want)
-	}
-	if client.Err() == nil || p.site.CanOpen(p.now, keyOf(2)) != ErrFull {
-		t.Error("the refusal has no effect")
-	}
-}
-
 func TestUnsentOpeningIsDropped(t *testing.T) {
 	p := newPair(t)
 	p.open(1).Close(p.now, prompt)

@@ -54,7 +54,6 @@ func newPair(t testing.TB) *pair {
 		e.budget.Pool = new(connmem.Pool)
 		e.budget.Pool.SetLimit(1 << 40)
 		e.Session = NewSession(&e.budget, 5*ms)
-		e.SetExtended(true)
 	}
 	p.newEpoch()
 	return p

@@ -110,20 +110,15 @@ func TestBytesAfterThePeersEndOfFileResetTheStream(t *testing.T) {
 	p.wantRead(server, "", ErrReset)
 }
 
-// A peer with wire version 7 would take a hint for credit.
-func TestHintNeedsAnExtendedSession(t *testing.T) {
-	for extended, want := range map[bool]uint16{true: 7, false: 0} {
-		p := newPair(t)
-		p.site.SetExtended(extended)
-		p.hub.SetExtended(extended)
-		client, server := p.connect(1)
-		client.SetHint(7)
-		client.Write(p.now, []byte("bytes"), prompt)
-		p.settle()
-		p.wantRead(server, "bytes", nil)
-		if server.Hint() != want {
-			t.Errorf("extended: %v, and the hint is %d", extended, server.Hint())
-		}
+func TestHintIsNotTakenForCredit(t *testing.T) {
+	p := newPair(t)
+	client, server := p.connect(1)
+	client.SetHint(7)
+	client.Write(p.now, []byte("bytes"), prompt)
+	p.settle()
+	p.wantRead(server, "bytes", nil)
+	if server.Hint() != 7 {
+		t.Errorf("the hint is %d, want 7", server.Hint())
 	}
 }
 

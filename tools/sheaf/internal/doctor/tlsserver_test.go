@@ -73,8 +73,7 @@ func TestDoctorTLSServer(t *testing.T) {
 func TestSiteTLS(t *testing.T) {
 	cfg := &engine.Config{Peers: []engine.Peer{{Name: "hub", Allowed: []engine.Prefix{{Prefix: netip.MustParsePrefix("10.2.0.0/24")}}}}}
 	for want, split := range map[string]status.Split{
-		"backend 10.2.0.10:1883 was not tested":                   {Active: true, ClientTLS: true},
-		"hub runs an older release":                               {Active: true},
+		"backend 10.2.0.10:1883 was not tested":                   {Active: true},
 		"not terminated here for 10.2.0.10:1883, because of this": {Why: "of this"},
 	} {
 		var out bytes.Buffer
@@ -89,7 +88,7 @@ func TestSiteTLS(t *testing.T) {
 		out.Reset()
 		d.running.TLSServers[0].Servers = table.Servers
 		d.checkSiteTLS(table, netip.MustParseAddrPort(table.To))
-		if text := strings.Join(strings.Fields(out.String()), " "); !strings.Contains(text, want) || strings.HasPrefix(text, "ok") != split.ClientTLS {
+		if text := strings.Join(strings.Fields(out.String()), " "); !strings.Contains(text, want) || strings.HasPrefix(text, "ok") != split.Active {
 			t.Errorf("%q lacks %q", text, want)
 		}
 	}

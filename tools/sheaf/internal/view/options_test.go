@@ -32,8 +32,8 @@ func crowded(peers int) *engine.Status {
 		}
 		devices := []engine.DeviceStatus{{Packets: 900, Bytes: 5050}}
 		for j := range 100 {
-			devices = append(devices, engine.DeviceStatus{Address: netip.AddrFrom4([4]byte{10, 1, 0, byte(j)}), Packets: 1, Bytes: uint64(j)})
-			events = append(events, engine.EventStatus{Protocol: "mqtt", Message: "PUBLISH", Event: fmt.Sprint("t/", i, "/", j), Messages: 1, BytesIn: 100, BytesOut: float64(j)})
+			devices = append(devices, engine.DeviceStatus{Address: netip.AddrFrom4([4]byte{10, 1, 0, byte(j)}), Packets: 1, Bytes: uint64(j), BytesSent: uint64(j)})
+			events = append(events, engine.EventStatus{Protocol: "mqtt", Message: "PUBLISH", Event: fmt.Sprint("t/", i, "/", j), Messages: 1, BytesIn: 100, BytesLink: float64(j)})
 		}
 		s.Peers = append(s.Peers, engine.PeerStatus{
 			Name: fmt.Sprint("site", i), Up: i%5 > 0, Error: "no answer", Allowed: strings.Fields(strings.Repeat("::/0 ", 1000)),
@@ -53,7 +53,7 @@ func TestCrowdedStatus(t *testing.T) {
 		{100, 60, &Options{Top: 10}, []string{"peers 80 of 100 up", "guests 0 of 1000 up"}},
 		{100, 116, optionsWithTopics(10), []string{"ratio site99 up", "(90 more) 4.0 MB", "peers 80 of 100 up", "site95 is not up: no answer",
 			"10 more not shown", "site99: 99 packets dropped", "mqtt PUBLISH 1,638,400", "hint: 25% of the traffic", "socket vm999", "(990 more)",
-			"share 10.1.0.99 100 9.9 kB - - 1.0%", "(all others) 99,000"}},
+			"share 10.1.0.99 100 9.9 kB 9.9 kB 0 B 1.0%", "(all others) 99,000"}},
 		{100, 56, &Options{Verbose: true, Top: 1, Topics: 1, Sort: "link"}, []string{"ratio site0 down", "(99 more)", "t/0/99"}},
 		{100, 90, &Options{Verbose: true, Top: 10, Sort: "name", Peers: []string{"site7"}}, []string{"site7: subnets", "::/0, (990 more)", "mqtt PUBLISH 16,384", "socket vm0", "share 10.1.0.0 1"}},
 		{fewPeers, 220, optionsWithTopics(10), []string{"site2: subnets"}},

@@ -42,6 +42,7 @@ func TestStatusOfGuests(t *testing.T) {
 func sampleStatus(seconds uint64) *engine.Status {
 	since := time.Date(2026, 3, 4, 5, 6, 7, 0, time.UTC)
 	n := seconds
+	const overhead = 144.0 / 92 // This is the share of the link's bytes that a byte of a sent topic causes.
 	return &engine.Status{
 		Fingerprint: "T1R4SAM-QG65WJ9-F9JRTQR-25KW9N5-N6M8CZ4-Z7T9S9S-0ESR6GA-2PQ1XAH",
 		Device:      "sheaf0",
@@ -85,7 +86,7 @@ func sampleStatus(seconds uint64) *engine.Status {
 				Lanes: []engine.LaneStatus{
 					{
 						Class: "messages", Up: true, Epochs: 2, Ended: "no progress for 2s", Dropped: 1200, Verbatim: 7, Contexts: 40,
-						Packets: 2000, Waited: 3400 * time.Millisecond, Longest: 31 * time.Millisecond,
+						Packets: 2000, Waits: 2000, Waited: 3400 * time.Millisecond, Longest: 31 * time.Millisecond,
 						Flushes: map[string]uint64{"window": 5, "complete": 7000, "quiet": 0},
 						Hits:    map[string]uint64{"event": 7100, "content": 2},
 						Where: map[string]engine.WhereTotal{
@@ -98,10 +99,10 @@ func sampleStatus(seconds uint64) *engine.Status {
 							Carried: map[string]uint64{"no secrets": 12, "cipher suite": 0, "secrets do not fit": 0, "server not named": 30},
 						},
 						Events: []engine.EventStatus{
-							{Protocol: "mqtt", Message: "PUBLISH", Event: "plant/4/alarms", Messages: 19 * n, BytesIn: 3000 * n, BytesOut: 9.5 * float64(n)},
-							{Protocol: "mqtt", Message: "PUBLISH", Event: "a/\x1b[2J\xff\n" + strings.Repeat("long", 20) + "/end", Messages: 12, BytesIn: 1500, BytesOut: 700},
-							{Protocol: "mqtt", Message: "PINGRESP", Messages: 4, BytesIn: 216, BytesOut: 10},
-							{Protocol: "nats", Message: "MSG", Event: "orders.eu", Messages: 1, BytesIn: 99, BytesOut: 40},
+							{Protocol: "mqtt", Message: "PUBLISH", Event: "plant/4/alarms", Messages: 19 * n, BytesIn: 3000 * n, BytesOut: 9.5 * float64(n), BytesLink: 9.5 * float64(n) * overhead},
+							{Protocol: "mqtt", Message: "PUBLISH", Event: "a/\x1b[2J\xff\n" + strings.Repeat("long", 20) + "/end", Messages: 12, BytesIn: 1500, BytesOut: 700, BytesLink: 700 * overhead},
+							{Protocol: "mqtt", Message: "PINGRESP", Messages: 4, BytesIn: 216, BytesOut: 10, BytesLink: 10 * overhead},
+							{Protocol: "nats", Message: "MSG", Event: "orders.eu", Messages: 1, BytesIn: 99, BytesOut: 40, BytesLink: 40 * overhead},
 						},
 						ReceivedEvents: []engine.EventStatus{
 							{Protocol: "mqtt", Message: "PUBLISH", Event: "plant/7/\x1b[2Jstate", Messages: n, BytesIn: 100 * n, BytesOut: 5 * float64(n), BytesLink: 55 * float64(n)},
@@ -115,8 +116,8 @@ func sampleStatus(seconds uint64) *engine.Status {
 							Suites:  map[string]uint64{"TLS_RSA_WITH_AES_128_CBC_SHA": 2, "0x1306": 1},
 						},
 						Events: []engine.EventStatus{
-							{Protocol: "opaque", Messages: 3 * n, BytesIn: 2000 * n, BytesOut: 1900 * float64(n)},
-							{Protocol: "tls", Encrypted: true, Message: "application_data", Messages: n, BytesIn: 300 * n, BytesOut: 290 * float64(n)},
+							{Protocol: "opaque", Messages: 3 * n, BytesIn: 2000 * n, BytesOut: 1900 * float64(n), BytesLink: 1900 * float64(n) * overhead},
+							{Protocol: "tls", Encrypted: true, Message: "application_data", Messages: n, BytesIn: 300 * n, BytesOut: 290 * float64(n), BytesLink: 290 * float64(n) * overhead},
 						},
 					},
 				},

@@ -73,7 +73,7 @@ func TestTopicRatioIncludesOverhead(t *testing.T) {
 		Sent: engine.Traffic{Bytes: 81_000, BytesFrames: 150, BytesWire: 9519, Link: engine.LinkBytes{Handshakes: 9000}},
 		Lanes: []engine.LaneStatus{{
 			Where:  map[string]engine.WhereTotal{"frames": {BytesOut: 50}},
-			Events: []engine.EventStatus{{Event: "alarms", Messages: 1, BytesIn: 81_000, BytesOut: 100}},
+			Events: []engine.EventStatus{{Event: "alarms", Messages: 1, BytesIn: 81_000, BytesOut: 100, BytesLink: 519}},
 		}},
 	}}}
 	for range 2 { // Rendering must not change the status.

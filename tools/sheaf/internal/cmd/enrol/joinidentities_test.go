@@ -21,7 +21,7 @@ func TestJoinPromisesOnlyWhatTheHubConfirms(t *testing.T) {
 		{"site", true, "every client.*guest.*run on the hub.*--site plant strict_identities=true"},
 		{"site", false, "^$"},
 		{"shared", true, "of its own.*every client"},
-		{"", true, "every client.*upgrade the hub"},
+		{"", true, "every client.*strict_identities=true"},
 		{"of a later release", true, "every client"},
 	} {
 		var g engine.Grant

@@ -9,18 +9,18 @@ import (
 	"sheaf/engine/wire"
 )
 
-// legacyLimits are negotiated with a peer of wire version 4 or 5.
-var legacyLimits = wire.Limits{Flows: 1 << 18, Templates: 1 << 12, Bodies: 8 << 20, Packets: 1 << 13, Bytes: 4 << 20}
+// editLimits have neither a body model nor a history.
+var editLimits = wire.Limits{Flows: 1 << 18, Templates: 1 << 12, Bodies: 8 << 20, Packets: 1 << 13, Bytes: 4 << 20}
 
-// withoutModel turns the context-mixing model off, so that bodies are coded as edits, as they are for older peers.
+// withoutModel turns the context-mixing model off, so that bodies are coded as edits.
 func withoutModel(l wire.Limits) wire.Limits {
 	l.Model = 0
 	return l
 }
 
-// The digests were recorded with the encoder of wire version 5. Each covers the control fields
-// and literals of a shared and a private direction.
-func TestFramesForOlderPeersAreUnchanged(t *testing.T) {
+// The digests pin the wire format. Each covers the control fields and literals
+// of a shared and a private direction.
+func TestFramesOfEditsAreUnchanged(t *testing.T) {
 	for name, want := range map[string]string{
 		"mixed-20.pcap.gz":                     "2bb7d292d6c40f7dc5a8f53f",
 		"odd.pcap":                             "82252c3b1d75765bb36a1c17",
@@ -31,7 +31,7 @@ func TestFramesForOlderPeersAreUnchanged(t *testing.T) {
 	} {
 		packets, digest := codectest.Load(t, "../../../testdata/"+name, 4000), sha256.New()
 		for _, private := range []bool{false, true} {
-			x := newExchange(t, Config{Limits: legacyLimits, Private: private})
+			x := newExchange(t, Config{Limits: editLimits, Private: private})
 			x.late = true
 			for _, p := range packets {
 				x.run(p.Way, p.At, p.Data)
