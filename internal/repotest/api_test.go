@@ -28,16 +28,20 @@ func parsePackage(t *testing.T, dir string) (files []*ast.File) {
 		t.Fatalf("%s is not a package", dir)
 	}
 	for _, name := range names {
-		if strings.HasSuffix(name, "_test.go") {
-			continue
+		if !strings.HasSuffix(name, "_test.go") {
+			files = append(files, parseFile(t, name))
 		}
-		f, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.ParseComments|parser.SkipObjectResolution)
-		if err != nil {
-			t.Fatal(err)
-		}
-		files = append(files, f)
 	}
 	return files
+}
+
+func parseFile(t *testing.T, name string) *ast.File {
+	t.Helper()
+	f, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.ParseComments|parser.SkipObjectResolution)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return f
 }
 
 // A typeName names a type of this module by its package's directory.
@@ -48,7 +52,11 @@ func resolve(f *ast.File, e ast.Node) (typeName, bool) {
 	if sel, ok := e.(*ast.SelectorExpr); ok {
 		for _, spec := range f.Imports {
 			dir, own := strings.CutPrefix(strings.Trim(spec.Path.Value, `"`), "sheaf/")
-			if x, ok := sel.X.(*ast.Ident); ok && own && x.Name == path.Base(dir) {
+			name := path.Base(dir)
+			if spec.Name != nil {
+				name = spec.Name.Name
+			}
+			if x, ok := sel.X.(*ast.Ident); ok && own && x.Name == name {
 				return typeName{dir, sel.Sel.Name}, true
 			}
 		}
@@ -65,6 +73,17 @@ func eachType(files []*ast.File, visit func(f *ast.File, spec *ast.TypeSpec, doc
 					spec := s.(*ast.TypeSpec)
 					visit(f, spec, decl.Doc.Text()+spec.Doc.Text())
 				}
+			}
+		}
+	}
+}
+
+// eachMethod calls visit for each method of a package's type.
+func eachMethod(files []*ast.File, receiver string, visit func(f *ast.File, fn *ast.FuncDecl)) {
+	for _, f := range files {
+		for _, d := range f.Decls {
+			if fn, ok := d.(*ast.FuncDecl); ok && fn.Recv != nil && bareType(fn.Recv.List[0].Type).(*ast.Ident).Name == receiver {
+				visit(f, fn)
 			}
 		}
 	}
@@ -89,19 +108,7 @@ func members(t *testing.T, of typeName) (names []string) {
 			}
 		}
 	})
-	for _, f := range files {
-		for _, d := range f.Decls {
-			if fn, ok := d.(*ast.FuncDecl); ok && fn.Recv != nil {
-				receiver := fn.Recv.List[0].Type
-				if pointer, ok := receiver.(*ast.StarExpr); ok {
-					receiver = pointer.X
-				}
-				if id, ok := receiver.(*ast.Ident); ok && id.Name == of.name {
-					names = append(names, fn.Name.Name)
-				}
-			}
-		}
-	}
+	eachMethod(files, of.name, func(_ *ast.File, fn *ast.FuncDecl) { names = append(names, fn.Name.Name) })
 	return slices.DeleteFunc(names, func(name string) bool { return !token.IsExported(name) })
 }
 

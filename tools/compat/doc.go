@@ -3,8 +3,8 @@
 //
 // The release is built from its commit. These checks compare what the two builds offer:
 //
-//	api       the exported Go API, by apidiff
-//	fields    the JSON fields and TOML keys of exported types
+//	api       the Go API that the release's doc.go promises, by apidiff
+//	fields    the JSON fields and TOML keys of that API's types
 //	commands  commands, flags and flag defaults
 //	config    the release's example files, and the unusual spellings in testdata, with and without root
 //	outputs   JSON output, HTTP routes, and metric names, types and labels

@@ -10,7 +10,7 @@ import (
 // checkFields compares struct tags, which apidiff ignores. It covers the fields that a healthy
 // gateway leaves out of its output, and the keys that no example uses.
 func checkFields(t *testing.T, old, next *build) []string {
-	return taggedFields(old.loadAPI(t)).missingFrom(taggedFields(next.loadAPI(t)))
+	return taggedFields(old.loadPromisedAPI(t)).missingFrom(taggedFields(next.loadAPI(t)))
 }
 
 func taggedFields(api *types.Package) set {
