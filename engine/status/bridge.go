@@ -12,6 +12,8 @@ type Bridge struct {
 	Condition BridgeCondition `json:"condition,omitempty"`
 	Problem   string          `json:"problem,omitempty"`
 	Fix       string          `json:"fix,omitempty"`
+	// Commands lists the commands within Fix, as [Verdict.Commands] does.
+	Commands *[]Command `json:"commands,omitempty"`
 	// Waiting is the age of the oldest message that is known to await the central broker's acknowledgement.
 	Waiting time.Duration `json:"waiting_ns,omitempty"`
 	// Accepted counts the messages that the site's broker has accepted in the last AcceptedIn. Both are set only if the

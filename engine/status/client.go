@@ -26,6 +26,8 @@ type Client struct {
 	// wrong. Their wording may change.
 	Problem string `json:"problem,omitempty"`
 	Fix     string `json:"fix,omitempty"`
+	// Commands lists the commands within Fix, as [Verdict.Commands] does.
+	Commands *[]Command `json:"commands,omitempty"`
 }
 
 // A Login says what became of a client's attempt to log in to a broker.

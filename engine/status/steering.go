@@ -18,6 +18,8 @@ type Steering struct {
 	Why string `json:"why,omitempty"`
 	// Problem is true if the reason is something other than an outage, and needs the operator's attention.
 	Problem bool `json:"problem,omitempty"`
+	// Overridden is true if another program's policy rule takes some of the packets before the site's rules do.
+	Overridden bool `json:"overridden,omitempty"`
 	// Return is when the connections, or those of a subnet that From lacks, will return to the
 	// tunnel if it stays up, or zero.
 	Return time.Time `json:"return,omitzero"`

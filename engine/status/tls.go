@@ -90,4 +90,6 @@ type Upstream struct {
 	Failing     bool      `json:"failing"`
 	LastError   string    `json:"last_error,omitempty"`
 	LastFailure time.Time `json:"last_failure,omitzero"`
+	// Commands lists the commands within LastError, as [Verdict.Commands] does.
+	Commands *[]Command `json:"commands,omitempty"`
 }

@@ -16,7 +16,7 @@ type Detour struct {
 	// Out is the interface by which the packets leave. It is empty if they are discarded.
 	Out   string
 	Table uint32
-	// Fix is the command that adds a rule to restore the route.
+	// Fix has the commands that add the rules to restore the route, separated by " && ".
 	Fix string
 }
 

@@ -197,7 +197,7 @@ func (t *Interface) checkSteered(server netip.AddrPort) error {
 
 	r, err := t.kernel.lookUp(server.Addr(), flow{proto: unix.IPPROTO_TCP, port: server.Port()})
 	if err == nil && r.link != t.index {
-		return fmt.Errorf("%s sends its packets to table %d", iprule.Earlier, r.table)
+		return fmt.Errorf("%w sends its packets to table %d", iprule.ErrEarlier, r.table)
 	}
 	return nil
 }

@@ -61,7 +61,7 @@ func (s *server) isOverridden(source netip.Prefix) bool {
 }
 
 func (s *server) whyOverridden() string {
-	why := fmt.Sprintf("%s takes the packets from %v", iprule.Earlier, s.overridden[0])
+	why := fmt.Sprintf("%v takes the packets from %v", iprule.ErrEarlier, s.overridden[0])
 	if more := len(s.overridden) - 1; more > 0 {
 		why += fmt.Sprintf(" and %d more", more)
 	}
@@ -78,6 +78,7 @@ func (s *server) addOverrides(t *status.Steering) {
 	})
 	t.Tunnel = t.Tunnel && len(t.From) > 0
 	t.Problem = t.Problem || slices.ContainsFunc(s.plan.subnets(), s.isOverridden)
+	t.Overridden = true
 	if t.Why != "" {
 		t.Why += ", and "
 	}

@@ -1,9 +1,12 @@
 package steer
 
 import (
+	"fmt"
 	"net/netip"
 	"testing"
 	"time"
+
+	"sheaf/internal/base/iprule"
 )
 
 func (h testHost) Overridden(netip.AddrPort) ([]netip.Prefix, error) {
@@ -42,11 +45,27 @@ func TestStatusOmitsOverriddenSources(t *testing.T) {
 		for left := range sources {
 			s.override(sources[left:]...)
 			time.Sleep(pollInterval)
-			if got := s.Status()[0]; len(got.From) != left || got.Tunnel != (left > 0) || !got.Problem {
+			if got := s.Status()[0]; len(got.From) != left || got.Tunnel != (left > 0) || !got.Problem || !got.Overridden {
 				s.t.Errorf("with %d sources left, the status is %+v", left, got)
 			}
 		}
 	})
+}
+
+func TestStatusSaysWhetherAnotherRuleKeepsTheHostFromSteering(t *testing.T) {
+	for err, want := range map[error]bool{errStuck: false, fmt.Errorf("%w wins", iprule.ErrEarlier): true} {
+		runSite(t, nil, func(s *testSite) {
+			s.open()
+			s.failSteering(err)
+			s.Configure(newSurvey())
+			time.Sleep(time.Minute)
+			s.Configure(newSurvey(broker))
+			time.Sleep(5 * sec)
+			if got := s.Status()[0]; !got.Problem || got.Overridden != want {
+				s.t.Errorf("after %q, the status is %+v, want a problem and Overridden = %v", err, got, want)
+			}
+		})
+	}
 }
 
 func TestFirewallIsNotBlamedForAnotherRule(t *testing.T) {

@@ -2,6 +2,7 @@ package steer
 
 import (
 	"context"
+	"errors"
 	"net/netip"
 	"time"
 
@@ -156,7 +157,7 @@ func (s *Site) promptLegs() {
 // descriptor or no memory to take it there. The caller holds mu.
 func (s *Site) checkResources(v *server) {
 	if time.Duration(v.starvedAt.Load()) > v.selector.entered {
-		v.hostFault = "the site's gateway has no file descriptors left"
+		v.hostFault = errors.New("the site's gateway has no file descriptors left")
 		return
 	}
 	v.mu.Lock()
@@ -166,6 +167,6 @@ func (s *Site) checkResources(v *server) {
 		return
 	}
 	if races := v.races.Status(); noMemoryAt > races.Since && (races.IsBypassed || races.IsFailing) {
-		v.hostFault = "the site has no memory to connect all its devices directly"
+		v.hostFault = errors.New("the site has no memory to connect all its devices directly")
 	}
 }

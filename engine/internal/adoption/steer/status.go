@@ -1,6 +1,7 @@
 package steer
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -10,6 +11,7 @@ import (
 	"sheaf/engine/internal/adoption/pathrace"
 	"sheaf/engine/internal/adoption/ways"
 	"sheaf/engine/status"
+	"sheaf/internal/base/iprule"
 	"sheaf/internal/store/sitekeys"
 	"sheaf/internal/waycount"
 )
@@ -41,6 +43,7 @@ func (s *Site) status() (all []status.Steering) {
 		}
 		if len(v.plan.Sources) > 0 && !t.Tunnel {
 			t.Why = s.why(v)
+			t.Overridden = !s.down && v.selector.cause == causeHost && errors.Is(v.hostFault, iprule.ErrEarlier)
 			t.Problem = !s.down && (v.selector.cause == causeHost || v.selector.cause == causeUnreachable)
 			if at := v.selector.returnTime(); at != never {
 				t.Return = start.Add(at)
@@ -103,8 +106,8 @@ func (s *Site) why(v *server) string {
 	switch cause := v.selector.cause; {
 	case s.down || cause == causeNone:
 		return whyDown
-	case cause == causeHost:
-		return v.hostFault
+	case cause == causeHost && v.hostFault != nil:
+		return v.hostFault.Error()
 	case cause == causeUnreachable:
 		return "connections through the tunnel " + v.failure
 	}

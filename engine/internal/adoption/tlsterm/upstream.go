@@ -16,6 +16,7 @@ import (
 
 	"sheaf/engine/credentials"
 	"sheaf/engine/status"
+	"sheaf/internal/base/advice"
 	"sheaf/internal/base/system"
 	"sheaf/internal/store/siteidentity"
 	"sheaf/netstack"
@@ -113,6 +114,7 @@ func (u *upstream) count(err error) {
 	}
 	u.state.Failed[upstreamFailure(err)]++
 	u.state.LastError = err.Error()
+	u.state.Commands = advice.ToStatus[status.Command](advice.Of(err).Commands)
 	u.state.LastFailure = time.Now()
 }
 

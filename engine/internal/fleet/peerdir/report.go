@@ -5,10 +5,15 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+
+	"sheaf/internal/base/advice"
 )
 
 // maxListed is how many faults a status report lists.
 const maxListed = 100
+
+// ListCommand prints all faults. A report that is cut refers to it.
+var ListCommand = advice.Here("sheaf up --check")
 
 // A Report holds the current faults of a directory. It has its own lock, so that a status request
 // never waits for a slow file system. The zero Report is ready to use.
@@ -48,7 +53,7 @@ func (r *Report) List() []string {
 	defer r.mu.Unlock()
 	list := slices.Clone(r.sorted[:min(len(r.sorted), maxListed)])
 	if more := len(r.sorted) - len(list); more > 0 {
-		list = append(list, fmt.Sprintf(`and %d more, which "sheaf up --check" lists`, more))
+		list = append(list, fmt.Sprintf(`and %d more, which "%s" lists`, more, ListCommand))
 	}
 	return list
 }

@@ -66,6 +66,9 @@ func (s *movingSite) want(routes, why string) {
 	if got != "["+strings.TrimSpace("10.2.0.0/24 "+routes)+"]" || !strings.HasPrefix(gotWhy, why) || why == "" && gotWhy != "" {
 		s.t.Errorf("with %v, the site has %s and reports %q", s.networks.Addresses, got, gotWhy)
 	}
+	if declined := s.Status().WhyRoutes; (declined != "") != strings.HasPrefix(why, "declines") {
+		s.t.Errorf("with the reason %q, the reason about routes is %q", gotWhy, declined)
+	}
 }
 
 func TestAcceptedRouteOutlastsEveryAddress(t *testing.T) {

@@ -115,6 +115,15 @@ func TestClientsOfTheStatus(t *testing.T) {
 	}
 }
 
+func TestClientsFixHasItsCommands(t *testing.T) {
+	c := login(logins.Refused, logins.Unencrypted, mqttPort)
+	c.NoCertificate = "plant has no identity"
+	got := judged(c).Clients()[0]
+	if got.Commands == nil || !strings.Contains(got.Fix, (*got.Commands)[0].Line) {
+		t.Errorf("the fix %q has the commands %v, want the one that it quotes", got.Fix, got.Commands)
+	}
+}
+
 func TestEveryReasonCodeIsExplained(t *testing.T) {
 	for code := range 256 {
 		if reason, fix := explainCode(uint8(code), "permit it"); !strings.Contains(reason, fmt.Sprint("reason code ", code)) || fix.IsEmpty() {

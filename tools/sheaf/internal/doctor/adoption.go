@@ -12,7 +12,6 @@ import (
 	"sheaf/internal/base/advice"
 	"sheaf/netstack"
 	"sheaf/tools/sheaf/internal/base/display"
-	"sheaf/tools/sheaf/internal/view"
 )
 
 // checkAdoption examines the paths to adopted servers, at this site and at this hub's sites.
@@ -61,7 +60,7 @@ func (d *doctor) checkAdoptedServers(ctx context.Context) {
 				continue
 			}
 			d.warn(subjectAdoption, plain(`check the broker, and this host's DNS and firewall; then repeat the "sheaf set" command that adopted it, which tests the connection`),
-				"%s: %s", a.Server, view.Fault(fault))
+				"%s: %s", a.Server, fault)
 		}
 		isOwn := func(s engine.TLSServerStatus) bool { return slices.Equal(s.Servers, []string{a.Server}) }
 		if j := slices.IndexFunc(d.running.TLSServers, isOwn); netstack.HasStack && a.TLS && j >= 0 {

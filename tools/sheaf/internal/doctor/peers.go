@@ -15,6 +15,7 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/config"
 	"sheaf/engine/status"
+	"sheaf/internal/core/peererror"
 	"sheaf/internal/store/configedit"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/base/machine"
@@ -247,7 +248,7 @@ func (d *doctor) dial(ctx context.Context, p *tunnel.Peer, table *engine.Peer) f
 		cause := engine.CauseOf(err)
 		fix := d.fixForOutage(ctx, table.Endpoint, cause)
 		return func() {
-			d.failPeer(table, cause, fix, "%s cannot be reached: %s", p.Name(), view.PeerError(p.Name(), err.Error()))
+			d.failPeer(table, cause, fix, "%s cannot be reached: %s", p.Name(), describePeerError(err))
 		}
 	}
 	remote := lane.RemoteAddr()
@@ -259,7 +260,7 @@ func (d *doctor) dial(ctx context.Context, p *tunnel.Peer, table *engine.Peer) f
 		cause := cmp.Or(engine.CauseOf(err), causeLane)
 		return func() {
 			d.failPeer(table, cause, d.fixForCause(table.Endpoint, cause),
-				"%s answers over %v from %v, but: %s", p.Name(), carrier, remote, view.PeerError(p.Name(), err.Error()))
+				"%s answers over %v from %v, but: %s", p.Name(), carrier, remote, describePeerError(err))
 		}
 	}
 	d.hubs.noteWorking(table)
@@ -365,3 +366,6 @@ func (d *doctor) fixForCause(endpoint string, why engine.Cause) remedy {
 	}
 	return fix
 }
+
+// describePeerError formats an error for a finding that already names the peer.
+func describePeerError(err error) string { return display.OneLine(peererror.Text(err)) }

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 
 	"sheaf/engine"
@@ -18,7 +19,6 @@ import (
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/privilege"
-	"sheaf/tools/sheaf/internal/view"
 )
 
 // checkRunningInterface checks the running gateway's interface, addresses and routes. The gateway
@@ -88,7 +88,7 @@ func (d *doctor) checkPolicy() {
 		slices.SortedFunc(maps.Keys(prefixes), netip.Prefix.Compare))
 	for _, detour := range found {
 		d.fail(subjectIPRules, fixf("run this, and also add it to the saved network configuration: %s",
-			d.asRoot(view.DetourCommands(detour)...)), "%v", detour)
+			d.asRoot(strings.Split(detour.Fix, " && ")...)), "%v", detour)
 	}
 	switch {
 	case err != nil:

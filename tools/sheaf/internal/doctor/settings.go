@@ -17,7 +17,7 @@ const declinedFix = `packets for a declined route can leave the site unencrypted
 // checkSettings reports whether a site uses its hub's settings, and whether a hub's sites do.
 func (d *doctor) checkSettings() {
 	switch s := d.running.Settings; {
-	case view.DeclinesRoute(s):
+	case s != nil && s.WhyRoutes != "":
 		d.warn(subjectHubSettings, plain(declinedFix), "this site %s", s.Why)
 	case s != nil && s.State == status.SettingsCurrent && s.Why != "": // The check of adoption has reported it.
 	case view.SettingsTrouble(s) != "":
@@ -30,7 +30,7 @@ func (d *doctor) checkSettings() {
 	var fix remedy // It is for the last of the failed sites, which the finding names.
 	for i := range d.running.Peers {
 		p := &d.running.Peers[i]
-		if view.DeclinesRoute(p.Settings) {
+		if p.Settings != nil && p.Settings.WhyRoutes != "" {
 			declining = append(declining, p.Name+" "+p.Settings.Why)
 		} else if trouble := view.SettingsTrouble(p.Settings); trouble != "" && !isTurnedAway(p) {
 			failed = append(failed, p.Name+" "+trouble)

@@ -8,7 +8,6 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
-	"sheaf/tools/sheaf/internal/view"
 	"sheaf/tunnel"
 )
 
@@ -35,7 +34,7 @@ func (d *doctor) reportStandby(hub *engine.Peer, result <-chan error) {
 		d.ok(subjectPeer, "%s is on standby, and accepts this site's key", hub.Name)
 		return
 	}
-	why := view.PeerError(hub.Name, err.Error())
+	why := describePeerError(err)
 	switch _, deferred := errors.AsType[*tunnel.Deferral](err); {
 	case errors.Is(err, errNoKey):
 		d.caution(subjectPeer, plain("fix the key first"), "%s is on standby, and was not tested: %s", hub.Name, why)

@@ -36,7 +36,7 @@ func (d *doctor) checkSteering(ctx context.Context) {
 		switch blocked := d.blockedSubnet(rules, s); {
 		case blocked == nil && (followsOutage || followsServer):
 			d.skip(subjectAdoption, "%s", text) // The cause has a finding of its own.
-		case view.HasEarlierRule(s):
+		case s.Problem && s.Overridden:
 			d.warn(subjectAdoption, d.ruleOrderFix(ctx, s.Server.Addr()), "%s", text)
 		case s.Problem && s.Tunnel && !s.Return.IsZero(): // The gateway has given a subnet back.
 			d.warn(subjectAdoption, fixf("run this, and the firewall commands that it prints: %s",

@@ -46,7 +46,7 @@ func (d *doctor) checkUpstreams(ctx context.Context) {
 		if u.Failing {
 			d.warn(subjectUpstream, plain(`see "Upstream failures" in docs/cloud.md`),
 				"%s: the gateway's connection failed at %s UTC: %s",
-				u.To, u.LastFailure.UTC().Format(time.DateTime), view.Fault(u.LastError))
+				u.To, u.LastFailure.UTC().Format(time.DateTime), view.Fault(u.LastError, u.Commands))
 		}
 	}
 }

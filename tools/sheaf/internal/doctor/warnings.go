@@ -3,6 +3,7 @@ package doctor
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"sheaf/internal/base/advice"
 	"sheaf/internal/base/recent"
@@ -68,7 +69,7 @@ func (p problem) explains(w view.Warning) bool {
 	switch {
 	case w.Cause == "":
 		return false
-	case w.IsQuotedIn(p.text.Words):
+	case strings.Contains(p.text.Words, w.Cause):
 		return true
 	case w.Topic == view.TopicInterface:
 		return p.isFailure &&

@@ -17,7 +17,7 @@ func downReason(p *engine.PeerStatus) string {
 	case p.Standby():
 		return "another hub of its group is in use"
 	case p.Error != "":
-		return PeerError(p.Name, p.Error)
+		return display.OneLine(p.Error)
 	case p.Endpoint == "":
 		return "waiting for the peer to connect"
 	}

@@ -17,7 +17,7 @@ func TestOutcome(t *testing.T) {
 	behind := &status.Settings{State: status.SettingsBehind}
 	kept := &status.Settings{State: status.SettingsCurrent, Local: []string{"routes", "window"}}
 	declining := &status.Settings{State: status.SettingsCurrent, Local: []string{"adopt"}}
-	unable := &status.Settings{State: status.SettingsCurrent, Local: []string{"routes", "adopt"}, Why: "declines a route: A; cannot adopt B"}
+	unable := &status.Settings{State: status.SettingsCurrent, Local: []string{"routes", "adopt"}, WhyRoutes: "declines a route: A", WhyAdopt: "cannot adopt B"}
 	for _, test := range []struct {
 		peer      engine.PeerSummary
 		key, want string
