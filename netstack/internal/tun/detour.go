@@ -18,6 +18,9 @@ type Detour struct {
 	Table uint32
 	// Fix has the commands that add the rules to restore the route, separated by " && ".
 	Fix string
+
+	// mark is the firewall mark that the packets need, or zero.
+	mark uint32
 }
 
 // String describes the detour without its fix.
@@ -25,6 +28,9 @@ func (d Detour) String() string {
 	packets := fmt.Sprintf("this host's packets to %v", d.To)
 	if d.In != "" {
 		packets = fmt.Sprintf("packets from %v on %s to %v", d.From, d.In, d.To)
+	}
+	if d.mark != 0 {
+		packets += fmt.Sprintf(" with the firewall mark %#x", d.mark)
 	}
 
 	if d.Out == "" {

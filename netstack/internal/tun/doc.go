@@ -1,13 +1,14 @@
 // Package tun manages a Linux TUN interface: its packets, addresses and routes.
 //
 // [Open] creates the interface. The kernel removes it, with its addresses and routes, when it
-// is closed or the process ends. Only the unreachable routes of Config.Fallback stay behind,
+// is closed or the process ends. Only the unreachable routes of Config.Fallback and their pins stay behind,
 // until [DropFallbacks] removes them. [Interface.Keep] restores what other programs delete.
 // [Interface.Exempt] keeps the tunnel's own packets out of its routes (bypass.go).
 // [Interface.Steer] sends the connections to single servers into it (steering.go), except those of
 // [Interface.DialDirect] (direct.go) and [Interface.DialDirectFor] (exit.go).
 // reset.go ends a client's earlier connection at such a server.
-// [Interface.WatchPolicy] reports other programs' rules that override those routes (policy.go),
+// [Interface.WatchPolicy] keeps other programs' policy rules from overriding the routes (pin.go). It reports
+// the rules that still do (policy.go),
 // and [Interface.Overridden] those that override the steering (override.go).
 //
 // With Config.Offload, the kernel may deliver TCP and UDP super-segments and partial checksums.

@@ -168,6 +168,9 @@ func (t *Interface) updateBypass() {
 		x.err = fmt.Errorf("cannot route the tunnel's own packets around %s: %w", t.name, x.err)
 	}
 	x.inUse.Store(len(needed) > 0 || x.err != nil) // A failed update may have left rules behind.
+	if !t.closing.Load() {
+		t.updatePins() // The exempt packets must jump over the pins before the first of them is sent.
+	}
 }
 
 // keepBypass updates the bypass whenever the host's routes change, until done is closed. It uses at most a tenth

@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 )
 
@@ -28,7 +29,7 @@ func fallbackRoute(p netip.Prefix, metric uint32) route {
 	}
 }
 
-// PutFallbacks adds missing fallback routes in the network namespace of the calling thread. It
+// PutFallbacks adds missing fallback routes and their pins in the network namespace of the calling thread. It
 // needs CAP_NET_ADMIN but no interface.
 func PutFallbacks(metric uint32, prefixes []netip.Prefix) error {
 	kernel, err := openRouteSocket()
@@ -46,13 +47,13 @@ func PutFallbacks(metric uint32, prefixes []netip.Prefix) error {
 			return fmt.Errorf("fallback route %s: %w", p, err)
 		}
 	}
-	return nil
+	return updatePins(kernel, new(netlink.Handle))
 }
 
 // DropFallbacks removes stale fallback routes from the network namespace of the calling thread and returns their
 // prefixes. A route is stale if it has this metric and is not in keep, or if it is in keep and has another metric,
-// which was derived from an earlier gateway key. It also removes the policy rules that a crashed gateway has left.
-// Removal needs CAP_NET_ADMIN.
+// which was derived from an earlier gateway key. It also removes the pins of those routes, and the policy rules that a
+// crashed gateway has left. Removal needs CAP_NET_ADMIN.
 func DropFallbacks(metric uint32, keep []netip.Prefix) (dropped []netip.Prefix, err error) {
 	kernel, err := openRouteSocket()
 	if err != nil {
@@ -80,7 +81,12 @@ func DropFallbacks(metric uint32, keep []netip.Prefix) (dropped []netip.Prefix, 
 		dropped = append(dropped, r.prefix)
 	}
 
-	return dropped, errors.Join(dropStaleBypasses(kernel, routes), dropStaleSteering(kernel))
+	err = errors.Join(dropStaleBypasses(kernel, routes), dropStaleSteering(kernel))
+	pinErr := updatePins(kernel, new(netlink.Handle))
+	if len(dropped) == 0 && errors.Is(pinErr, unix.EPERM) { // The pins belong to the routes of other gateways.
+		return nil, err
+	}
+	return dropped, errors.Join(err, pinErr)
 }
 
 // Fallbacks returns the prefixes of the kernel's fallback routes that have the interface's metric,

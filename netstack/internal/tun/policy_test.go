@@ -40,6 +40,10 @@ func TestFindDetours(t *testing.T) {
 		{"10.2.0.0/24", "rule add pref 100 to 10.2.0.20 lookup 52", "to 10.2.0.20 leave"},
 		{"10.2.0.0/24", "rule add pref 100 lookup 53", "to 10.2.0.10 leave"},
 		{"10.2.0.0/24", "rule add pref 100 ipproto tcp dport 1883 lookup 52", own},
+		{"10.2.0.0/24", "rule add pref 100 fwmark 0x200/0x3f00 lookup 52", "to 10.2.0.1 with the firewall mark 0x200 leave by vpn"},
+		{"10.2.0.0/24", "rule add pref 100 fwmark 7 lookup main;rule add pref 101 fwmark 7 unreachable", ""},
+		{"10.2.0.0/24", "rule add pref 100 fwmark 1 lookup 54;route add local default dev lo table 54", ""},
+		{"10.2.0.0/24", "rule add pref 100 uidrange 1000-1001 lookup 52", own},
 		{"10.2.0.0/24", "rule add pref 100 prohibit", "are discarded"},
 		{"10.2.0.0/24", "rule add pref 100 from 203.0.113.0/24 lookup 52", ""},
 		{"10.2.0.0/24", "rule add pref 100 not fwmark 7 lookup 52", own},
@@ -91,11 +95,11 @@ func TestDetourFixKeepsExemptions(t *testing.T) {
 func TestDetoursOfStoppedGateway(t *testing.T) {
 	prefixes := []netip.Prefix{netip.MustParsePrefix("10.2.0.0/24"), netip.MustParsePrefix("10.3.0.0/24")}
 	must(t, openRouter(t, prefixes[0]).Close())
-	ipCommand(t, "rule add pref 100 fwmark 7 lookup 52")
+	ipCommand(t, "rule add pref 2002 fwmark 7 lookup 52")
 	if found, untested, err := FindDetours("", prefixes[:1]); len(found) != 0 || untested || err != nil {
 		t.Errorf("the fallback route applies: got %v, %v, %v", found, untested, err)
 	}
-	ipCommand(t, "rule add pref 101 lookup 52")
+	ipCommand(t, "rule add pref 99 lookup 52")
 	if found, untested, err := FindDetours("", prefixes); len(found) != 1 || !untested || err != nil {
 		t.Errorf("one fallback route is overridden and one is missing: got %v, %v, %v", found, untested, err)
 	}
@@ -120,8 +124,9 @@ func TestWatchPolicy(t *testing.T) {
 			t.Fatalf("no report of %q", want)
 		}
 	}
-	ipCommand(t, "rule add pref 5270 lookup 52")
-	await("run: ip rule add pref 5269 to 10.2.0.0/24 lookup main")
+	// A pin overrides the default route of this table, but not the routes for the prefixes themselves.
+	ipCommand(t, "route add 10.2.0.0/24 dev vpn table 52", "route add 10.3.0.0/24 dev vpn table 52", "rule add pref 5270 lookup 52")
+	await("run: ip rule add pref 997 to 10.2.0.0/24 lookup main")
 	must(t, d.AddRoute(netip.MustParsePrefix("10.3.0.0/24")))
 	await("2 routes are affected")
 	ipCommand(t, "route flush table 52")

@@ -56,13 +56,17 @@ func (w *policyWatch) current() string {
 	return ""
 }
 
-// WatchPolicy searches for a [Detour] around the added routes after each change that
+// WatchPolicy updates the pins (pin.go) and searches for a [Detour] around the added routes after each change that
 // [Interface.Keep] sees, until ctx ends. It uses at most a tenth of a CPU. When the result changes,
 // it calls report with a description, which is empty once no detour remains. [Interface.Faults]
 // includes that description.
 func (t *Interface) WatchPolicy(ctx context.Context, report func(fault string)) {
 	for w := &t.policy; ; {
 		began := time.Now()
+		t.routing.Lock()
+		t.updatePins()
+		t.routing.Unlock()
+
 		switch fault, err := t.describeDetours(); {
 		case err != nil: // A concurrent change can interrupt a listing.
 			signal(w.stale)

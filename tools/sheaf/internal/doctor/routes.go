@@ -97,7 +97,7 @@ func (d *doctor) checkPolicy() {
 		d.caution(subjectIPRules, plain("run doctor again while the gateway is running"),
 			"other programs have policy rules, which cannot be tested for subnets that have no route")
 	case len(found) == 0:
-		d.ok(subjectIPRules, "no policy rule diverts unmarked packets from the tunnel")
+		d.ok(subjectIPRules, "no policy rule diverts packets from the tunnel")
 	}
 }
 

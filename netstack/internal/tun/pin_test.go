@@ -1,0 +1,241 @@
+//go:build linux
+
+package tun
+
+import (
+	"fmt"
+	"net/netip"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"sheaf/netstack/internal/nettest"
+)
+
+// These queries of "ip route get" stand for a device's packets, with and without the mark of a multi-WAN manager.
+const (
+	fromDevice4 = " from 10.1.0.9 iif lan"
+	fromDevice6 = " from fd01::9 iif lan"
+	marked      = " mark 0x200"
+)
+
+// repin does what WatchPolicy does after a change, and checks that a further update would change nothing.
+func repin(t *testing.T, d *Interface) {
+	t.Helper()
+	d.updatePins()
+	must(t, d.pinErr)
+	before := pinRules(t)
+	d.updatePins()
+	if after := pinRules(t); after != before {
+		t.Errorf("a second update has changed the rules from\n%s\nto\n%s", before, after)
+	}
+}
+
+// pinRules returns the lines of "ip rule" that belong to pins.
+func pinRules(t *testing.T) (lines string) {
+	t.Helper()
+	out, err := exec.Command("sh", "-c", "ip rule && ip -6 rule").Output()
+	must(t, err)
+	for line := range strings.Lines(string(out)) {
+		if strings.Contains(line, "proto 115") {
+			lines += line
+		}
+	}
+	return lines
+}
+
+func TestPins(t *testing.T) {
+	const device, device6 = "10.2.0.9" + fromDevice4, "fd02::9" + fromDevice6
+	for name, test := range map[string]struct {
+		prefixes []string
+		commands string
+		// The first queries must lead into the tunnel, and the others must keep the result that they have without pins.
+		tunnelled, kept []string
+	}{
+		"source":           {commands: "rule add pref 2002 from 10.1.0.0/24 lookup 52", tunnelled: []string{device}, kept: []string{"10.3.0.9" + fromDevice4}},
+		"mark":             {commands: "rule add pref 2002 fwmark 0x200/0x3f00 lookup 52", tunnelled: []string{device + marked, "10.2.0.9" + marked}},
+		"IPv6":             {commands: "-6 rule add pref 2002 iif lan lookup 52", tunnelled: []string{device6}, kept: []string{"fd03::9" + fromDevice6}},
+		"early rule":       {commands: "rule add pref 100 lookup 52", tunnelled: []string{device, "10.2.0.9"}},
+		"earliest rule":    {commands: "rule add pref 3 lookup 52", tunnelled: []string{device}},
+		"no priority":      {commands: "rule add lookup 52;rule add iif lan lookup 52", tunnelled: []string{device}},
+		"wider route":      {commands: "route add 10.0.0.0/8 dev vpn table 54;rule add pref 5270 lookup 54", tunnelled: []string{device}},
+		"wider rule":       {commands: "rule add pref 5270 to 10.0.0.0/8 lookup 52", tunnelled: []string{device}},
+		"copied routes":    {commands: "route add 10.2.0.0/24 dev sheaf0 table 54;rule add pref 2001 lookup 52;rule add pref 2002 lookup 54", tunnelled: []string{device}},
+		"kill switch":      {commands: "rule add pref 2002 iif lan lookup 52;rule add pref 2003 iif lan prohibit", tunnelled: []string{device}},
+		"uplinks are down": {commands: "rule add pref 2062 fwmark 0x200 unreachable", tunnelled: []string{device + marked}},
+
+		"specific route":    {commands: "rule add pref 5270 lookup 53;rule add pref 5271 lookup 52", tunnelled: []string{device}, kept: []string{"10.2.0.10"}},
+		"specific in IPv6":  {commands: "-6 route add fd02::10 dev vpn table 52;-6 rule add pref 50 lookup 52", tunnelled: []string{device6}, kept: []string{"fd02::10"}},
+		"same route":        {commands: "route add 10.2.0.0/24 dev vpn table 52;rule add pref 5270 lookup 52", kept: []string{device}},
+		"specific rule":     {commands: "rule add pref 5270 to 10.2.0.20 lookup 52", tunnelled: []string{device}, kept: []string{"10.2.0.20"}},
+		"specific in main":  {commands: "route add 10.2.0.64/26 dev lan;rule add pref 2002 lookup 52", tunnelled: []string{device}, kept: []string{"10.2.0.70"}},
+		"filter":            {commands: "rule add pref 5000 from 10.1.0.7 prohibit;rule add pref 5270 lookup 52", tunnelled: []string{device}, kept: []string{"10.2.0.9 from 10.1.0.7 iif lan"}},
+		"transparent proxy": {commands: "route add local default dev lo table 54;rule add pref 5000 fwmark 0x200 lookup 54", tunnelled: []string{device}, kept: []string{device + marked}},
+		"bound socket":      {commands: "rule add pref 5000 oif vpn lookup 52", tunnelled: []string{device}, kept: []string{"10.2.0.9 oif vpn"}},
+		"rule beside pins":  {commands: "rule add pref 999 to 10.2.0.10 prohibit;rule add pref 5270 lookup 53", kept: []string{"10.2.0.10"}},
+		"prefix inside a foreign route": {
+			prefixes:  []string{"10.0.0.0/8", "10.2.0.0/24"},
+			commands:  "route add 10.2.0.0/16 dev vpn table 52;rule add pref 5270 lookup 52",
+			tunnelled: []string{device, "10.3.0.9"}, kept: []string{"10.2.1.9", "10.2.255.9"},
+		},
+		"default routes": {
+			prefixes:  []string{"0.0.0.0/0", "::/0"},
+			commands:  "route add 172.0.0.0/8 dev vpn table 52;rule add pref 2002 lookup 52;-6 rule add pref 2002 lookup 52",
+			tunnelled: []string{device, device6, "192.168.7.7"}, kept: []string{"198.51.100.1", "2001:db8::1", "172.16.0.1"},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if test.prefixes == nil {
+				test.prefixes = []string{"10.2.0.0/24", "fd02::/64"}
+			}
+			prefixes := nettest.Prefixes(test.prefixes...)
+			d := openRouter(t, prefixes[0])
+			must(t, d.AddRoute(prefixes[1]))
+			repin(t, d)
+			ipCommand(t, strings.Split(test.commands, ";")...)
+			repin(t, d)
+			wantRoute(t, d.Name(), test.tunnelled...)
+
+			pinned := make(map[string]string)
+			for _, query := range test.kept {
+				pinned[query] = routeOf(query)
+			}
+			rules := pinRules(t)
+			ipCommand(t, "rule flush protocol 115", "-6 rule flush protocol 115")
+			for query, got := range pinned {
+				if want := routeOf(query); got != want || got == d.Name() {
+					t.Errorf("%s: got %s, want %s as without these rules:\n%s", query, got, want, rules)
+				}
+			}
+		})
+	}
+}
+
+func TestPinsLastAsLongAsFallbackRoutes(t *testing.T) {
+	prefixes := nettest.Prefixes("10.2.0.0/24", "fd02::/64")
+	devices := []string{"10.2.0.9" + fromDevice4, "fd02::9" + fromDevice6}
+	d := openRouter(t, prefixes[0])
+	must(t, d.AddRoute(prefixes[1]))
+	ipCommand(t, "rule add pref 2002 lookup 53", "rule add pref 2003 lookup 52", "-6 rule add pref 2003 lookup 52")
+	wantDown := func() {
+		t.Helper()
+		_, err := DropFallbacks(testFallback, nil)
+		must(t, err)
+		wantRoute(t, "vpn", devices...)
+		if left := pinRules(t); left != "" {
+			t.Errorf("these rules are left behind:\n%s", left)
+		}
+	}
+
+	must(t, d.Close())
+	wantRoute(t, "refused", "10.2.0.9", "fd02::9")
+	wantRoute(t, "vpn", "10.2.0.10")
+	wantDown()
+
+	must(t, PutFallbacks(testFallback, prefixes))
+	wantRoute(t, "refused", "10.2.0.9", "fd02::9")
+	wantDown()
+}
+
+func TestWithdrawnRouteWithoutFallbackHasNoPin(t *testing.T) {
+	must(t, openRouter(t, netip.MustParsePrefix("10.2.0.0/24")).Close())
+	p := netip.MustParsePrefix("10.3.0.0/24")
+	d := openTestTUN(t, Config{Addresses: nettest.Prefixes("10.98.0.1/24"), Standby: true})
+	ipCommand(t, "route add 10.3.0.0/24 dev lan", "rule add pref 2002 lookup 52")
+	must(t, d.AddRoute(p))
+	for _, want := range []string{d.Name(), "vpn", d.Name()} {
+		must(t, d.SetInstalled(p, want == d.Name()))
+		repin(t, d)
+		wantRoute(t, want, "10.3.0.9")
+	}
+
+	must(t, d.Close())
+	wantRoute(t, "vpn", "10.3.0.9")
+}
+
+// The tunnel's own packets keep the uplink that the host's rules choose.
+func TestExemptPacketsJumpOverPins(t *testing.T) {
+	const own = "10.2.0.9 ipproto udp dport 4747"
+	d := openRouter(t, netip.MustParsePrefix("10.2.0.0/24"))
+	ipCommand(t, "route add default dev lan", "rule add pref 2002 lookup 52")
+	repin(t, d)
+	d.Exempt(Exemption{Proto: unix.IPPROTO_UDP, Remote: netip.MustParseAddrPort("10.2.0.9:4747")})
+	wantRoute(t, "vpn", own)
+	wantRoute(t, d.Name(), own+fromDevice4, "10.2.0.9 ipproto udp dport 53")
+
+	must(t, d.Close())
+	wantRoute(t, "vpn", own)
+	wantRoute(t, "refused", "10.2.0.9")
+}
+
+func TestPinsDoNotBlockAnAdoptedServer(t *testing.T) {
+	d := openRouter(t, netip.MustParsePrefix("10.2.0.0/24"))
+	must(t, d.Refuse(netip.MustParsePrefix("10.3.0.0/24")))
+	must(t, d.Steer(netip.MustParseAddrPort("10.3.0.9:1883"), nettest.Prefixes("10.1.0.0/24"), false))
+	ipCommand(t, "rule add pref 100 fwmark 7 lookup 52")
+	repin(t, d)
+	wantRoute(t, d.Name(), "10.3.0.9 ipproto tcp dport 1883"+fromDevice4)
+	wantRoute(t, "refused", "10.3.0.9 mark 7")
+}
+
+func TestGatewaysSharePins(t *testing.T) {
+	outer := openRouter(t, netip.MustParsePrefix("10.0.0.0/8"))
+	inner := openTestTUN(t, Config{Addresses: nettest.Prefixes("192.168.98.1/24"), Fallback: testFallback + 1})
+	must(t, inner.AddRoute(netip.MustParsePrefix("10.2.0.0/24")))
+	ipCommand(t, "route add 10.2.0.0/16 dev vpn table 52", "rule add pref 2002 lookup 52")
+	repin(t, outer)
+	first := pinRules(t)
+	repin(t, inner)
+	if second := pinRules(t); second != first {
+		t.Errorf("one gateway wants\n%s\nand the other\n%s", first, second)
+	}
+	wantRoute(t, inner.Name(), "10.2.0.9")
+	wantRoute(t, outer.Name(), "10.3.0.9")
+
+	must(t, outer.Close())
+	_, err := DropFallbacks(testFallback, nil)
+	must(t, err)
+	wantRoute(t, inner.Name(), "10.2.0.9")
+	wantRoute(t, "vpn", "10.3.0.9")
+}
+
+// The kernel takes an exception without a destination for a duplicate of one that has a destination.
+func TestWiderExceptionReplacesNarrowerOne(t *testing.T) {
+	const filtered = "10.2.0.9 from 10.1.0.7 iif lan"
+	d := openRouter(t, netip.MustParsePrefix("10.2.0.0/24"))
+	ipCommand(t, "rule add pref 5001 from 10.1.0.7 to 10.2.0.20 prohibit")
+	repin(t, d)
+	ipCommand(t, "rule add pref 5000 from 10.1.0.7 prohibit")
+	repin(t, d)
+	if got := routeOf(filtered); got == d.Name() {
+		t.Errorf("%s: got %s, want a refusal", filtered, got)
+	}
+
+	ipCommand(t, "rule del pref 5000")
+	repin(t, d)
+	wantRoute(t, d.Name(), filtered)
+}
+
+func TestPinsAreBounded(t *testing.T) {
+	// The interface's subnet and the first prefix have a pin each.
+	d := openRouter(t, netip.MustParsePrefix("10.2.0.0/24"))
+	ipCommand(t, "rule add pref 2002 lookup 52")
+	for i := range maxPinRules - 1 {
+		must(t, d.AddRoute(netip.MustParsePrefix(fmt.Sprintf("10.3.%d.0/25", i))))
+	}
+	repin(t, d)
+
+	last, beyond := fmt.Sprintf("10.3.%d.9", maxPinRules-3), fmt.Sprintf("10.3.%d.9", maxPinRules-2)
+	wantRoute(t, d.Name(), last)
+	wantRoute(t, "vpn", beyond)
+	if found, _, err := FindDetours(d.Name(), d.Routes()); len(found) != 1 || err != nil {
+		t.Errorf("FindDetours gives %v, %v, want the prefix without a pin", found, err)
+	}
+
+	// One pin serves all prefixes inside a refused range.
+	must(t, d.Refuse(netip.MustParsePrefix("10.3.0.0/16")))
+	repin(t, d)
+	wantRoute(t, d.Name(), beyond)
+}
