@@ -96,7 +96,7 @@ func TestSuperSegmentIsCheckedAsItsSegments(t *testing.T) {
 // A guest has no offloads, so only a super-segment for the TUN interface stays whole.
 func TestSuperSegmentForAGuestIsSplit(t *testing.T) {
 	g, _ := hub(t, map[string]string{"broker": "10.2.0.0/24"})
-	addGuests(t, g, true)
+	addGuests(t, g, routedHost)
 	g.path.local.hasOffloads = true
 	for to, want := range map[string]bool{"10.1.0.11:22": false, "192.0.2.1:22": true} {
 		whole := packettest.Transfer(netip.MustParseAddrPort("10.2.0.1:40000"), netip.MustParseAddrPort(to), 0, 2)

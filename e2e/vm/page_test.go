@@ -61,7 +61,7 @@ func TestStockGuestsFollowThePage(t *testing.T) {
 	l.checkPause()
 	l.checkRestart()
 	l.compareFanOuts()
-	l.checkFirewall(l.nextBlock("the site"))
+	l.checkIsolation()
 	l.wantEcho(echo)
 	if len(l.blocks) > 0 {
 		t.Errorf("these commands were not run: %q", l.blocks)
@@ -238,29 +238,34 @@ func (l *pageLab) fanOut(broker, topic string) float64 {
 	return float64(l.SentBytes()-before) / float64(messages*subscribers*len(l.guests))
 }
 
-// checkFirewall checks that vm.host opens the LAN and the uplink in both directions, and that the page's rule closes them.
-func (l *pageLab) checkFirewall(rule string) {
+// checkIsolation checks that vm.host opens only the host, and that vm.routed opens the LAN and the uplink in both
+// directions.
+func (l *pageLab) checkIsolation() {
 	g := l.guests[0]
 	address := l.site.Status().Guests.Ports[0].Addresses[0].String()
 	l.hub.IP("route add 10.1.7.0/24 via 192.0.2.1")
-	l.site.Sh(`sed -i '/^\[vm\]/a host = true' /etc/sheaf/sheaf.toml`)
-	l.site.StartGateway("exec sheaf up")
-	l.retain("command", "with vm.host")
-	l.await("with vm.host", 1)
-	outsiders := map[string]*userhost.Host{"192.168.1.10": l.site.LAN, "192.0.2.2": l.hub}
-	for outside, h := range outsiders {
-		g.sh("ping -c 1 -W 60 " + outside)
-		h.Sh("ping -c 1 -w 60 " + address)
+	restartWith := func(key string) {
+		l.site.Sh(`sed -i '/^\[vm\]/a ` + key + ` = true' /etc/sheaf/sheaf.toml`)
+		l.site.StartGateway("exec sheaf up")
+		l.retain("command", "with vm."+key)
+		l.await("with vm."+key, 1)
 	}
+	outsiders := map[string]*userhost.Host{"192.168.1.10": l.site.LAN, "192.0.2.2": l.hub}
 
-	l.follow(l.site, rule)
-	// A ping fails if either direction is closed, so the packets that pass the rule are counted too.
-	l.site.Run("nft", "table ip seen { chain late { type filter hook forward priority 10; icmp type echo-request counter; }; }")
+	restartWith("host")
+	g.sh("ping -c 1 -W 60 192.168.1.1")
+	l.site.Sh("ping -c 1 -w 60 " + address)
+	// A ping fails if either direction is closed, so the packets that come from the guests are counted too.
+	l.site.Run("nft", "table ip seen { chain early { type filter hook forward priority -10; ip saddr 10.1.7.0/24 counter; }; }")
 	for outside, h := range outsiders {
 		g.sh("! ping -c 1 -W 1 " + outside)
 		h.Sh("! ping -c 1 -W 1 " + address)
 	}
 	l.site.WantOutput("nft list table ip seen", "packets 0 ")
-	g.sh("ping -c 1 -W 60 192.168.1.1")
-	l.site.Sh("ping -c 1 -w 60 " + address)
+
+	restartWith("routed")
+	for outside, h := range outsiders {
+		g.sh("ping -c 1 -W 60 " + outside)
+		h.Sh("ping -c 1 -w 60 " + address)
+	}
 }

@@ -18,6 +18,7 @@ type VM struct {
 	Between   bool      `toml:"between"`   // Between lets guests reach each other.
 	Host      bool      `toml:"host"`      // Host lets guests and this host reach each other.
 	Ports     []VMPort  `toml:"port"`
+	Routed    bool      `toml:"routed"` // Routed extends Host to the networks to which this host forwards packets.
 }
 
 // These are the longest prefixes that leave room for a guest besides the gateway, the IPv4 network
@@ -96,6 +97,9 @@ func (c *Config) checkGuestNetworks() error {
 func (v *VM) check() error {
 	if len(v.Address) == 0 {
 		return errors.New("address is missing: set the gateway's address in the guest network, for example 10.1.0.1/24")
+	}
+	if v.Routed && !v.Host {
+		return errors.New("routed = true needs host = true, because the host forwards the guests' packets")
 	}
 	var seen [2]bool
 	for _, a := range v.Address {

@@ -51,6 +51,8 @@ func TestVMMistakes(t *testing.T) {
 		{"as it is", "[vm]", "[vm]", ""},
 		{"no address", `address = ["10.7.0.1/24", "fd07::1/64"]`, "", "[vm]: address is missing: set the gateway's address in the guest network, for example 10.1.0.1/24"},
 		{"address without length", `"10.7.0.1/24"`, `"10.7.0.1"`, "10.7.0.1/32 leaves no room for guests"},
+		{"routed", "mtu = 1400", "host = true\nrouted = true", ""},
+		{"routed without host", "mtu = 1400", "routed = true", "[vm]: routed = true needs host = true"},
 		{"length 30", `"10.7.0.1/24", "fd07::1/64"]` + "\nmtu", `"10.7.0.9/30", "fd07::1/64"]` + "\nmtu", "address 10.7.0.11 is a network or broadcast address"},
 		{"length 31", `"10.7.0.1/24"`, `"10.7.0.1/31"`, "10.7.0.1/31 leaves no room"},
 		{"IPv6 length 126", `"fd07::1/64"`, `"fd07::12/126"`, ""},

@@ -20,7 +20,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -40,6 +39,10 @@ type Host struct {
 	Log   *slog.Logger
 	// LeaseFile is empty if the gateway stores no state.
 	LeaseFile string
+	// IsOwn recognises the host's addresses.
+	IsOwn func(netip.Addr) bool
+	// Relayed lists the servers of the [[tls]] and [[upstream]] tables.
+	Relayed []netip.AddrPort
 }
 
 // Network is the guest network of a [vm] table. It is safe for concurrent use.
@@ -48,11 +51,9 @@ type Network struct {
 	router *firsthop.Router
 	ports  *portTable
 	// dir is nil if no port directory is configured.
-	dir *portDir
-	// The host can route every address if it has a TUN interface, and otherwise only stackPrefixes.
-	hasTUN        bool
-	stackPrefixes []netip.Prefix
-	spoofed       atomic.Uint64
+	dir     *portDir
+	host    hostAccess
+	spoofed atomic.Uint64
 }
 
 // Open creates the router and the ports of cfg.VM. It fails if a [[vm.port]] cannot be opened, but
@@ -70,14 +71,8 @@ func Open(cfg *config.Config, host Host) (*Network, error) {
 		return nil, fmt.Errorf("[vm]: %w", err)
 	}
 	n := &Network{
-		cfg: v, router: router, hasTUN: cfg.TUN != nil,
+		cfg: v, router: router, host: newHostAccess(cfg, host),
 		ports: newPortTable(config.NewPortSet(cfg), opener{Host: host, mtu: v.MTU, router: router}),
-	}
-	if host.Stack != nil {
-		n.stackPrefixes = config.List(cfg.Address)
-		if t := cfg.Terminate; t != nil {
-			n.stackPrefixes = append(n.stackPrefixes, config.List(t.Prefixes)...)
-		}
 	}
 	if v.Directory != "" {
 		n.dir = &portDir{path: v.Directory, ports: n.ports, log: host.Log, files: map[string]*portFile{}}
@@ -183,19 +178,22 @@ func (n *Network) Spoofed(src netip.Addr) bool {
 // SpoofedPackets returns how many packets [Network.Spoofed] has counted.
 func (n *Network) SpoofedPackets() uint64 { return n.spoofed.Load() }
 
-// HostToGuest reports whether a packet from the host to dst is forwarded to a guest.
-func (n *Network) HostToGuest(dst netip.Addr) bool { return n.cfg.Host && n.BehindRouter(dst) }
+// HostToGuest reports whether a packet for a guest is forwarded to it, given that the packet comes from a port of the
+// host.
+func (n *Network) HostToGuest(h *ip.Header) bool {
+	return n.cfg.Host && (n.cfg.Routed || n.host.isFromHost(h))
+}
 
-// GuestToHost reports whether a guest's packet to dst is forwarded to the host, given that no peer
-// has a route for it.
-func (n *Network) GuestToHost(dst netip.Addr) bool {
+// GuestToHost reports whether a guest's packet is forwarded to the host, given that no peer has a route for it.
+func (n *Network) GuestToHost(h *ip.Header) bool {
+	dst := h.Dst()
 	switch {
 	case !n.cfg.Host:
 		return false
 	case config.IsGuestAddr(n.cfg, dst):
 		return !n.BehindRouter(dst)
 	}
-	return n.hasTUN || slices.ContainsFunc(n.stackPrefixes, func(p netip.Prefix) bool { return p.Contains(dst) })
+	return n.host.canDeliver(dst) && (n.cfg.Routed || n.host.isToHost(h))
 }
 
 // Divert writes the packets that are addressed to guests to the router. It returns the others in
