@@ -182,6 +182,14 @@ var wrongSetUps = []struct {
 		})
 		c.follow(c.a.Site.Router, diagnose(c.a, "FAIL ip rules .* to 10.2.0.1 leave by wan0", "ip rule .*"))
 	}},
+	{"multi-WAN rule", func(c doctorLab) {
+		c.up()
+		c.a.Site.Router.IP("route add default via 192.0.2.2 table 52", "rule add pref 100 from 10.1.0.0/16 fwmark 0x200/0x3f00 lookup 52")
+		lab.Eventually(c.T, lab.HangGuard, func() string {
+			route := c.a.Site.Router.Run("ip", "route", "get", "10.2.0.10", "from", "10.1.0.10", "iif", "lan0", "mark", "0x200")
+			return lab.MissingUnless(strings.Contains(route, "dev sheaf0"), "the marked packets take "+route)
+		})
+	}},
 	{"no way back at the broker", func(c doctorLab) {
 		c.b.Site.StartMosquitto()
 		c.b.Site.LAN.IP("route del default")
