@@ -24,6 +24,7 @@ type Terminate struct {
 	Prefixes Prefixes          `toml:"prefixes"`
 	Map      map[string]string `toml:"map" input:"scheme"` // Map redirects ADDR:PORT to another server.
 	Proxy    bool              `toml:"proxy"`              // Proxy enables PROXY protocol v2.
+	Local    bool              `toml:"local"`              // Local makes the peers' connections to loopback come from loopback.
 }
 
 const vsockScheme = "vsock:"

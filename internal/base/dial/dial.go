@@ -7,6 +7,7 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"syscall"
 	"time"
 )
 
@@ -18,8 +19,22 @@ type dialFunc func(ctx context.Context, address string) (net.Conn, error)
 // TCP opens a TCP connection to HOST:PORT. It tries the host's addresses in parallel, each
 // attemptDelay after the last. net.Dialer would wait for a dead address for up to half its timeout.
 func TCP(ctx context.Context, address string) (net.Conn, error) {
+	return TCPFrom(ctx, address, func(netip.Addr) netip.Addr { return netip.Addr{} })
+}
+
+// TCPFrom is like [TCP], but calls sourceFor with each address that it tries. The kernel chooses the source address if
+// the result is invalid.
+func TCPFrom(ctx context.Context, address string, sourceFor func(server netip.Addr) netip.Addr) (net.Conn, error) {
 	dial := func(ctx context.Context, address string) (net.Conn, error) {
 		dialer := net.Dialer{Control: SpareDescriptors}
+		server, _ := netip.ParseAddrPort(address) // The dialer reports an invalid address.
+		if source := sourceFor(server.Addr()); source.IsValid() {
+			dialer.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(source, 0))
+			dialer.Control = func(network, address string, socket syscall.RawConn) error {
+				deferPort(socket)
+				return SpareDescriptors(network, address, socket)
+			}
+		}
 		return dialer.DialContext(ctx, "tcp", address)
 	}
 	host, port, err := net.SplitHostPort(address)

@@ -6,8 +6,11 @@ package localnet
 
 import (
 	"context"
+	"log/slog"
 	"net"
 	"net/netip"
+	"slices"
+	"syscall"
 
 	"sheaf/internal/base/dial"
 	"sheaf/tunnel"
@@ -15,10 +18,21 @@ import (
 
 // A Network opens sockets. The zero value is the host's network, without the socket options that
 // [tunnel.HostNetwork] sets for the tunnel's transports.
-type Network struct{ injected tunnel.Network }
+type Network struct {
+	injected tunnel.Network
+	// sources is nil unless the connections are made for remote clients.
+	sources *sourcePicker
+}
 
 // On returns the Network that uses only the given one, or the host's if that is nil.
-func On(injected tunnel.Network) Network { return Network{injected} }
+func On(injected tunnel.Network) Network { return Network{injected: injected} }
+
+// ForRemoteClients returns a Network that connects to the host's loopback from another address of the host, so that no
+// server takes the connection for a local client's. If that is impossible, it logs a warning and connects as n does.
+func (n Network) ForRemoteClients(log *slog.Logger) Network {
+	n.sources = &sourcePicker{log: log, probe: probeLoopback}
+	return n
+}
 
 // IsHost reports whether the sockets are the kernel's.
 func (n Network) IsHost() bool { return n.injected == nil }
@@ -52,7 +66,7 @@ func (n Network) DialTCP(ctx context.Context, address string) (TCPConn, error) {
 	if !n.IsHost() {
 		return n.injected.DialTCP(ctx, address, 0)
 	}
-	c, err := dial.TCP(ctx, address)
+	c, err := dial.TCPFrom(ctx, address, n.sources.sourceFor)
 	if err != nil {
 		return nil, err
 	}
@@ -71,24 +85,71 @@ func (n Network) DialUDP(ctx context.Context, source, server netip.AddrPort) (ne
 	if err != nil {
 		return nil, err
 	}
-	return connectedUDP{c, net.UDPAddrFromAddrPort(server)}, nil
+	return newConnectedUDP(c, server), nil
+}
+
+// RelayUDP is like DialUDP for the datagrams of a client. It leaves the host's last descriptors to the gateway.
+func (n Network) RelayUDP(ctx context.Context, server netip.AddrPort) (net.Conn, error) {
+	if !n.IsHost() {
+		return n.DialUDP(ctx, netip.AddrPort{}, server)
+	}
+
+	source := n.sources.sourceFor(server.Addr())
+	if !source.IsValid() {
+		dialer := net.Dialer{Control: dial.SpareDescriptors}
+		return dialer.DialContext(ctx, "udp", server.String())
+	}
+
+	listener := net.ListenConfig{Control: dial.SpareDescriptors}
+	c, err := listener.ListenPacket(ctx, "udp", netip.AddrPortFrom(source, 0).String())
+	if err != nil {
+		return nil, err
+	}
+	// A server that listens on all addresses answers from the one that the answer goes to.
+	return hostUDP{newConnectedUDP(c, server, netip.AddrPortFrom(source, server.Port())), c.(*net.UDPConn)}, nil
 }
 
 // A connectedUDP ignores the datagrams of everyone but its server.
 type connectedUDP struct {
 	net.PacketConn
 	server *net.UDPAddr
+	// senders are the addresses from which the server may answer.
+	senders []netip.AddrPort
+}
+
+// newConnectedUDP returns a socket that sends to the first of the server's addresses.
+func newConnectedUDP(c net.PacketConn, server ...netip.AddrPort) connectedUDP {
+	for i, a := range server {
+		server[i] = unmapped(a)
+	}
+	return connectedUDP{c, net.UDPAddrFromAddrPort(server[0]), server}
 }
 
 func (c connectedUDP) RemoteAddr() net.Addr { return c.server }
+
+// IsServer reports whether a datagram's source is the server.
+func (c connectedUDP) IsServer(from netip.AddrPort) bool {
+	return slices.Contains(c.senders, unmapped(from))
+}
 
 func (c connectedUDP) Write(b []byte) (int, error) { return c.WriteTo(b, c.server) }
 
 func (c connectedUDP) Read(b []byte) (int, error) {
 	for {
 		n, from, err := c.ReadFrom(b)
-		if err != nil || from.String() == c.server.String() {
+		if err != nil {
 			return n, err
 		}
+		if sender, _ := netip.ParseAddrPort(from.String()); c.IsServer(sender) {
+			return n, nil
+		}
 	}
+}
+
+func unmapped(a netip.AddrPort) netip.AddrPort { return netip.AddrPortFrom(a.Addr().Unmap(), a.Port()) }
+
+// A hostUDP is a connectedUDP whose reader can wait for a datagram without a buffer.
+type hostUDP struct {
+	connectedUDP
+	syscall.Conn
 }

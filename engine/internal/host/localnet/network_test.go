@@ -28,12 +28,20 @@ func testUDP(t *testing.T, n Network, listen func(network, address string) (net.
 	server, err := listen("udp", "127.0.0.1:0")
 	must(t, err)
 	defer server.Close()
-	outsider, err := listen("udp", "127.0.0.1:0")
-	must(t, err)
-	defer outsider.Close()
 	c, err := n.DialUDP(t.Context(), netip.AddrPort{}, netip.MustParseAddrPort(server.LocalAddr().String()))
 	must(t, err)
 	defer c.Close()
+	exchange(t, listen, server, c)
+}
+
+// exchange checks that a client gets its server's answer, and not the datagram of an outsider. It returns the
+// address at which the server sees the client.
+func exchange(t *testing.T, listen func(network, address string) (net.PacketConn, error), server net.PacketConn, c net.Conn) net.Addr {
+	t.Helper()
+	loopback, _, _ := net.SplitHostPort(c.RemoteAddr().String())
+	outsider, err := listen("udp", net.JoinHostPort(loopback, "0"))
+	must(t, err)
+	defer outsider.Close()
 	hangGuard := time.Now().Add(2 * time.Minute)
 	must(t, server.SetDeadline(hangGuard))
 	must(t, c.SetDeadline(hangGuard))
@@ -50,4 +58,5 @@ func testUDP(t *testing.T, n Network, listen func(network, address string) (net.
 	if size, err := c.Read(b); string(b[:size]) != "answer" {
 		t.Errorf("got %q, %v", b[:size], err)
 	}
+	return client
 }

@@ -238,7 +238,7 @@ func connectFromHost(ctx context.Context, source, to netip.AddrPort) error {
 
 // connectToBackend may use the host's last descriptors, because the clients of a TUN interface need none.
 func (t *trial) connectToBackend(ctx context.Context, backend netip.AddrPort) error {
-	if t.Network.IsHost() {
+	if t.Network.IsHost() && t.Stack == nil {
 		return connectFromHost(ctx, netip.AddrPort{}, backend)
 	}
 	return t.connectByName(ctx, backend.String())
@@ -246,7 +246,12 @@ func (t *trial) connectToBackend(ctx context.Context, backend netip.AddrPort) er
 
 // connectByName connects to HOST:PORT as the gateway does for an upstream.
 func (t *trial) connectByName(ctx context.Context, address string) error {
-	c, err := t.Network.DialTCP(ctx, address)
+	network := t.Network
+	if t.Stack != nil {
+		network = t.Stack.Servers
+	}
+
+	c, err := network.DialTCP(ctx, address)
 	if err == nil {
 		c.Close()
 	}
