@@ -44,7 +44,7 @@ type Relay struct {
 	MaxCommand int `json:"max_command"`
 }
 
-type stored struct {
+type recordFile struct {
 	Version int `json:"version"`
 	*Record
 }
@@ -70,7 +70,7 @@ func Read(path string) (*Record, error) {
 }
 
 func parse(text []byte) (*Record, error) {
-	s := stored{Record: new(Record)}
+	s := recordFile{Record: new(Record)}
 	if err := json.Unmarshal(text, &s); err != nil {
 		return nil, fmt.Errorf("the file is damaged: %w", err)
 	}
@@ -91,6 +91,6 @@ func Write(path string, r *Record) error {
 		}
 		return nil
 	}
-	text, _ := json.MarshalIndent(stored{version, r}, "", "\t") // This type cannot fail.
+	text, _ := json.MarshalIndent(recordFile{version, r}, "", "\t") // This type cannot fail.
 	return durable.Replace(path, append(text, '\n'), durable.Public)
 }
