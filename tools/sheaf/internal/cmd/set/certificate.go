@@ -9,7 +9,6 @@ import (
 	"net/netip"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"sheaf/internal/base/brokercert"
@@ -27,17 +26,13 @@ const hasRelay = netstack.HasStack
 
 const brokerFlags = "--certificate FILE --key FILE"
 
-// A fileFlag names one file. If the flag is repeated, the last file counts.
-type fileFlag struct {
-	path string
-	// ignored lists the other files that the flag has named.
-	ignored []string
-}
+// A fileFlag names one file.
+type fileFlag struct{ path string }
 
 func (f *fileFlag) set(path string) error {
-	f.ignored = slices.DeleteFunc(append(f.ignored, f.path), func(other string) bool {
-		return other == "" || other == path
-	})
+	if f.path != "" && f.path != path {
+		return fmt.Errorf("it already names %s, and the hub keeps only one such file for each server", f.path)
+	}
 	f.path = path
 	return nil
 }
@@ -119,10 +114,6 @@ func (c *command) readCertificate(a *adoptee) (err error) {
 	}
 	if a.table.Certificate, a.table.PrivateKey, err = c.broker.absolute(); err != nil {
 		return err
-	}
-	if f := c.broker.certificate; len(f.ignored) > 0 {
-		a.note("Warning: only the last --certificate counts, so the hub uses %s and ignores %s.",
-			f.path, strings.Join(f.ignored, ", "))
 	}
 	a.table.Copy = brokercert.CopiesFor(c.gateway.ConfigPath()).Path(a.table.Server)
 	if a.pair, err = setkeys.CertificateFiles(a.table).ReadOriginal(nil); err != nil {

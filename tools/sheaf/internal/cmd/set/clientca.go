@@ -2,7 +2,6 @@ package set
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"sheaf/internal/base/brokercert"
@@ -29,10 +28,6 @@ func (c *command) readClientCA(a *adoptee) (err error) {
 	if earlier != "" && earlier != a.table.ClientCA {
 		a.note("Warning: the hub keeps one CA for each server, so %s replaces %s. %s",
 			a.table.ClientCA, earlier, otherCAsNote)
-	}
-	if f := c.clientCA.certificate; len(f.ignored) > 0 {
-		a.note("Warning: only the last --client-ca counts, so the hub uses %s and ignores %s. %s",
-			f.path, strings.Join(f.ignored, ", "), otherCAsNote)
 	}
 	files := setkeys.ClientCAFiles(a.table)
 	if a.ca, err = files.ReadOriginal(nil); err == nil {

@@ -147,16 +147,16 @@ func TestSetWarnsOfACAThatTheListenerHasNoUseFor(t *testing.T) {
 	}
 }
 
-func TestSetSaysWhichOfTwoFilesCounts(t *testing.T) {
+func TestSetTakesOneFileOfEachKind(t *testing.T) {
 	h := newTestHub(t)
 	other := h.flags("other", newAuthority(t, "Other", nil))
 	flags := h.listen(&tls.Config{ClientAuth: tls.RequireAnyClientCert})
 	oldCA, newCA := h.caFlags("old", newAuthority(t, "Old", nil)), h.caFlags("new", newAuthority(t, "New", nil))
-	h.set(flags+oldCA+newCA+adoptTLS, 0, "Warning: only the last --client-ca", "new.crt and ignores "+h.dir+"/old.crt")
-	clitest.WantWords(t, h.files(), `client_ca = "`+h.dir+`/new.crt"`)
+	h.set(flags+oldCA+newCA+adoptTLS, 2, `"--client-ca"`, "already names "+h.dir+"/old.crt")
 	if out := h.set(flags+flags+newCA+newCA+adoptTLS, 0); strings.Contains(out, "Warning") {
 		t.Errorf("the same files cause a warning:\n%s", out)
 	}
+	clitest.WantWords(t, h.files(), `client_ca = "`+h.dir+`/new.crt"`)
 	h.set(flags+oldCA+adoptTLS, 0, "old.crt replaces "+h.dir+"/new.crt")
-	h.set(other+flags+adoptTLS, 0, "Warning: only the last --certificate", "own.crt and ignores "+h.dir+"/other.crt")
+	h.set(other+flags+adoptTLS, 2, `"--certificate"`, "already names "+h.dir+"/other.crt")
 }
