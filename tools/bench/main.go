@@ -146,7 +146,6 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	flags.StringVar(&o.recorded, "recorded", defaultRecorded, "`DIR` of the recorded captures")
 	flags.StringVar(&o.page, "page", "",
 		"update the data files and tables of the page `FILE`, such as docs/benchmarks.md")
-	flags.StringVar(&o.page, "readme", "", "deprecated name of -page")
 	flags.BoolVar(&o.short, "short", false,
 		"take less time: leave out the largest captures and flow numbers, repeat less")
 	flags.BoolVar(&o.check, "check", false, "exit with 1 when a size, the allocations or the memory miss their targets")

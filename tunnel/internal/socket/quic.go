@@ -135,7 +135,7 @@ func (c *QUICCounter) packet(d Direction, size int, frames []qlog.Frame) {
 		c.usage[d].Kinds[Retransmissions] += uint64(again)
 	case data > 0:
 		c.whole(d, Retransmissions, size)
-	case manages, size >= MaxPayload: // Older peers probe the MTU with padded packets.
+	case manages:
 		c.whole(d, Handshakes, size)
 	case asks, answers:
 		c.whole(d, Keepalives, size)

@@ -38,7 +38,6 @@ func TestKindsOfQUIC(t *testing.T) {
 		{"ping", Sent, 52, []any{ping}, kinds{Keepalives: 100}},
 		{"its answer", Received, 52, []any{ack}, kinds{Keepalives: 100}},
 		{"acknowledgement", Received, 52, []any{ack}, kinds{Acknowledgements: 100}},
-		{"probe", Sent, 1252, []any{ping}, kinds{Handshakes: 1300}},
 		{"token", Sent, 52, []any{ack, &qlog.NewTokenFrame{}}, kinds{Handshakes: 100}},
 		{"around a loss", Received, 52, []any{data(0, 10), data(20, 10)}, kinds{}},
 		{"its repair", Received, 52, []any{data(10, 10)}, kinds{}},

@@ -53,7 +53,7 @@ func WriteFleetBill(w io.Writer, f *engine.FleetBill, ended bool) {
 		forecast += ", " + Money(c.ForecastCost, bill.Tariff{Currency: c.Currency})
 	}
 	total := f.Usage
-	total.Saved = cmp.Or(f.TotalSaved, f.Saved)
+	total.Saved = f.TotalSaved
 	fmt.Fprintf(w, "  month %s, all peers: %s; saved %s%s",
 		display.Escape(cmp.Or(f.Month, "unknown")), used, Saved(total), countedSince(f))
 	if !ended && !f.End.IsZero() {

@@ -114,7 +114,7 @@ func TestNewFleetShowsNoMisleadingFigure(t *testing.T) {
 	} {
 		u.Saved, u.Forecast = -19_100, 228_000
 		var out strings.Builder
-		WriteFleetBill(&out, &engine.FleetBill{Usage: u, End: time.Date(2030, 7, 1, 0, 0, 0, 0, time.UTC)}, false)
+		WriteFleetBill(&out, &engine.FleetBill{Usage: u, TotalSaved: u.Saved, End: time.Date(2030, 7, 1, 0, 0, 0, 0, time.UTC)}, false)
 		clitest.WantWords(t, out.String(), want)
 	}
 	for loss, want := range map[int64]string{maxSetupLoss: "nothing yet", maxSetupLoss + 1: "-100.0 kB"} {

@@ -64,7 +64,7 @@ func writeBills(w io.Writer, list *engine.PeerList, q *engine.PeerQuery, shell a
 // writePeersSaving explains why the column "saved" does not add up to the saving for all peers, if that is so.
 func writePeersSaving(w io.Writer, f *engine.FleetBill) {
 	total := f.Usage
-	total.Saved = cmp.Or(f.TotalSaved, f.Saved)
+	total.Saved = f.TotalSaved
 	if saved := view.Saved(f.Usage); saved != view.Saved(total) {
 		fmt.Fprintf(w, "  the peers' bills show a saving of %s; the month's saving also counts the bytes that are on no peer's bill\n",
 			saved)

@@ -83,8 +83,7 @@ func TestSitesOfOtherReplicasHaveUnknownFigures(t *testing.T) {
 
 func TestTwoSavingsAreExplained(t *testing.T) {
 	const explanation = "the peers' bills show a saving of 277.4 kB; the month's saving also counts the bytes that are on no peer's bill"
-	// Releases before 0.5.0 report no total.
-	for total, want := range map[int64]bool{272_600: true, 277_399: false, 0: false} {
+	for total, want := range map[int64]bool{272_600: true, 277_399: false, 0: true} {
 		list := engine.PeerList{Bills: new(status.Bills)}
 		list.Bills.Current.Saved = 277_400
 		list.Bills.Current.TotalSaved = total
