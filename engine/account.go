@@ -29,7 +29,7 @@ func newAccount(path *packetPath) *account {
 	return &account{path: path}
 }
 
-// adoptCounts moves the month file and the bills file from where earlier releases kept them on OpenWrt.
+// adoptCounts moves the month file and the bills file to OpenWrt's flash, if they are still in its memory.
 func adoptCounts(cfg *Config) error {
 	besideBills := cmp.Or(config.StatePath(cfg, tunnel.Fingerprint{}), DefaultMonthFile)
 	return errors.Join(

@@ -32,7 +32,7 @@ func checkLinks(t *testing.T, dir string) {
 	}
 }
 
-// A page must be installed even if no other links to it, because the messages of an earlier release may name it.
+// A page must be installed even if no other links to it, because a message may name it.
 func TestEveryPageIsInstalled(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for -short: make test-full")

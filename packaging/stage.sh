@@ -59,6 +59,6 @@ document() {
 	done < <(shipped "$1")
 }
 document README.md
-document docs # Earlier releases name pages to which no other page links.
+document docs # A message may name a page to which no other page links.
 document examples
 install -m644 -t "$share/doc/sheaf/examples" testdata/recorded/mqtt-telemetry-200-qos1.pcap.gz # The README replays it.

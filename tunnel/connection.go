@@ -71,7 +71,7 @@ type connSet struct {
 }
 
 // Two handshakes have crossed if they finish within crossingTimeouts of each other, or within
-// minCrossing. Released versions always use the latter.
+// minCrossing.
 const (
 	crossingTimeouts = 3
 	minCrossing      = 5 * time.Second

@@ -14,7 +14,7 @@ import (
 	"sheaf/tunnel/internal/socket"
 )
 
-// ErrNoEnrolment reports that a listener has no [EnrolHandler], or is too old to have one.
+// ErrNoEnrolment reports that a listener has no [EnrolHandler].
 // Like [ErrWrongKey] it arises before the listener has proved its key, so a captive portal can
 // cause it too, and a later attempt may succeed.
 var ErrNoEnrolment = errors.New("tunnel: the gateway there does not accept enrolments")

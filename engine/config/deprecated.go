@@ -14,7 +14,7 @@ import (
 // and what to write instead. Only the first 20 are kept.
 func (c *Config) Warnings() []string { return c.warnings }
 
-// migrate replaces values that an earlier release accepted with their current equivalents, and
+// migrate replaces the deprecated values that a stored file may have with their current equivalents, and
 // warns about each. Deprecated spellings of keys and tables are handled by [walker]. It copies a
 // list or table before it changes it, because c may share them with a caller's Config.
 func (c *Config) migrate(doc *document) {

@@ -6,7 +6,7 @@ import (
 	"sheaf/engine/internal/host/tabledir"
 )
 
-// This file keeps the released names of code that has moved to internal packages.
+// This file gives the command access to the directories of peer and port files, whose package is internal to the engine.
 
 // FileSuffix ends the name of a file that holds one peer or one VM port.
 //

@@ -86,7 +86,7 @@ func TestMisspellingsAreExplained(t *testing.T) {
 	}
 }
 
-// Releases up to 0.2.0 read a single point as a decimal point, whatever follows it.
+// A single point is a decimal point, whatever follows it.
 func TestAmbiguousPointKeepsItsMeaning(t *testing.T) {
 	for old, clear := range map[string]string{
 		"budget = '1.024 GB'":                  "budget = '1024 MB'",

@@ -18,7 +18,7 @@ var errUnresponsive = errors.New("the gateway does not answer a probe")
 
 // probe returns when the gateway has answered a request that needs none of its locks, or when ctx ends.
 func (c *Client) probe(ctx context.Context) {
-	_ = c.roundTrip(ctx, http.MethodGet, "/", nil, nil) // Every release answers that it has no such route.
+	_ = c.roundTrip(ctx, http.MethodGet, "/", nil, nil) // The gateway answers that it has no such route.
 }
 
 // whileResponsive runs a request for up to reloadTimeout. To tell a busy gateway from a suspended one, it

@@ -70,7 +70,7 @@ type FleetBill struct {
 	Unidentified uint64 `json:"bytes_unidentified,omitempty"`
 	CarriedOver  uint64 `json:"bytes_carried_over,omitempty"`
 	// TotalSaved is what the gateway's total has saved, which includes those two. It is the month's figure wherever
-	// one is shown for all peers. Releases before 0.5.0 omit it.
+	// one is shown for all peers.
 	TotalSaved int64 `json:"bytes_saved_total,omitempty"`
 	// Costs has one entry for each currency, in alphabetical order. It omits peers without a price.
 	Costs []FleetCost `json:"costs,omitempty"`

@@ -106,7 +106,7 @@ type PeerList struct {
 	Peers  []PeerSummary `json:"peers"`
 	// Settings counts all peers for which the gateway has settings, by the state of those.
 	Settings map[SettingsState]int `json:"settings,omitempty"`
-	// Bills sums the bills of all peers, whatever the query. An older gateway omits it.
+	// Bills sums the bills of all peers, whatever the query.
 	Bills *Bills `json:"bills,omitempty"`
 	// OtherReplicas is [Gateway.OtherReplicas].
 	OtherReplicas int `json:"other_replicas,omitempty"`

@@ -124,7 +124,7 @@ func TestAliasesOfInternalTypesAreDocumented(t *testing.T) {
 				return
 			}
 			for _, field := range s.Fields.List {
-				if strings.Contains(field.Doc.Text(), "Deprecated:") { // A released field cannot change its type.
+				if strings.Contains(field.Doc.Text(), "Deprecated:") { // Only sheaf itself needs this field.
 					continue
 				}
 				ast.Inspect(field.Type, func(n ast.Node) bool {

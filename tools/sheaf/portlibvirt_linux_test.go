@@ -74,7 +74,7 @@ func TestSavedPortIsGivenToLibvirt(t *testing.T) {
 	}
 }
 
-// An earlier release refuses the key, so it is saved only if it has an effect.
+// The key is saved only if it has an effect.
 func TestLibvirtPortWithoutUser(t *testing.T) {
 	g := startGuestGateway(t)
 	g.addForLibvirt(strconv.Itoa(os.Geteuid()), "a --save")

@@ -20,8 +20,8 @@
 // only one end uses, and the writer keeps its search state in a Plan. The zero value of every model is untrained.
 // The two ends must keep their models for a whole epoch and make the same calls in the same order.
 //
-// Wire version 6 codes most bodies with package aggregate/internal/mix. Body and Text remain for older peers,
-// and Private for directions that isolate flows from each other.
+// Package aggregate/internal/mix codes most bodies. Body and Text are for directions that have no memory for that
+// model, and Private is for directions that isolate flows from each other.
 //
 // Comments on constants quote the effect of other values on testdata/recorded. That means the captures in that
 // directory of the repository, except the two of random bytes (bulk and mqtt-tls), 345 kB in total.

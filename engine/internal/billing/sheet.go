@@ -23,7 +23,7 @@ const (
 type sheet struct {
 	calendar.Calendar
 	Peers map[string]*entry `json:"peers"`
-	// Rest was added to the format later. Older releases ignore it.
+	// Rest may be missing from a file.
 	Rest [keptMonths]rest `json:"rest,omitzero"`
 }
 

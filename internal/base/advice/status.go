@@ -1,6 +1,6 @@
 package advice
 
-// A statusCommand is a [Command] as the released package status has it.
+// A statusCommand is a [Command] as package status has it.
 type statusCommand interface {
 	~struct {
 		On   string `json:"on,omitempty"`

@@ -46,7 +46,7 @@ func TestSharedSocket(t *testing.T) {
 	}{
 		{"this gateway, with its previous key", `{"file": "FILE", "fingerprint": "B"}`, true},
 		{"this gateway, with a copy of its file", `{"file": "/b.toml", "fingerprint": "A"}`, true},
-		{"an earlier release", "404 page not found", true},
+		{"no answer", "404 page not found", true},
 		{"an embedded gateway", `{"fingerprint": "B"}`, true},
 		{"another gateway", otherGateway, false},
 		{"a long answer", strings.Repeat(" ", maxAnswer-256) + otherGateway, false},

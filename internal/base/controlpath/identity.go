@@ -26,8 +26,8 @@ type Identity struct {
 }
 
 // IsDisplacedAt reports whether another gateway is known to listen at a socket. Both its file and its key must differ,
-// because a gateway's key can be replaced, and a copy of its file can be checked before it is installed. Releases
-// up to 0.9.0 do not answer, and so keep their socket for every configuration.
+// because a gateway's key can be replaced, and a copy of its file can be checked before it is installed.
+// A gateway that does not answer keeps its socket for every configuration.
 func (id Identity) IsDisplacedAt(socket string) bool {
 	differ := func(a, b string) bool { return a != "" && b != "" && a != b }
 	other, err := Ask(socket)

@@ -24,7 +24,7 @@ type JoinFacts struct {
 	// Invitation and Key identify the token and the site's key, so that a repeated join recognises its configuration.
 	Invitation string `json:"invitation"`
 	Key        string `json:"key"`
-	// Note is nil if the configuration is older than that record.
+	// Note is nil if join has not recorded it.
 	Note *JoinNote `json:"invited,omitempty"`
 }
 

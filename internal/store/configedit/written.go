@@ -14,7 +14,7 @@ const maxDigests = 256
 
 // Written says which of a gateway's files init or join has written. It is stored with the [JoinFacts].
 type Written struct {
-	// Config is false if the user or a release up to 0.10.0 has written the configuration.
+	// Config is false if the user has written the configuration, or if sheaf has done so without a record.
 	Config bool `json:"config"`
 	// Digests identifies the keys and certificates by their content, so that a file that the user
 	// has replaced is not among them.

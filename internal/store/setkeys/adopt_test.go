@@ -52,7 +52,7 @@ func TestPilotRollOutAndWayBack(t *testing.T) {
 			t.Fatalf("%+v gives %s", step, got)
 		}
 	}
-	for _, site := range []string{"", "file"} { // An earlier release can read the files again.
+	for _, site := range []string{"", "file"} {
 		if text := h.open(Scope{Site: site}).text; strings.Contains(text, "adopt") {
 			t.Errorf("the way back leaves\n%s", text)
 		}

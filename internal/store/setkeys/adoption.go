@@ -168,7 +168,7 @@ func (f *File) putAdoption(table config.Adoption) error {
 	} else if old.Sign == nil || *old.Sign != *table.Sign {
 		e.setIn(path, KeySign, strconv.FormatBool(*table.Sign))
 	}
-	if !table.DeviceAddresses { // Release 0.7.0 refuses the key, even if it is false.
+	if !table.DeviceAddresses {
 		e.unset(path + "." + KeyDeviceAddresses)
 	} else if !old.DeviceAddresses {
 		e.setIn(path, KeyDeviceAddresses, "true")

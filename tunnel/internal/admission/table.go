@@ -48,7 +48,7 @@ type Limits struct {
 	Hellos int
 }
 
-// DefaultLimits leave room for older peers, which run up to twelve handshakes at a time.
+// DefaultLimits leave room for several sites behind one address, whose handshakes may overlap.
 var DefaultLimits = Limits{Unproven: 32, Slots: 128, PerSource: 16, Hellos: 100}
 
 const (

@@ -89,7 +89,7 @@ func LoadKey(path string) (Key, error) {
 	return Key{private, previousKeys(rest)}, nil
 }
 
-// previousKeys returns the Ed25519 keys in PEM text. It skips anything else, as earlier releases did.
+// previousKeys returns the Ed25519 keys in PEM text. It skips anything else.
 func previousKeys(text []byte) (keys []Key) {
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		parsed, _ := x509.ParsePKCS8PrivateKey(block.Bytes)

@@ -22,7 +22,7 @@ const (
 )
 
 // ProbeAges returns the ages between which the server's socket of a probe ends, if that probe makes the site fall back
-// at once. A hub recognises the probes of every release by these ages (package deserted), so they must not change.
+// at once. A hub recognises the probes by these ages (package deserted), so they are part of the protocol.
 func ProbeAges(minRTT, rtt time.Duration) (youngest, oldest time.Duration) {
 	fast := conditions{rtt: minRTT}
 	slow := conditions{rtt: rtt}

@@ -13,7 +13,7 @@ import (
 type Record struct {
 	Serial uint64 `json:"serial"` // Serial numbers the writes.
 	Totals
-	// Bills may hold the peers' bills, of which the totals are the sum. Older releases ignore it.
+	// Bills may hold the peers' bills, of which the totals are the sum.
 	Bills json.RawMessage `json:"bills,omitempty"`
 }
 

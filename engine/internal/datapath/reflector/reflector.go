@@ -20,7 +20,7 @@ import (
 
 const (
 	// The aliases use these ports in turn, which bounds the flows. They avoid the brokers' usual ports, which a
-	// redirect rule of an earlier release may still match.
+	// redirect rule may match.
 	firstAlias = 20000
 	aliases    = 40000
 	// orphanTime is how long a flow without a socket may be silent. It exceeds the kernel's longest pause between

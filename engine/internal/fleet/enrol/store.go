@@ -39,7 +39,6 @@ type Store string
 const (
 	storeVersion = 1
 	// replacementVersion is the version of the terms of a replacement, and of no other file.
-	// Release 0.1.0 would otherwise take them for those of a new site.
 	replacementVersion = 2
 
 	maxRecordSize  = 64 << 10
@@ -137,7 +136,7 @@ func (s Store) add(t Token, inv Invitation) error {
 	return writeRecord(dir, invitationFile, storedInvitation{t.secret.hash(), inv})
 }
 
-// pin records the key of an invitation from release 0.2.0 or earlier, which did not.
+// pin records the key of an invitation that was stored without it.
 func (s Store) pin(id string, hub tunnel.Fingerprint) error {
 	return s.change(id, func(dir *os.Root) error { return writeRecord(dir, hubFile, hub.String()) })
 }

@@ -64,7 +64,7 @@ func (m *merged) mergeSplit(s *config.Sites) {
 		m.Split = nil // Join writes a table without keys, which is no choice of the site's operator.
 	case !*hub.Enabled && m.Split.Redirect != 0 &&
 		reflect.DeepEqual(*m.Split, config.Split{Redirect: m.Split.Redirect}):
-		// Earlier releases wrote this table at a slim site. It stays because the firewall still sends the clients
+		// A table with only redirect is no choice of split mode either. It stays because the firewall sends the clients
 		// to that port, and the hub declines split mode by itself.
 	case !*hub.Enabled, m.Split == nil && terminatesTLS:
 		m.kept |= sitekeys.KeptSplit

@@ -29,7 +29,7 @@ type record struct {
 	Version int `json:"version"`
 	// Local is the hash of the hubs in the site's own file when the record was written.
 	Local string `json:"local"`
-	// File lists those hubs, and Learned what the site knows better. Release 0.2.0 has neither.
+	// File lists those hubs, and Learned what the site knows better. A record may lack both.
 	File    hubList `json:"file,omitempty"`
 	Learned hubList `json:"learned,omitempty"`
 	Source  string  `json:"source,omitempty"`
@@ -37,7 +37,7 @@ type record struct {
 	// Next holds settings that have not been confirmed. Why is empty while they are tried.
 	Next string `json:"next,omitempty"`
 	Why  string `json:"why,omitempty"`
-	// Routes lists the hub's routes that the site has accepted. Releases before 0.5.0 ignore it.
+	// Routes lists the hub's routes that the site has accepted.
 	Routes []netip.Prefix `json:"routes,omitempty"`
 }
 

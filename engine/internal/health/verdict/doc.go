@@ -37,8 +37,8 @@
 // does for NAT. A hub reports those that reach its host from a site's outer address. If the site is behind a carrier's
 // NAT, those connections may belong to another customer with the same address.
 //
-// For an adopted server, a hub gives a site two minutes after it has connected to move its connections. A site before
-// release 0.6.0 does not report its devices on the direct path, so it gets an hour after an outage.
+// For an adopted server, a hub gives a site two minutes after it has connected to move its connections. A site that
+// has not reported its devices on the direct path gets an hour after an outage.
 //
 // # Savings
 //

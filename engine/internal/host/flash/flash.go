@@ -29,7 +29,7 @@ func Dir(dir string) string {
 }
 
 // Adopt moves a file of the same name from formerDir to path, if [Dir] has replaced that directory.
-// Releases up to 0.3.0 kept their counts in memory, and an upgrade must continue from them.
+// The counts then continue from a file that was kept in memory.
 func Adopt(path, formerDir string) error {
 	if dir := Dir(formerDir); dir == formerDir || dir != filepath.Dir(path) {
 		return nil

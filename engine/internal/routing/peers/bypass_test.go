@@ -14,7 +14,7 @@ func TestWhenASiteShouldUseTheTunnel(t *testing.T) {
 	}{
 		"first connection":      {siteHistory{}, settleAfterStart},
 		"join or outage":        {siteHistory{hasReconnected: true, reportsPaths: true}, settleAfterStart},
-		"outage of an old site": {siteHistory{hasReconnected: true}, settleAfterOutage},
+		"outage, no report":     {siteHistory{hasReconnected: true}, settleAfterOutage},
 		"adopted later":         {siteHistory{adoptedAt: later}, time.Hour + settleAfterChange},
 		"devices have returned": {siteHistory{reportsPaths: true, directAt: later}, time.Hour + settleAfterChange},
 	} {

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// printedRedirectPort is the port of the rules that "sheaf join" printed up to 0.5.0.
-	printedRedirectPort = 4748
+	// usualRedirectPort is the usual value of split.redirect. Rules for it may have outlasted that key.
+	usualRedirectPort = 4748
 	// A gateway with redirect makes its own connections to servers from these source ports. A rule that redirected
 	// them would send them back to the gateway.
 	firstOwnPort, lastOwnPort = 12000, 14999
@@ -33,7 +33,7 @@ func (d *doctor) checkRedirect(ctx context.Context) {
 	var covered []string
 	for _, r := range rules.Redirects() {
 		isConfigured := int(r.Port) == port
-		if !isConfigured && r.Port != printedRedirectPort {
+		if !isConfigured && r.Port != usualRedirectPort {
 			continue
 		}
 		d.checkRedirectListener(r, isConfigured)

@@ -64,7 +64,7 @@ func (d *doctor) checkServer(ctx context.Context) {
 		case ctx.Err() != nil:
 			d.fail(subjectServer, plain("raise --timeout"), "the test of %v did not finish in time", to)
 		case err != nil:
-			d.fail(subjectServer, plain("restart the gateway if it runs an older version"),
+			d.fail(subjectServer, plain("see the gateway's log"),
 				"%v was not tested: %v", to, err)
 		default:
 			d.reportTrial(to, &t)

@@ -18,7 +18,7 @@ import (
 // This file writes a recipe as a file of mosquitto, and reads it back.
 
 const (
-	// recipeVersion is the version of the file's format. Version 1, which sheaf 0.5.0 wrote, has a subset of its lines.
+	// recipeVersion is the version of the file's format. Version 1 has a subset of its lines.
 	recipeVersion = 2
 	// retiredEnding makes the line of a filter match nothing at the site.
 	// mosquitto unsubscribes from what only goes out.
@@ -228,7 +228,7 @@ func (r Recipe) renderWatch(t *recipeText, s Setting) {
 
 func checksum(text string) string { return fmt.Sprintf("%.4x", sha256.Sum256([]byte(text))) }
 
-// IsOutdatedRecipe reports whether sheaf 0.5.0 has written a file, which may have been edited since.
+// IsOutdatedRecipe reports whether a file has version 1 of the format. It may have been edited.
 func IsOutdatedRecipe(text string) bool {
 	header := recipeHeader().FindStringSubmatch(text)
 	return header != nil && header[1] == "1"

@@ -44,7 +44,7 @@ func TestWarningsAndHintsFollowTheGrowth(t *testing.T) {
 	}
 	for counter, text := range texts {
 		if got := troubledStatus(nil); !strings.Contains(got, text) {
-			t.Errorf("the status of an older gateway lacks %q:\n%s", text, got)
+			t.Errorf("without any recent counts, the status lacks %q:\n%s", text, got)
 		}
 
 		growth := recent.Counts{recent.MessageBytes: 2}

@@ -291,7 +291,7 @@ func (s *site) servedBridge(ctx context.Context) (*status.Bridge, error) {
 		return nil, nil
 	case gateway.Bridge == nil:
 		return nil,
-			errors.New("the running gateway is of an older release, or has another configuration; restart it, and repeat this command")
+			errors.New("the running gateway has another configuration; restart it, and repeat this command")
 	case gateway.Bridge.Fault != "":
 		return nil, errors.New(gateway.Bridge.Fault)
 	}
@@ -310,7 +310,7 @@ func (s *site) bridgeCheck(host *hostsetup.Host, plan *hostsetup.BridgePlan) doc
 	}
 }
 
-// storeFacts moves what an earlier join has left only in comments to its file.
+// storeFacts moves the facts that are only in the comments of a configuration to their file.
 func (s *site) storeFacts(configFile string) {
 	if _, err := os.Stat(configedit.JoinFactsPath(configFile)); errors.Is(err, fs.ErrNotExist) &&
 		s.facts.Invitation != "" {

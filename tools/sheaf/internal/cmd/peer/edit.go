@@ -75,7 +75,7 @@ To add a site without copying its fingerprint, use "sheaf invite" instead.`,
 }
 
 // defaultReach returns the reach that an invited site would get. A peer that exists without a reach key
-// keeps that, so that a script from an earlier release can still repeat its command.
+// keeps that, so that a script can repeat its command.
 func defaultReach(cfg *engine.Config, p *engine.Peer) []string {
 	if cfg.Enrol == nil {
 		return nil
