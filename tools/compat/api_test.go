@@ -23,9 +23,23 @@ import (
 // type change its name.
 const publicPrefix, privatePrefix = "API/", "private/"
 
-// loadObjects returns the package-level objects of a module's importable packages.
+var listedPackage = regexp.MustCompile(`(?m)^//   - \[(sheaf/\S+)\]`)
+
+// listedPackages returns the import paths that a build's doc.go lists for other programs.
+func (b *build) listedPackages(t *testing.T) (paths []string) {
+	for _, m := range listedPackage.FindAllStringSubmatch(readFile(t, filepath.Join(b.source, "doc.go")), -1) {
+		paths = append(paths, m[1])
+	}
+	if len(paths) == 0 {
+		t.Fatalf("the doc.go of %s lists no package", b.source)
+	}
+	return paths
+}
+
+// loadObjects returns the package-level objects of the listed packages, and of those in the module that they import.
 func (b *build) loadObjects(t *testing.T) (objects []types.Object) {
-	paths := strings.Fields(b.goList(t, "-f", `{{if and .GoFiles (ne .Name "main")}}{{.ImportPath}}{{end}}`, "./..."))
+	const ownPackages = `{{if and .Module .Module.Main}}{{.ImportPath}}{{end}}`
+	paths := strings.Fields(b.goList(t, append([]string{"-deps", "-f", ownPackages}, b.listedPackages(t)...)...))
 	exports := map[string]string{}
 	for line := range strings.Lines(b.goList(t, append([]string{"-export", "-f", "{{.ImportPath}} {{.Export}}"}, paths...)...)) {
 		path, file, _ := strings.Cut(strings.TrimSpace(line), " ")
@@ -47,13 +61,13 @@ func isImportable(o types.Object) bool {
 	return o.Exported() && !strings.Contains(o.Pkg().Path()+"/", "/internal/")
 }
 
-// loadAPI returns everything that another module can name in a build.
+// loadAPI returns all of those objects that another module can name.
 func (b *build) loadAPI(t *testing.T) *types.Package { return merge(b.loadObjects(t), isImportable) }
 
 // loadPromisedAPI returns the packages that a build's doc.go lists, and the types that they mention with their constants.
 func (b *build) loadPromisedAPI(t *testing.T) *types.Package {
-	doc := readFile(t, filepath.Join(b.source, "doc.go"))
-	isListed := func(o types.Object) bool { return strings.Contains(doc, "\n//   - ["+o.Pkg().Path()+"]") }
+	listed := b.listedPackages(t)
+	isListed := func(o types.Object) bool { return slices.Contains(listed, o.Pkg().Path()) }
 	objects, mentioned := b.loadObjects(t), typeSet{}
 	for _, o := range objects {
 		if o.Exported() && isListed(o) {
@@ -312,6 +326,7 @@ func TestAPIBetweenAliasAndDefinedType(t *testing.T) {
 		}
 	}
 	writeFile(t, old.source, "doc.go", docListing(listed...))
+	writeFile(t, next.source, "doc.go", docListing(listed...))
 	found := strings.Join(checkAPI(t, old, next), "\n")
 	for i, c := range cases {
 		if regexp.MustCompile(fmt.Sprintf(`[pq]%d\.`, i)).MatchString(found) != c.broken {
