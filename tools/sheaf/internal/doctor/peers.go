@@ -295,7 +295,7 @@ func (d *doctor) fixForInvitedSite(why engine.Cause) remedy {
 		invite += " --subnet " + lan.String()
 	}
 	steps := fixf("it needs a new invitation: run on the hub, with any --map that it had: %s", onHub(invite)).
-		then("join TOKEN")
+		then("join")
 	switch why {
 	case engine.CauseRefused:
 		return fixf("if the hub has removed or replaced this site, %s", steps)

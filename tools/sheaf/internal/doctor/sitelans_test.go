@@ -169,7 +169,7 @@ func TestRemovedSiteNeedsAnInvitation(t *testing.T) {
 	x.joinAsRouter([]netip.Prefix{siteLAN}, nil)
 	_, site := x.examine(t, x.status)
 	fix := site.fixForCause("hub:4747", engine.CauseRefused)
-	clitest.WantWords(t, fix.Words+fix.next.Line, "sudo sheaf invite plant-7 --subnet 192.168.1.0/24", "sudo sheaf join TOKEN")
+	clitest.WantWords(t, fix.Words+fix.next.Line, "sudo sheaf invite plant-7 --subnet 192.168.1.0/24", "sudo sheaf join")
 
 	var out strings.Builder
 	hub := &doctor{host: x.host, out: &out, cfg: &engine.Config{Enrol: new(engine.Enrol)}, running: new(engine.Status)}
