@@ -17,6 +17,23 @@ func TestExposure(t *testing.T) {
 	t.Log(out[strings.LastIndex(out, "\n")+1:])
 }
 
+func TestServiceEnablesTheBlockAtBoot(t *testing.T) {
+	if _, err := exec.LookPath("systemctl"); err != nil {
+		t.Skip("needs systemctl")
+	}
+	root := t.TempDir()
+	if err := os.CopyFS(root+"/usr/lib/systemd/system", os.DirFS("systemd")); err != nil {
+		t.Fatal(err)
+	}
+	for _, verb := range []string{"enable", "disable"} {
+		run(t, "systemctl", "--root", root, verb, "sheaf.service")
+		links, _ := filepath.Glob(root + "/etc/systemd/system/*/sheaf-refuse.service")
+		if want := verb == "enable"; (len(links) > 0) != want {
+			t.Errorf("after %q the block has the links %q, want any: %v", verb, links, want)
+		}
+	}
+}
+
 // A shell is a command that runs a script, its last argument, in some place.
 type shell []string
 

@@ -134,9 +134,7 @@ func restoreFromTimer(t *testing.T, hub, site machine) {
 		tar -C / -xzf /sheaf-hub.tar.gz; systemctl enable --now sheaf`)
 	site.await(t, reachesHub)
 
-	command := recipe(t, "docs/operations.md", "add-wants")
-	contains(t, hub.run(t, "sheaf doctor || true"), "can leave unencrypted between boot", command)
-	contains(t, hub.run(t, command+"sheaf doctor || true"), "is set to install the unreachable routes")
+	contains(t, hub.run(t, "sheaf doctor || true"), "is set to install the unreachable routes")
 }
 
 // strandAndRecover makes the site forget the hub's new key after a rotation.
@@ -153,6 +151,17 @@ func strandAndRecover(t *testing.T, hub, site machine) {
 func rebootSite(t *testing.T, site machine) {
 	site = site.reboot(t)
 	contains(t, site.run(t, "cat /run/early-routes; systemctl is-active sheaf sheaf-refuse"), "unreachable 10.99.0.1")
+
+	// The service's user owns the key, and a drop-in leaves a stale file behind.
+	write(t, site.root+"/etc/systemd/system/sheaf.service.d/moved.conf",
+		"[Service]\nExecStart=\nExecStart=/usr/bin/sheaf up -c /etc/sheaf/moved.toml\n")
+	site.run(t, "cd /etc/sheaf; cp -p sheaf.toml moved.toml; sed -i s/10.99.0.1/10.98.0.1/ sheaf.toml; chown sheaf key")
+	site = site.reboot(t)
+	routes := site.run(t, "cat /run/early-routes; systemctl is-active sheaf sheaf-refuse")
+	if !strings.Contains(routes, "unreachable 10.99.0.1") || strings.Contains(routes, "10.98.0.1") {
+		t.Errorf("with a drop-in, a reboot installs these routes, want only those of the service's file:\n%s", routes)
+	}
+	site.run(t, "cd /etc/sheaf; mv moved.toml sheaf.toml; chown root key; rm /etc/systemd/system/sheaf.service.d/moved.conf")
 
 	for _, change := range []string{
 		"systemctl disable --now sheaf; sheaf down",

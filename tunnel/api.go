@@ -31,6 +31,9 @@ func GenerateKey() (Key, error) { return identity.GenerateKey() }
 // [ErrKey] or [ErrLoadKey].
 func LoadKey(path string) (Key, error) { return identity.LoadKey(path) }
 
+// InspectKey is like [LoadKey], but accepts another user's file. The caller must use only the key's fingerprints.
+func InspectKey(path string) (Key, error) { return identity.InspectKey(path) }
+
 // ParseFingerprint parses the text form of a fingerprint. It ignores case, dashes and spaces.
 func ParseFingerprint(s string) (Fingerprint, error) { return identity.ParseFingerprint(s) }
 

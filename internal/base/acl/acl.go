@@ -90,19 +90,6 @@ func FindObstacles(socket string, u User) (o Obstacles, err error) {
 	return o, err
 }
 
-// MayRead reports whether a user can reach and read a file. Root is a user like any other.
-func MayRead(path string, u User) (bool, error) {
-	path, err := filepath.Abs(path)
-	if err != nil {
-		return false, err
-	}
-	closed, err := closedDirectories(path, u)
-	if err != nil || len(closed) > 0 {
-		return false, err
-	}
-	return permits(path, u, system.Read)
-}
-
 // closedDirectories returns the directories above a file that a user may not enter, from the top down.
 func closedDirectories(path string, u User) (closed []string, err error) {
 	dirs, err := directoriesAbove(path)

@@ -45,7 +45,26 @@ func CredentialsDirectory() string { return secretfile.CredentialsDirectory() }
 
 // LoadKey reads a PKCS #8 key from a PEM file. It refuses a file that another user owns or
 // can read. Further keys in the file are previous ones; see [Identity.Previous].
-func LoadKey(path string) (Key, error) {
+func LoadKey(path string) (Key, error) { return loadKey(path, checkSecrecy) }
+
+// InspectKey is like [LoadKey], but accepts a file that another user can read or replace. The caller must use only the
+// fingerprints, which are no secret.
+func InspectKey(path string) (Key, error) {
+	return loadKey(path, func(string, fs.FileInfo) error { return nil })
+}
+
+// checkSecrecy fails if another user can read or replace a key file.
+func checkSecrecy(path string, info fs.FileInfo) error {
+	if err := secretfile.Check(path, info); err != nil {
+		return fmt.Errorf("%w: %w", ErrPermissions, err)
+	}
+	if err := secretfile.CheckOwner(path, info); err != nil {
+		return fmt.Errorf("%w: %w", ErrOwner, err)
+	}
+	return nil
+}
+
+func loadKey(path string, check func(string, fs.FileInfo) error) (Key, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return Key{}, fmt.Errorf("%w: %w", ErrLoadKey, err)
@@ -58,11 +77,8 @@ func LoadKey(path string) (Key, error) {
 	if !info.Mode().IsRegular() {
 		return Key{}, fmt.Errorf("%w: %s is not a regular file", ErrKey, path)
 	}
-	if err := secretfile.Check(path, info); err != nil {
-		return Key{}, fmt.Errorf("%w: %w", ErrPermissions, err)
-	}
-	if err := secretfile.CheckOwner(path, info); err != nil {
-		return Key{}, fmt.Errorf("%w: %w", ErrOwner, err)
+	if err := check(path, info); err != nil {
+		return Key{}, err
 	}
 	b, err := io.ReadAll(io.LimitReader(f, maxKeyFile+1))
 	if err != nil {

@@ -6,8 +6,6 @@ import (
 	"strings"
 
 	"sheaf/engine/config"
-	"sheaf/internal/base/acl"
-	"sheaf/tools/sheaf/internal/hostsetup"
 )
 
 const (
@@ -31,31 +29,15 @@ func (d *doctor) checkBoot(ctx context.Context) {
 		d.warn(subjectFallback, fixf("run: %s", d.asRoot("systemctl unmask "+bootUnit)), bootLeak, "is masked")
 	case state != "loaded":
 		d.warn(subjectFallback, plain("install that unit from sheaf's package"), bootLeak, "cannot be loaded")
-	case !d.host.Starts(show("ExecStart", bootUnit), d.path):
+	case !d.host.UnitRuns(ctx, bootUnit, d.path):
 		d.warn(subjectFallback, fixf("name this file in its ExecStart with: %s", d.asRoot("systemctl edit "+bootUnit)),
 			bootLeak, "reads another configuration")
 	case !isWanted:
-		d.warn(subjectFallback, fixf("run: %s", d.asRoot(hostsetup.RefuseAtBoot)), bootLeak, "is not started")
+		d.warn(subjectFallback, fixf("run: %s", d.asRoot("systemctl enable sheaf")), bootLeak, "is not started")
 	case show("ActiveState", bootUnit) == "failed":
-		d.warn(subjectFallback, fixf("make sure that root owns the key and the configuration, then run: %s",
-			d.asRoot("systemctl restart "+bootUnit)), bootLeak, "has failed")
+		d.warn(subjectFallback, fixf("find the cause with \"%s\", fix it, and run: %s",
+			d.asRoot("journalctl -u "+bootUnit), d.asRoot("systemctl restart "+bootUnit)), bootLeak, "has failed")
 	default:
-		d.checkBootFiles()
+		d.ok(subjectFallback, "%s is set to install the unreachable routes at boot", bootUnit)
 	}
-}
-
-// checkBootFiles ends checkBoot. The unit runs as root, but without the capability to read other users' files.
-func (d *doctor) checkBootFiles() {
-	for _, path := range []string{d.path, d.cfg.Key} {
-		switch isReadable, err := d.host.mayRead(path, acl.User{UID: 0, Groups: []int{0}}); {
-		case err != nil:
-			d.skip(subjectFallback, "whether %s can read its files was not checked: %v", bootUnit, err)
-			return
-		case !isReadable:
-			d.warn(subjectFallback, plain("make root the owner of that file and of the directories above it"),
-				bootLeak, "cannot read "+path)
-			return
-		}
-	}
-	d.ok(subjectFallback, "%s is set to install the unreachable routes at boot", bootUnit)
 }

@@ -1,13 +1,10 @@
 package doctor
 
 import (
-	"os"
 	"strings"
 	"testing"
 
 	"sheaf/engine"
-	"sheaf/internal/base/acl"
-	"sheaf/tools/sheaf/internal/hostsetup"
 )
 
 // setUnits gives the host an enabled service for a configuration, which wants the given units.
@@ -24,16 +21,17 @@ func (p *fakeHost) setUnits(t *testing.T, path, wants string) {
 func TestBoot(t *testing.T) {
 	const path, unit = "/srv/sheaf.toml", "sheaf-refuse.service"
 	for name, c := range map[string]struct{ wants, property, value, fallback, want string }{
-		"set up by join":    {wants: "network-online.target " + unit, want: "is set to"},
-		"set up by hand":    {want: hostsetup.RefuseAtBoot},
-		"enabled by itself": {property: "UnitFileState " + unit, value: "enabled", want: "is set to"},
-		"disabled gateway":  {property: "UnitFileState sheaf", value: "disabled"},
-		"another gateway":   {property: "ExecStart sheaf", value: "sheaf up -c /other.toml"},
-		"no routes":         {fallback: "route"},
-		"stale file":        {property: "ExecStart " + unit, value: "sheaf up -c /other.toml", want: "systemctl edit"},
-		"masked":            {wants: unit, property: "LoadState " + unit, value: "masked", want: "unmask"},
-		"missing":           {wants: unit, property: "LoadState " + unit, value: "not-found", want: "install"},
-		"failed":            {wants: unit, property: "ActiveState " + unit, value: "failed", want: "has failed"},
+		"set up by join":     {wants: "network-online.target " + unit, want: "is set to"},
+		"set up by hand":     {want: "systemctl enable sheaf"},
+		"enabled by itself":  {property: "UnitFileState " + unit, value: "enabled", want: "is set to"},
+		"disabled gateway":   {property: "UnitFileState sheaf", value: "disabled"},
+		"another gateway":    {property: "ExecStart sheaf", value: "sheaf up -c /other.toml"},
+		"no routes":          {fallback: "route"},
+		"stale file":         {property: "ExecStart " + unit, value: "sheaf up -c /other.toml", want: "systemctl edit"},
+		"the service's file": {wants: unit, property: "ExecStart " + unit, value: "sheaf up --refuse --service", want: "is set to"},
+		"masked":             {wants: unit, property: "LoadState " + unit, value: "masked", want: "unmask"},
+		"missing":            {wants: unit, property: "LoadState " + unit, value: "not-found", want: "install"},
+		"failed":             {wants: unit, property: "ActiveState " + unit, value: "failed", want: "has failed"},
 	} {
 		h := newFakeHost(t)
 		h.setUnits(t, path, c.wants)
@@ -44,28 +42,6 @@ func TestBoot(t *testing.T) {
 		d.checkBoot(t.Context())
 		if got := out.String(); !strings.Contains(got, c.want) || (c.want == "" && got != "") {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
-		}
-	}
-}
-
-// A unit that has run may still fail at the next boot.
-func TestBootNeedsFilesThatRootCanRead(t *testing.T) {
-	const path, key = "/srv/sheaf.toml", "/srv/key"
-	for _, c := range []struct {
-		closed string
-		err    error
-		want   string
-	}{{key, nil, "cannot read " + key}, {path, nil, "cannot read " + path}, {key, os.ErrPermission, "not checked"}} {
-		h := newFakeHost(t)
-		h.setUnits(t, path, bootUnit)
-		h.outputs["systemctl show -P ActiveState "+bootUnit] = "active"
-		h.host.mayRead = func(file string, _ acl.User) (bool, error) { return file != c.closed, c.err }
-
-		var out strings.Builder
-		d := &doctor{host: h.host, out: &out, path: path, cfg: &engine.Config{Key: key, TUN: new(engine.TUN)}}
-		d.checkBoot(t.Context())
-		if got := out.String(); !strings.Contains(got, c.want) || strings.HasPrefix(got, "ok") {
-			t.Errorf("got %q, want %q", got, c.want)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -143,19 +144,44 @@ func Resolve(path string) string {
 // UnitRuns reports whether a systemd unit is installed, and runs a configuration.
 // A drop-in can give the unit another one.
 func (m Machine) UnitRuns(ctx context.Context, unit, config string) bool {
-	return m.HasSystemd() && m.Query(ctx, "systemctl show -P LoadState "+unit) == "loaded" &&
-		m.Starts(m.Query(ctx, "systemctl show -P ExecStart "+unit), config)
+	named := m.UnitConfig(ctx, unit)
+	return named != "" && IsSameConfig(named, config)
+}
+
+// UnitConfig returns the configuration that a systemd unit runs. It returns "" if the unit is not installed, or names
+// its file with a variable or a relative path.
+func (m Machine) UnitConfig(ctx context.Context, unit string) string {
+	show := func(property string) string { return m.Query(ctx, "systemctl show -P "+property+" "+unit) }
+	if !m.HasSystemd() || show("LoadState") != "loaded" {
+		return ""
+	}
+
+	execStart := show("ExecStart")
+	if unit != "sheaf" && slices.Contains(strings.Fields(execStart), "--service") {
+		return m.UnitConfig(ctx, "sheaf")
+	}
+	return m.configIn(execStart, strings.Fields(show("Environment")))
+}
+
+// Starts reports whether the ExecStart property of a unit runs a configuration.
+func (m Machine) Starts(execStart, config string) bool {
+	named := m.configIn(execStart, nil)
+	return named != "" && IsSameConfig(named, config)
 }
 
 // configFlag matches the last -c in an ExecStart property, where systemd does not quote a path with spaces.
 var configFlag = lazyregexp.New(`.* (?:-c[ =]?|--config[ =])(.+?)(?: -| up\b| ;|$)`)
 
-// Starts reports whether the ExecStart property of a unit runs a configuration. It reports false if the unit names its
-// file with a variable or a relative path.
-func (m Machine) Starts(execStart, config string) bool {
-	named := m.DefaultConfig()
+// configIn returns the configuration that a unit's command reads, or "" unless that has an absolute path.
+func (m Machine) configIn(execStart string, environment []string) string {
+	named := defaultConfig(environment)
 	if match := configFlag().FindStringSubmatch(execStart); match != nil {
 		named = match[1]
+	} else if named == controlpath.ServiceFile {
+		named = m.DefaultConfig()
 	}
-	return filepath.IsAbs(named) && IsSameConfig(named, config)
+	if !filepath.IsAbs(named) {
+		return ""
+	}
+	return named
 }

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -63,6 +64,29 @@ func TestServiceRunsAFileHoweverItIsSpelled(t *testing.T) {
 					t.Errorf("%q runs %q: got %v", arguments, config, got)
 				}
 			}
+		}
+	}
+}
+
+func TestBootUnitFollowsTheService(t *testing.T) {
+	for name, c := range map[string]struct{ service, environment, boot, want string }{
+		"a drop-in":        {"sheaf up -c /srv/a.toml", "", "sheaf up --refuse --service", "/srv/a.toml"},
+		"a variable":       {"sheaf up", "A=1 SHEAF_CONFIG=/srv/a.toml", "sheaf up --refuse --service", "/srv/a.toml"},
+		"an unknown file":  {"sheaf up -c ${FILE}", "", "sheaf up --refuse --service", ""},
+		"a second drop-in": {"sheaf up -c /srv/a.toml", "", "sheaf up --refuse -c /srv/b.toml", "/srv/b.toml"},
+	} {
+		outputs := map[string]string{
+			"LoadState sheaf": "loaded", "ExecStart sheaf": c.service, "Environment sheaf": c.environment,
+			"LoadState sheaf-refuse": "loaded", "ExecStart sheaf-refuse": c.boot,
+		}
+		m := Machine{Root: t.TempDir(), Run: func(_ context.Context, command string) (string, error) {
+			return outputs[strings.TrimPrefix(command, "systemctl show -P ")], nil
+		}}
+		if err := os.MkdirAll(m.File("/run/systemd/system"), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if got := m.UnitConfig(t.Context(), "sheaf-refuse"); got != c.want {
+			t.Errorf("%s: the unit reads %q, want %q", name, got, c.want)
 		}
 	}
 }
