@@ -18,6 +18,7 @@ import (
 	"sheaf/engine/internal/routing/routes"
 	"sheaf/engine/status"
 	"sheaf/internal/base/addrscope"
+	"sheaf/internal/base/forwarding"
 )
 
 // Gateway is what a scan needs to know about the gateway.
@@ -97,7 +98,7 @@ func (g Gateway) asSite(host *bypass.Host) *bypass.Site {
 		return !slices.ContainsFunc(cfg.Adopted, func(a config.AdoptedServer) bool { return a.Server == s.Server })
 	})
 	return &bypass.Site{
-		Host: host, Forwards: cfg.TUN != nil && hostconns.Forwards(), Adopted: adopted, Subnets: cfg.AdoptedFrom,
+		Host: host, Forwards: cfg.TUN != nil && forwarding.IsAnyOn("/"), Adopted: adopted, Subnets: cfg.AdoptedFrom,
 		IsTunnelled: func(a netip.Addr) bool { return g.Router.Locate(a).Zone == routes.ZonePeers },
 	}
 }

@@ -50,7 +50,10 @@ func stopSiteForwarding(l *Lab) (*userhost.Host, string) { return stopForwarding
 func stopHubForwarding(l *Lab) (*userhost.Host, string) { return stopForwarding(l, l.Hub) }
 
 func stopForwarding(l *Lab, h *userhost.Host) (*userhost.Host, string) {
-	h.Sysctl(l.pick("net.ipv4.ip_forward", "net.ipv6.conf.all.forwarding") + "=0")
+	// A change of the global setting also resets those of the single interfaces.
+	global := l.pick("net.ipv4.ip_forward", "net.ipv6.conf.all.forwarding")
+	h.Sh("sed -i /forwarding=/d /etc/sysctl.d/90-sheaf.conf || true")
+	h.Sysctl(global+"=1", global+"=0")
 	return h, "forwarding"
 }
 

@@ -1,15 +1,19 @@
 package doctor
 
 import (
+	"cmp"
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"sheaf/engine"
 	"sheaf/engine/config"
 	"sheaf/internal/base/advice"
 	"sheaf/internal/base/cidr"
+	"sheaf/internal/base/forwarding"
 	"sheaf/internal/store/setkeys"
+	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/hostsetup"
 )
@@ -62,7 +66,7 @@ func (d *doctor) transit() (t transit) {
 				servers[s] = true
 			}
 		}
-		if reach.Local && recorded {
+		if recorded { // The LANs' devices get their replies whatever reach says.
 			destinations = append(destinations, invited.LANs...)
 		} else if reach.Local {
 			unrestricted = append(unrestricted, p.Allowed...)
@@ -167,26 +171,11 @@ func (d *doctor) checkForwarding() {
 	default:
 		d.ok(subjectForwarding, "not needed: the tunnel was set up for no other host on this side")
 	}
-	check := func(name, first string) {
-		switch value := d.host.sysctl(name); value {
-		case "":
-			d.warn(subjectForwarding, plain("check that the kernel supports this IP version"),
-				"%s does not exist on this host", name)
-		case "0":
-			fix := fixf("%srun this, and add the setting to %s to make it permanent: %s",
-				first, hostsetup.SysctlFile, d.asRoot("sysctl -w "+name+"=1"))
-			d.warn(subjectForwarding, d.fixForLANs(fix, t.lans...),
-				"%s is 0: only local programs can use the tunnel; packets from other hosts are dropped", name)
-		default:
-			d.ok(subjectForwarding, "%s is %s", name, value)
-		}
-	}
 	if t.v4 {
-		check("net.ipv4.ip_forward", "")
+		d.checkForwardingOf(forwarding.IPv4, t.lans)
 	}
 	if t.v6 {
-		check("net.ipv6.conf.all.forwarding",
-			"if the host relies on router advertisements, first set accept_ra to 2 on that interface; ")
+		d.checkForwardingOf(forwarding.IPv6, t.lans)
 	}
 	for _, a := range d.tunnelAddresses() {
 		if !a.Addr().Is6() {
@@ -200,4 +189,94 @@ func (d *doctor) checkForwarding() {
 			}
 		}
 	}
+}
+
+// checkForwardingOf checks that one IP version is forwarded, either globally or on each interface that needs it.
+func (d *doctor) checkForwardingOf(v forwarding.Version, lans []netip.Prefix) {
+	global := strings.ReplaceAll(v.Global, "/", ".")
+	switch value := d.host.Sysctl(v.Global); value {
+	case "0":
+	case "":
+		d.warn(subjectForwarding, plain("check that the kernel supports this IP version"),
+			"%s does not exist on this host", global)
+		return
+	default:
+		d.ok(subjectForwarding, "%s is %s", global, value)
+		return
+	}
+
+	tunnel := cmp.Or(d.runningInterface(), d.cfg.TUN.Name)
+	f := d.host.setup().PlanForwarding(d.net, v, tunnel, d.forwardedLANs(v, lans))
+	switch closed := f.Closed(); {
+	case len(closed) > 0:
+		d.warn(subjectForwarding, d.fixForLANs(fixForwarding(f, "", closed...), lans...),
+			"%s is 0, and forwarding is off on %s, so packets from other hosts are dropped", global, strings.Join(closed, ", "))
+	case len(f.Unplaced) > 0:
+		fix := plain("connect that LAN, and run doctor again")
+		if f.Uplink != "" {
+			fix = fixForwarding(f, "connect that LAN; only if it lies behind the default router, whose neighbours "+
+				"can then reach this host's other networks, ", f.Uplink)
+		}
+		d.warn(subjectForwarding, fix, "this host forwards only on %s, and has no address or route in %s",
+			strings.Join(f.Interfaces, ", "), display.List(f.Unplaced))
+	default:
+		d.ok(subjectForwarding, "%v is forwarded on %s", v, strings.Join(f.Interfaces, ", "))
+		d.checkUplinkForwarding(f, v)
+	}
+}
+
+// checkUplinkForwarding checks the direct path to the adopted servers. A running gateway makes those connections itself,
+// but while it is stopped the kernel must forward the replies that arrive on the uplink.
+func (d *doctor) checkUplinkForwarding(f hostsetup.Forwarding, v forwarding.Version) {
+	if !d.isRunning() {
+		return
+	}
+	for i := range d.running.Steering {
+		s := &d.running.Steering[i]
+		server := hostPrefix(s.Server.Addr())
+		uplink := d.fallbackRoute(server).Interface
+		if v.Has(server) && len(d.steeredLANs(s)) > 0 && uplink != "" && !v.IsOn(d.host.Root, uplink) {
+			d.warn(subjectForwarding,
+				fixf("to let only replies in, run this now, and have this host run it at each boot: %s", f.ForwardReplies(uplink)),
+				"while the gateway is stopped, the devices have no direct path to %v, because %s does not forward", s.Server, uplink)
+			return
+		}
+	}
+}
+
+// fixForwarding returns the fix that makes some interfaces forward. Its words begin with condition.
+func fixForwarding(f hostsetup.Forwarding, condition string, interfaces ...string) remedy {
+	switch line, isSaved := f.Command(interfaces...); {
+	case isSaved:
+		return fixf("%srun: %s", condition, line)
+	case f.NeedsFilter():
+		return fixf("%srun this now, and have this host run it at each boot: %s", condition, line)
+	default:
+		return fixf("%srun this, and add the settings to %s so that they outlast a restart: %s",
+			condition, hostsetup.SysctlFile, line)
+	}
+}
+
+// forwardedLANs returns the named LANs of an IP version. If there are none, it guesses the networks that the operator
+// already forwards, or else those beside the uplink, or else the uplink's own.
+func (d *doctor) forwardedLANs(v forwarding.Version, named []netip.Prefix) []netip.Prefix {
+	if slices.ContainsFunc(named, v.Has) {
+		return named
+	}
+	for _, isLikely := range []func(iface string) bool{
+		func(iface string) bool { return v.IsOn(d.host.Root, iface) },
+		func(iface string) bool { return !d.isUplink(iface) },
+		func(string) bool { return true },
+	} {
+		var lans []netip.Prefix
+		for _, own := range d.ownAddresses() {
+			if v.Has(own.Prefix) && isLikely(own.Interface) {
+				lans = append(lans, own.Prefix.Masked())
+			}
+		}
+		if len(lans) > 0 {
+			return lans
+		}
+	}
+	return nil
 }

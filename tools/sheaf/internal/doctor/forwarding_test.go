@@ -50,6 +50,46 @@ func TestForwardingDependsOnThisSide(t *testing.T) {
 	}
 }
 
+func TestForwardingOnSingleInterfaces(t *testing.T) {
+	const lan, tunnel = "net/ipv4/conf/eth0/forwarding", "net/ipv4/conf/sheaf0/forwarding"
+	for name, c := range map[string]struct{ reach, isOn, saved, want string }{
+		"set up":           {"10.1.0.0/16", "1", tunnel + "=1", "ok forwarding IPv4 is forwarded on sheaf0, eth0"},
+		"a LAN is off":     {"10.1.0.0/16", "0", tunnel + "=1", "forwarding is off on eth0,"},
+		"the tunnel is":    {"10.1.0.0/16", "1", "", "forwarding is off on sheaf0,"},
+		"an unplugged LAN": {"10.7.0.0/24", "0", tunnel + "=1", "warn forwarding this host forwards only on sheaf0"},
+	} {
+		x := &trial{T: t, fakeHost: newFakeHost(t)}
+		x.reaching("10.99.0.2", "reach = ['"+c.reach+"']")
+		x.net.Interfaces = append(x.net.Interfaces, machine.Interface{Name: "eth1"})
+		x.set(t, "/proc/sys/net/ipv4/ip_forward", "0")
+		x.set(t, "/proc/sys/"+lan, c.isOn)
+		x.set(t, "/etc/sysctl.d/90-sheaf.conf", c.saved)
+		if got := strings.Join(x.findings("forwarding"), " "); !strings.Contains(got, c.want) {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestDirectPathNeedsTheUplinksReplies(t *testing.T) {
+	for uplinkForwards, want := range map[string]bool{"0": true, "1": false} {
+		x := &trial{T: t, fakeHost: newFakeHost(t)}
+		x.reaching("10.99.0.2", "reach = ['10.1.0.0/16']")
+		x.start()
+		x.status.Steering = []status.Steering{{
+			Server: netip.MustParseAddrPort("192.0.2.9:1883"), From: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/16")},
+		}}
+		x.net.Routes = append(x.net.Routes, machine.Entry{Prefix: netip.MustParsePrefix("192.0.2.0/24"), Interface: "wan"})
+		x.set(t, "/proc/sys/net/ipv4/ip_forward", "0")
+		for name, value := range map[string]string{"eth0": "1", x.status.Device: "1", "wan": uplinkForwards} {
+			x.set(t, "/proc/sys/net/ipv4/conf/"+name+"/forwarding", value)
+		}
+		got := strings.Join(x.findings("forwarding"), " ")
+		if !strings.Contains(got, "is forwarded on") || strings.Contains(got, "no direct path to 192.0.2.9:1883") != want {
+			t.Errorf("the uplink's setting is %s: got %q, want a warning: %v", uplinkForwards, got, want)
+		}
+	}
+}
+
 func TestUserspaceListenerIsCheckedAgainstTheFirewall(t *testing.T) {
 	x := &trial{T: t, fakeHost: newFakeHost(t)}
 	tunTable := regexp.MustCompile(`(?m)^\[tun\]\n(?:[^\[\n].*\n|\n)*`)

@@ -1,0 +1,168 @@
+package hostsetup
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+
+	"sheaf/internal/base/forwarding"
+	"sheaf/tools/sheaf/internal/base/machine"
+	"sheaf/tools/sheaf/internal/clitest"
+)
+
+const lanForwards = "net/ipv4/conf/lan/forwarding"
+
+// connect gives the host interfaces, each as its name and its addresses or routes. The name ppp is that of a modem, and
+// the name "-" stands for the gateway's unreachable routes.
+func (h *fakeHost) connect(interfaces ...string) {
+	n := &machine.Network{Interfaces: []machine.Interface{{Name: "lo", IsLoopback: true}, {Name: "sit0", IsPointToPoint: true}}}
+	for _, text := range interfaces {
+		words := strings.Fields(text)
+		name, isFallback := words[0], words[0] == "-"
+		if isFallback {
+			name = ""
+		} else {
+			n.Interfaces = append(n.Interfaces, machine.Interface{Name: name, IsUp: len(words) > 1, IsPointToPoint: name == "ppp"})
+		}
+		for _, word := range words[1:] {
+			p := netip.MustParsePrefix(word)
+			n.Routes = append(n.Routes, machine.Entry{Prefix: p.Masked(), Interface: name, IsFallback: isFallback})
+		}
+	}
+	h.Network = func() (*machine.Network, error) { return n, nil }
+}
+
+// newClosedHost has an uplink and a LAN, and forwards nothing.
+func newClosedHost(t *testing.T, hasIPv6Setting bool, contents map[string]string) *fakeHost {
+	contents["/proc/sys/"+forwarding.IPv4.Global] = "0"
+	contents["/proc/sys/"+forwarding.IPv6.Global] = "0"
+	for _, name := range []string{"all", "default", "lan", "wan"} {
+		contents["/proc/sys/"+forwarding.IPv4.Setting(name)] = "0"
+		if hasIPv6Setting {
+			contents["/proc/sys/"+forwarding.IPv6.Setting(name)] = "0"
+		}
+	}
+	h := newFakeHost(t, contents)
+	h.connect("lan 10.2.0.1/24 fd02::1/64", "wan 192.0.2.2/24 0.0.0.0/0 ::/0")
+	return h
+}
+
+func TestInterfacesThatForward(t *testing.T) {
+	const wan = "wan 192.0.2.2/24 0.0.0.0/0"
+	for name, c := range map[string]struct {
+		lan        string
+		interfaces []string
+		want       string // It has the interfaces, and the LANs without one.
+	}{
+		"a router":             {"10.2.0.0/24", []string{wan, "lan 10.2.0.1/24", "office 10.3.0.1/24"}, "[sheaf0 lan] []"},
+		"beside the router":    {"192.0.2.0/24", []string{wan, "office 10.3.0.1/24"}, "[sheaf0 wan] []"},
+		"one server":           {"10.2.0.10/32", []string{wan + " 10.0.0.0/8", "lan 10.2.0.1/24"}, "[sheaf0 lan] []"},
+		"several segments":     {"10.2.0.0/16", []string{wan, "a 10.2.0.1/24", "b 10.9.0.1/24 10.2.7.0/24"}, "[sheaf0 a b] []"},
+		"a modem's network":    {"10.2.0.0/24", []string{"wan 10.64.3.7/8 0.0.0.0/0", "lan 10.2.0.1/24"}, "[sheaf0 lan] []"},
+		"a modem's address":    {"10.0.0.0/8", []string{"ppp 10.64.64.64/32 0.0.0.0/0", "lan 10.2.0.1/24"}, "[sheaf0 lan] []"},
+		"the Internet":         {"0.0.0.0/0", []string{"ppp 10.64.64.64/32 0.0.0.0/0"}, "[sheaf0 ppp] []"},
+		"a cloud's other zone": {"10.2.0.0/24", []string{wan}, "[sheaf0 wan] []"},
+		"an unplugged LAN":     {"10.2.0.0/24", []string{wan, "lan"}, "[sheaf0] [10.2.0.0/24]"},
+		"no network":           {"10.2.0.0/24", nil, "[sheaf0] [10.2.0.0/24]"},
+		"another site":         {"10.77.1.0/24", []string{wan + " 10.0.0.0/8", "- 10.77.0.0/16"}, "[sheaf0] []"},
+		"the other version":    {"fd02::/64", []string{wan, "lan fd02::1/64"}, "[sheaf0] []"},
+	} {
+		h := newFakeHost(t, nil)
+		h.connect(c.interfaces...)
+		f := h.PlanForwarding(h.ReadNetwork(), forwarding.IPv4, "", []netip.Prefix{netip.MustParsePrefix(c.lan)})
+		if got := fmt.Sprint(f.Interfaces, f.Unplaced); got != c.want {
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+// wantUplinkClosed fails if a packet from the uplink would be forwarded.
+func (h *fakeHost) wantUplinkClosed(t *testing.T) {
+	t.Helper()
+	for _, v := range []forwarding.Version{forwarding.IPv4, forwarding.IPv6} {
+		if v.IsOn(h.Root, "wan") || v.IsOn(h.Root, "default") {
+			t.Errorf("the uplink forwards %v", v)
+		}
+	}
+}
+
+func TestForwardingIsSavedAndUndone(t *testing.T) {
+	// Not even root can write below a file.
+	for file, contents := range map[string]map[string]string{SysctlFile: {}, forwarding.RuntimeFile: {"/etc": ""}} {
+		h := newClosedHost(t, true, contents)
+		text, _, err := h.prepare(t, "/data/sheaf.toml", true)
+		clitest.Must(t, err)
+		h.wantUplinkClosed(t)
+		if got := forwarding.Saved(h.Root); len(got) != 4 || !h.Has(file) || !forwarding.IPv6.IsOn(h.Root, "lan") {
+			t.Errorf("saved %q, want the LAN and the tunnel for each version in %s", got, file)
+		}
+		if got, want := strings.Contains(text, "until the next reboot"), file != SysctlFile; got != want {
+			t.Errorf("with %s, got:\n%s", file, text)
+		}
+		if text, _, _ = h.prepare(t, "/data/sheaf.toml", false); strings.Contains(text, "forwarding") {
+			t.Errorf("a second run prints:\n%s", text)
+		}
+
+		clitest.Must(t, h.PlanUndo(t.Context(), Former{Tunnel: "sheaf0"}).Apply())
+		want := []string{lanForwards, forwarding.IPv6.Setting("lan")}
+		if got := forwarding.Saved(h.Root); !slices.Equal(got, want) {
+			t.Errorf("beside another gateway, a purge leaves %q, want %q", got, want)
+		}
+		var out strings.Builder
+		u := h.PlanUndo(t.Context(), Former{Tunnel: "sheaf1", OwnsSysctl: true})
+		clitest.Must(t, u.Apply())
+		u.Write(&out)
+		clitest.WantWords(t, out.String(), "sysctl -w "+want[0]+"=0", "sysctl -w "+want[1]+"=0")
+		if h.Has(file) {
+			t.Errorf("the last purge leaves %s", file)
+		}
+
+		// The kernel still has the settings, but a reboot would lose them.
+		text, _, _ = h.prepare(t, "/data/sheaf.toml", false)
+		clitest.WantWords(t, text, "echo "+lanForwards+"=1")
+	}
+}
+
+func TestOldKernelNeedsAFilterForIPv6(t *testing.T) {
+	h := newClosedHost(t, false, map[string]string{"nft list table ip6 sheaf": "table"})
+	text, _, err := h.prepare(t, "/data/sheaf.toml", true)
+	clitest.Must(t, err)
+	h.wantUplinkClosed(t)
+	clitest.WantWords(t, text,
+		`policy drop; ct state established,related accept; iifname "sheaf0" accept; iifname "lan" accept; }; }' && sudo sysctl -w net/ipv6/conf/all/forwarding=1`)
+
+	var out strings.Builder
+	h.PlanUndo(t.Context(), Former{OwnsSysctl: true}).Write(&out)
+	clitest.WantWords(t, out.String(), "all/forwarding=0 && sudo nft delete table ip6 sheaf")
+}
+
+func TestFurtherLANs(t *testing.T) {
+	for lan, want := range map[string]string{
+		"10.2.0.0/24": "Enable IP forwarding on lan, sheaf0",
+		"10.3.0.0/24": "Only if the LAN lies behind the default router, let wan forward",
+	} {
+		h := newClosedHost(t, true, map[string]string{})
+		g := Gateway{LANs: []netip.Prefix{netip.MustParsePrefix(lan)}}
+		var out strings.Builder
+		h.MissingSteps(t.Context(), g).Write(&out)
+		clitest.WantWords(t, out.String(), want)
+
+		clitest.WriteText(t, h.File("/proc/sys/"+forwarding.IPv4.Global), "1")
+		if names := h.MissingSteps(t.Context(), g).Names(); len(names) > 0 {
+			t.Errorf("a host that forwards already still needs %q", names)
+		}
+	}
+}
+
+func TestUplinkForwardsRepliesOnlyBehindItsFilter(t *testing.T) {
+	const rule = `iifname "wan" ct state invalid,new,untracked drop`
+	h := newClosedHost(t, true, map[string]string{"nft list table ip sheaf": rule})
+	line := h.PlanForwarding(h.ReadNetwork(), forwarding.IPv4, "", nil).ForwardReplies("wan")
+	clitest.WantWords(t, line, rule+"; }; }' && sudo sysctl -w net/ipv4/conf/wan/forwarding=1")
+
+	var out strings.Builder
+	h.PlanUndo(t.Context(), Former{OwnsSysctl: true}).Write(&out)
+	clitest.WantWords(t, out.String(), "net/ipv4/conf/wan/forwarding=0 && sudo nft delete table ip sheaf")
+}
