@@ -276,6 +276,8 @@ func TestAdoptionFollowsTheSite(t *testing.T) {
 	}
 
 	l.Hub.Sh("sheaf peer add-subnet plant " + l.lan)
+	l.Hub.AwaitOutput("sheaf status", "reach setting for hub does not include 10.1.0.0/24.*join --refresh")
+	l.Plant.Sh("sheaf join --refresh")
 	const blocked = "chain forward of inet filter does not forward from 10.1.0.0/24 to sheaf0"
 	l.Hub.AwaitOutput("sheaf status", "cannot adopt 192.0.2.2:1883: "+blocked)
 	l.Plant.WantOutput("sheaf doctor", "warn +adoption [^\n]*"+blocked)

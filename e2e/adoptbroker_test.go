@@ -211,6 +211,7 @@ func TestAdoptedNameIsFollowed(t *testing.T) {
 	l.join()
 	l.hub.Sh(`sheaf peer add-subnet plant fd00:1::/64 && echo nameserver 127.0.0.1 >/etc/resolv.conf && cp /etc/hosts /run/hosts &&
 		printf '%s mqtt.example.net\n' 192.0.2.3 2001:db8::3 >>/etc/hosts`)
+	l.site.Sh("sheaf join --refresh")
 	l.hub.WantOutput("sheaf set adopt+=mqtt.example.net:1883", "In effect.*exit 0")
 	l.awaitSource("-h 192.0.2.3", "192.0.2.2")
 	l.awaitSource("-h 2001:db8::3", "2001:db8::2")

@@ -108,6 +108,7 @@ func testSourcesOnTheHub(t *testing.T) {
 	l.hub.Sh("echo 2001:db8::2 gw.example.net >>/etc/hosts")
 	l.join()
 	l.hub.Sh("sheaf peer add-subnet plant fd00:1::/64")
+	l.site.Sh("sheaf join --refresh")
 	l.adopt(l.hub, hubAddress)
 	l.awaitSource(l.dial+" -h 2001:db8::2 --insecure", "fd00:1::10")
 	l.wantOnlySiteTLS()

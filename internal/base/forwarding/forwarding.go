@@ -33,7 +33,7 @@ const (
 // A Version has the settings of one IP version. Their names have slashes, because interface names may have dots.
 type Version struct {
 	// Global is the setting that makes all interfaces forward.
-	Global         string
+	Global               string
 	name, prefix, suffix string
 }
 

@@ -2,6 +2,7 @@ package configedit
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -48,10 +49,31 @@ func AddStrings(text string, in Table, key string, values ...string) (string, bo
 	return text, true
 }
 
+// EditStrings removes the strings that isUnwanted selects from an array, which may be empty, and appends others.
+// It reports whether it found the array.
+func EditStrings(text string, in Table, key string, isUnwanted func(string) bool, added ...string) (string, bool) {
+	for {
+		found, ok := findAnyList(text, in, key)
+		unwanted := slices.IndexFunc(found.items, func(it item) bool { return isUnwanted(it.value) })
+		switch {
+		case !ok || !found.array:
+			return "", false
+		case unwanted >= 0:
+			text = found.without(text, unwanted)
+		case len(found.items) == 0 && len(added) > 0:
+			at := found.keyEnd + strings.IndexByte(text[found.keyEnd:], '[') + 1
+			return AddStrings(text[:at]+strconv.Quote(added[0])+text[at:], in, key, added[1:]...)
+		default:
+			return AddStrings(text, in, key, added...)
+		}
+	}
+}
+
 // A list holds the position of a value that is one string or an array of strings.
 type list struct {
-	items []item
-	array bool // array is false for a single string without brackets.
+	items  []item
+	array  bool // array is false for a single string without brackets.
+	keyEnd int  // keyEnd is the offset behind the key.
 }
 
 // An item is a TOML string and its byte range, including the quotes.
@@ -108,8 +130,14 @@ func commaAfter(text string, at int) int {
 	return -1
 }
 
-// findList finds the value of a key in a standard table, or in an array of inline tables.
-func findList(text string, in Table, key string) (found list, ok bool) {
+// findList is like findAnyList, but finds no empty array.
+func findList(text string, in Table, key string) (list, bool) {
+	found, ok := findAnyList(text, in, key)
+	return found, ok && len(found.items) > 0
+}
+
+// findAnyList finds the value of a key in a standard table, or in an array of inline tables.
+func findAnyList(text string, in Table, key string) (found list, ok bool) {
 	var p unstable.Parser
 	p.Reset([]byte(text))
 	tables := 0
@@ -127,7 +155,7 @@ func findList(text string, in Table, key string) (found list, ok bool) {
 			here = false
 			root = false
 		case here && isKey(e, key):
-			return listAt(e.Value())
+			return listAt(e)
 		case root && isKey(e, in.Name) && e.Value().Kind == unstable.Array:
 			return findInline(e.Value(), in.Index, key)
 		}
@@ -141,7 +169,7 @@ func findInline(tables *unstable.Node, i int, key string) (found list, ok bool) 
 	for it := tables.Children(); it.Next(); n++ {
 		for fields := it.Node().Children(); n == i && fields.Next(); {
 			if isKey(fields.Node(), key) {
-				return listAt(fields.Node().Value())
+				return listAt(fields.Node())
 			}
 		}
 	}
@@ -157,8 +185,13 @@ func isKey(n *unstable.Node, name string) bool {
 	return key.Next() && strings.EqualFold(string(key.Node().Data), name) && key.IsLast()
 }
 
-// listAt returns the positions of the strings in a value. ok is false if it has none, or another type.
-func listAt(value *unstable.Node) (a list, ok bool) {
+// listAt returns the positions of the strings in the value of a key. ok is false if the value has another type.
+func listAt(pair *unstable.Node) (a list, ok bool) {
+	for key := pair.Key(); key.Next(); {
+		a.keyEnd = int(key.Node().Raw.Offset + key.Node().Raw.Length)
+	}
+
+	value := pair.Value()
 	add := func(n *unstable.Node) bool {
 		from := int(n.Raw.Offset)
 		a.items = append(a.items, item{string(n.Data), from, from + int(n.Raw.Length)})
@@ -173,7 +206,7 @@ func listAt(value *unstable.Node) (a list, ok bool) {
 			return a, false
 		}
 	}
-	return a, len(a.items) > 0
+	return a, true
 }
 
 // List formats validated values as a TOML array of strings.

@@ -15,15 +15,31 @@ import (
 // A list that has "local" covers a public subnet only while the host is attached to it. If the host no longer leads there,
 // the cause is more likely a new prefix than the list.
 func (s *Survey) OutOfReach(subnet netip.Prefix, hub string, hasLocal bool) error {
-	if !hasLocal || !addrscope.IsPublic(subnet.Addr()) || slices.ContainsFunc(s.LANs, subnet.Overlaps) {
-		return fmt.Errorf("the site's reach setting for %s does not include %v", hub, subnet)
+	if !hasLocal || !s.isAbsent(subnet) {
+		return fmt.Errorf(`the site's reach setting for %s does not include %v; "sheaf join --refresh" there adds a new LAN`,
+			hub, subnet)
 	}
+	if err := s.renumbered(subnet); err != nil {
+		return err
+	}
+	// The subnet may lie behind the default router.
+	return fmt.Errorf("%s, and its reach setting for %s does not list that subnet",
+		waycount.AbsentLAN{Subnet: subnet}.Reason(), hub)
+}
 
+// isAbsent reports whether a subnet is public, and the host has neither an address nor a route in it.
+func (s *Survey) isAbsent(subnet netip.Prefix) bool {
+	return addrscope.IsPublic(subnet.Addr()) && !slices.ContainsFunc(s.LANs, subnet.Overlaps)
+}
+
+// renumbered returns an error if a subnet is absent, and another network seems to have taken its place.
+func (s *Survey) renumbered(subnet netip.Prefix) error {
+	successors := s.successorsOf(subnet)
+	if !s.isAbsent(subnet) || len(successors) == 0 {
+		return nil
+	}
 	absent := waycount.AbsentLAN{Subnet: subnet}
-	switch successors := s.successorsOf(subnet); len(successors) {
-	case 0: // The subnet may lie behind the default router.
-		return fmt.Errorf("%s, and its reach setting for %s does not list that subnet", absent.Reason(), hub)
-	case 1:
+	if len(successors) == 1 {
 		absent.Successor = successors[0]
 	}
 	return errors.New(absent.Reason())

@@ -11,7 +11,7 @@ func TestSubnetOutOfReachMayHaveANewPrefix(t *testing.T) {
 		old, present, second = "2001:db8:21:1::/64", "2001:db8:22:1::/64", "2001:db8:22:2::/64"
 		uplink, others       = "2001:db8:22::/64", "192.168.1.0/24 203.0.113.0/28 fd01::/64 fe80::/64 2001:db8:9::/64"
 
-		reach  = "the site's reach setting for hub does not include " + old
+		reach  = "the site's reach setting for hub does not include " + old + `; "sheaf join --refresh" there adds a new LAN`
 		absent = "the site has no address or route in " + old
 		moved  = absent + ", and its network " + present + " is unknown to the hub"
 	)
@@ -39,6 +39,22 @@ func TestSubnetOutOfReachMayHaveANewPrefix(t *testing.T) {
 		}
 		if got := s.OutOfReach(subnet, "hub", c.hasLocal).Error(); got != c.want {
 			t.Errorf("%s: the reason is %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestListedSubnetMayHaveANewPrefix(t *testing.T) {
+	old, present := netip.MustParsePrefix("2001:db8:21:1::/64"), netip.MustParsePrefix("2001:db8:22:1::/64")
+	for lan, want := range map[netip.Prefix]bool{old: false, present: true} {
+		s := Survey{
+			Subnets: []netip.Prefix{old}, LANs: []netip.Prefix{lan}, Addresses: []netip.Addr{lan.Addr().Next()},
+			Unsupported: func(netip.Addr) error { return nil },
+			Blocked:     func(netip.Prefix, netip.AddrPort) error { return nil },
+		}
+		var p Plan
+		s.selectSources(&p, s.Subnets)
+		if p.Problem != want || len(p.Sources) != 1 {
+			t.Errorf("with the LAN %v: got %+v, want the subnet steered, and a problem: %v", lan, p, want)
 		}
 	}
 }

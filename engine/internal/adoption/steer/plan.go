@@ -133,7 +133,12 @@ func (s *Survey) selectSources(p *Plan, subnets []netip.Prefix) {
 		}
 		if err == nil {
 			p.Sources = append(p.Sources, subnet)
-		} else if !p.Problem {
+		}
+		// A subnet that reach lists is steered even if it seems to be gone, because it may lie behind the default router.
+		if err == nil && !subnet.IsSingleIP() && !s.guests.Cover(subnet) {
+			err = s.renumbered(subnet)
+		}
+		if err != nil && !p.Problem {
 			p.decline(err.Error())
 		}
 	}

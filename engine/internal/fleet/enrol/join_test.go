@@ -276,7 +276,7 @@ func FuzzReply(f *testing.F) {
 	for fields := range badGrants {
 		f.Add(grantWith(fields))
 	}
-	allowed := []string{"#", "key", "carrier", "settings_from", "settings_replace", "[tun]", "address", "[[peer]]", "name", "fingerprint", "endpoint", "allowed", "group"}
+	allowed := []string{"#", "key", "carrier", "settings_from", "settings_replace", "[tun]", "address", "[[peer]]", "name", "fingerprint", "endpoint", "allowed", "reach", "group"}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		g, err := parseReply(b)
 		if err != nil {

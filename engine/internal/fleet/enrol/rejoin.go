@@ -153,6 +153,16 @@ func pins(p *config.Peer, t Token) bool {
 	return slices.Contains(config.TunnelPeer(p).Fingerprints, t.Hub)
 }
 
+// hubs returns the indices of the peer that issued the token, and of the others in its group.
+func (c *siteConfig) hubs() (indices []int) {
+	for i, p := range c.cfg.Peers {
+		if i == c.hub || (p.Group != "" && p.Group == c.cfg.Peers[c.hub].Group) {
+			indices = append(indices, i)
+		}
+	}
+	return indices
+}
+
 // addressTable returns the table that has the site's tunnel addresses.
 func (c *siteConfig) addressTable() configedit.Table {
 	if c.cfg.TUN == nil {
@@ -198,6 +208,7 @@ func (c *siteConfig) edit(o *JoinOptions, g *Grant, key tunnel.Key) siteEdit {
 		e.set(configedit.PeerTable(c.hub), "endpoint", []string{hub.Endpoint}, t.Endpoint)
 	}
 	if !o.hasToken() {
+		e.followSubnets(c, g.Subnets)
 		e.facts.Name = g.Name
 		e.facts.Note = g.facts(t, key).Note
 		e.text = e.facts.DropStaleComments(e.text)
@@ -212,15 +223,10 @@ func (c *siteConfig) edit(o *JoinOptions, g *Grant, key tunnel.Key) siteEdit {
 	if !slices.Equal(c.addresses(), g.Addresses) {
 		e.set(c.addressTable(), "address", texts(c.prefixes()), texts(hostPrefixes(g.Addresses))...)
 	}
-	for i, p := range c.cfg.Peers {
-		if i == c.hub || (p.Group != "" && p.Group == hub.Group) {
-			had := config.List(p.Allowed)
-			missing := slices.DeleteFunc(slices.Clone(g.Routes), func(r netip.Prefix) bool {
-				return slices.Contains(had, r)
-			})
-			e.add(configedit.PeerTable(i), "allowed", texts(missing))
-		}
+	for _, i := range c.hubs() {
+		e.add(configedit.PeerTable(i), "allowed", texts(without(g.Routes, config.List(c.cfg.Peers[i].Allowed))))
 	}
+	e.followSubnets(c, g.Subnets)
 	e.facts = g.facts(t, key)
 	e.text = e.facts.DropStaleComments(e.text)
 	return e

@@ -34,7 +34,8 @@ free prefix of the same size in that range. All sites can share one range. Also 
 reach this host while the tunnel is down. DDS and OPC UA send their own addresses, so
 they need a setting under a map: see docs/reference/routing.md.
 
-Afterwards, "sheaf join --refresh" on the site sets up its forwarding and firewall.`,
+Afterwards, "sheaf join --refresh" on the site lets the hub reach the subnet, and
+sets up forwarding and the firewall.`,
 		Example: `  sudo sheaf peer add-subnet plant-7 10.1.0.0/16
   sudo sheaf peer add-subnet plant-7 192.168.1.0/24 --map 10.77.0.0/16`,
 		ValidArgsFunction: gateway.CompletePeers,
