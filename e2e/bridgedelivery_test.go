@@ -107,7 +107,7 @@ func (s *bridgedSite) stall() {
 	s.plant.Sh("cp /run/intact " + bridgeFile)
 }
 
-// TestStalledBridgeShows stalls a bridge that passes through the gateway, and then one with the file of sheaf 0.5.0.
+// TestStalledBridgeShows stalls a bridge that passes through the gateway, and then one with version 1 of the recipe.
 func TestStalledBridgeShows(t *testing.T) {
 	forEachMosquitto(t, func(t *testing.T, release mosquittoRelease) {
 		s := newBridgedSite(t, release)
@@ -128,7 +128,7 @@ func TestStalledBridgeShows(t *testing.T) {
 		s.plant.Sh("service mosquitto restart")
 		s.stall()
 		publish(s.local, "-t site/n -m second")
-		s.plant.AwaitOutput("sheaf doctor", "(?s)warn +mosquitto [^\n]*sheaf 0.5.0.*FAIL +bridge [^\n]*stalled")
+		s.plant.AwaitOutput("sheaf doctor", "(?s)warn +mosquitto [^\n]*version 1 of the recipe.*FAIL +bridge [^\n]*stalled")
 		s.plant.WantOutput("sheaf bridge --install", "ok +bridge.*exit 0")
 		centre.Want("second")
 	})
