@@ -83,7 +83,7 @@ func DropFallbacks(metric uint32, keep []netip.Prefix) (dropped []netip.Prefix, 
 
 	err = errors.Join(dropStaleBypasses(kernel, routes), dropStaleSteering(kernel))
 	pinErr := updatePins(kernel, new(netlink.Handle))
-	if len(dropped) == 0 && errors.Is(pinErr, unix.EPERM) { // The pins belong to the routes of other gateways.
+	if len(dropped) == 0 { // The pins then belong to routes that stay, and their gateway reports the failure.
 		return nil, err
 	}
 	return dropped, errors.Join(err, pinErr)

@@ -35,7 +35,17 @@ const tunnelAlias = "sheaf"
 const pinRounds = 3
 
 // updatePins makes the pins fit the host's routes and rules. A kernel without policy routing needs none.
-func updatePins(kernel *routeSocket, handle *netlink.Handle) error {
+func updatePins(kernel *routeSocket, handle *netlink.Handle) (err error) {
+	for range listAttempts {
+		if err = tryUpdatePins(kernel, handle); !errors.Is(err, netlink.ErrDumpInterrupted) {
+			break
+		}
+	}
+	return err
+}
+
+// tryUpdatePins fails if a concurrent change interrupts one of its listings.
+func tryUpdatePins(kernel *routeSocket, handle *netlink.Handle) error {
 	routes, err := kernel.list()
 	if err != nil {
 		return err
@@ -59,13 +69,8 @@ func updatePins(kernel *routeSocket, handle *netlink.Handle) error {
 
 // updatePins updates the pins and records a failure for [Interface.Faults]. The caller holds the routing lock.
 func (t *Interface) updatePins() {
-	if t.closed {
-		return
-	}
-
-	// The change that interrupts a listing also causes another update.
-	if err := updatePins(t.kernel, t.handle); !errors.Is(err, netlink.ErrDumpInterrupted) {
-		t.pinErr = err
+	if !t.closed {
+		t.pinErr = updatePins(t.kernel, t.handle)
 	}
 }
 
