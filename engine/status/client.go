@@ -26,7 +26,7 @@ type Client struct {
 	// wrong. Their wording may change.
 	Problem string `json:"problem,omitempty"`
 	Fix     string `json:"fix,omitempty"`
-	// Commands lists the commands within Fix, as [Verdict.Commands] does.
+	// Commands lists the commands within Problem and Fix, as [Verdict.Commands] does.
 	Commands *[]Command `json:"commands,omitempty"`
 }
 

@@ -2,6 +2,7 @@ package siteidentity_test
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"sheaf/engine/config"
+	"sheaf/internal/base/advice"
 	"sheaf/internal/base/system"
 	"sheaf/internal/store/siteidentity"
 	"sheaf/internal/store/siteidentity/identitytest"
@@ -93,6 +95,11 @@ func TestSelect(t *testing.T) {
 		}
 		if (choice.Reason == "") != (test.reason == "") || !strings.Contains(choice.Reason, test.reason) {
 			t.Errorf("%s: the reason is %q", name, choice.Reason)
+		}
+		if cause := cmp.Or(err, choice.Cause()); cause != nil {
+			if text := advice.Of(cause); strings.Contains(text.Words, "identity list") != (len(text.Commands) == 1) {
+				t.Errorf("%s: %q has the commands %v", name, text, text.Commands)
+			}
 		}
 		if !bytes.Equal(got, test.want) || (err == nil) != (test.err == "") || !strings.Contains(fmt.Sprint(err), test.err) {
 			t.Errorf("%s: wrong certificate or error: %v", name, err)

@@ -36,8 +36,8 @@ type Origin struct {
 	// HasMoved reports whether the address has changed its owner since the client connected. It is set if Site is.
 	HasMoved func() bool
 	// NoCertificate is called when the broker asks for a certificate. The reason says why the hub presents none, and is
-	// empty if the hub presents one. NoCertificate is set if Site is.
-	NoCertificate func(reason string)
+	// nil if the hub presents one. NoCertificate is set if Site is.
+	NoCertificate func(reason error)
 	// AwaitTLS is [netstack.Upstream.AwaitTLS] for the connection.
 	AwaitTLS func(context.Context) (netstack.UpstreamClient, error)
 }

@@ -60,7 +60,7 @@ func (c *siteClient) selectIdentity(presented siteidentity.Fingerprint) (*tls.Ce
 		return nil, c.noIdentity(errMoved)
 	}
 	c.choice.Store(&choice)
-	c.origin.NoCertificate(choice.Reason)
+	c.origin.NoCertificate(choice.Cause())
 	return cmp.Or(choice.Certificate, new(tls.Certificate)), nil
 }
 
@@ -76,7 +76,7 @@ func (c *siteClient) report(err error) {
 	case c.mayBeProbe.Load():
 		err = errProbe
 	default:
-		err = c.noIdentity(fmt.Errorf("%s: %w", choice.Reason, err))
+		err = c.noIdentity(fmt.Errorf("%w: %w", choice.Cause(), err))
 	}
 	c.upstream.count(err)
 }

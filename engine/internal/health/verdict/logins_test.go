@@ -10,6 +10,7 @@ import (
 	"sheaf/engine/internal/observe/logins"
 	"sheaf/engine/internal/observe/monitor"
 	"sheaf/engine/status"
+	"sheaf/internal/base/advice"
 )
 
 // login returns a client at 10.1.0.7 whose login had the result at the time 0.
@@ -115,12 +116,17 @@ func TestClientsOfTheStatus(t *testing.T) {
 	}
 }
 
-func TestClientsFixHasItsCommands(t *testing.T) {
+func TestProblemAndFixHaveTheirCommands(t *testing.T) {
 	c := login(logins.Refused, logins.Unencrypted, mqttPort)
-	c.NoCertificate = "plant has no identity"
-	got := judged(c).Clients()[0]
-	if got.Commands == nil || !strings.Contains(got.Fix, (*got.Commands)[0].Line) {
-		t.Errorf("the fix %q has the commands %v, want the one that it quotes", got.Fix, got.Commands)
+	c.NoCertificate = advice.Errorf(`it is unknown; see "%s"`, advice.Here("sheaf identity list plant"))
+	client, v := judged(c).Clients()[0], judged(c).Judge()[0]
+	for _, text := range []advice.Text{
+		advice.FromStatus(client.Problem, client.Commands), advice.FromStatus(client.Fix, client.Commands),
+		advice.FromStatus(v.Text, v.Commands), advice.FromStatus(v.Fix, v.Commands),
+	} {
+		if got := (advice.Shell{Config: "f"}).Text(text); !strings.Contains(got, " -c f") {
+			t.Errorf("got %q, want its command with -c f", got)
+		}
 	}
 }
 

@@ -218,7 +218,7 @@ func (t *Table) record(now time.Duration, c *conn, r Result, code uint8) {
 		cl.NoCertificate = c.noCertificate
 		return
 	}
-	cl.NoCertificate = ""
+	cl.NoCertificate = nil
 	if r == Accepted {
 		cl.drops.IsLatest = false
 		cl.unexplained = 0

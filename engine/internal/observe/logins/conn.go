@@ -79,7 +79,7 @@ type conn struct {
 	heardAt  time.Duration // heardAt is the time of the last packet in either direction.
 	closedAt time.Duration // closedAt is when the first host closed the connection.
 
-	noCertificate string // noCertificate is for [Login.NoCertificate].
+	noCertificate error // noCertificate is for [Login.NoCertificate].
 
 	// connectBody is owned. It has the body of an incomplete CONNECT, up to the end of the client identifier.
 	connectBody []byte

@@ -63,7 +63,7 @@ type Login struct {
 	IsSilent bool
 	At       time.Duration
 	// NoCertificate says why the hub had no certificate for a broker that asked for one, and then failed the login.
-	NoCertificate string
+	NoCertificate error
 	// Acknowledged counts the messages that the broker has accepted.
 	Acknowledged uint64
 }

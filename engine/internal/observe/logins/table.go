@@ -87,7 +87,7 @@ func (t *Table) SetDelays(d Delays) {
 
 // SetNoCertificate records why the hub presents no certificate to the broker for a connection. The addresses are
 // those on the link.
-func (t *Table) SetNoCertificate(client, server netip.AddrPort, reason string) {
+func (t *Table) SetNoCertificate(client, server netip.AddrPort, reason error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, c := range t.conns {
