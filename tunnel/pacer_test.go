@@ -91,24 +91,35 @@ func TestPacerDeclines(t *testing.T) {
 		}
 		wait()
 		for i, want := range []time.Duration{1, 2, 4, 8, 16, 30, 30} {
-			p.decline()
+			p.decline(ReasonProtocol)
 			if got := wait(); got != want*time.Second {
 				t.Errorf("wait %d: %v", i, got)
 			}
 		}
-		p.decline()
+		p.decline(ReasonProtocol)
 		p.resetBackoff()
 		if got := wait(); got != 0 {
 			t.Errorf("with a new connection: %v", got)
 		}
-		p.decline()
+		p.decline(ReasonProtocol)
 		wait()
 		if got := wait(); got > declineMin { // The previous lane was accepted.
 			t.Errorf("after agreement: %v", got)
 		}
-		p.decline()
+		p.decline(ReasonProtocol)
 		if got := wait(); got != declineMin {
 			t.Errorf("again: %v", got)
 		}
 	})
+}
+
+func TestPacerWaitsLongerWithoutACommonVersion(t *testing.T) {
+	var p pacer
+	for range 20 {
+		p.decline(ReasonVersion)
+	}
+	p.decline(ReasonUnknown) // This lane has ended before the peer's Hello.
+	if p.pause != versionPauseMax {
+		t.Errorf("the pause is %v, want %v", p.pause, versionPauseMax)
+	}
 }

@@ -179,8 +179,12 @@ func TestVersionBeforeLimits(t *testing.T) {
 	if !ok || e.Here != here.Versions() || e.There != there.Versions() || !errors.Is(err, ErrHello) {
 		t.Fatalf("error %v", err)
 	}
-	if want := "versions 2 to 2 here, 3 to 4 there"; err.Error() != want {
+	if want := "versions 2 to 2 here, 3 to 4 there; upgrade this gateway"; err.Error() != want {
 		t.Errorf("%q, not %q", err, want)
+	}
+	_, _, err = Negotiate(h, here)
+	if want := "versions 3 to 4 here, 2 to 2 there; upgrade the peer"; err.Error() != want {
+		t.Errorf("the other end says %q, want %q", err, want)
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 // CauseOf classifies an error from the tunnel or from [Handshake].
 func CauseOf(err error) status.Cause {
 	if e, ok := errors.AsType[*wire.VersionError](err); ok {
-		if e.Here.Max < e.There.Min {
+		if e.IsOlderHere() {
 			return status.CauseOlder
 		}
 		return status.CauseNewer
