@@ -61,4 +61,10 @@ func TestOpenWrt(t *testing.T) {
 	contains(t, run(t, "busybox", append(rc, "boot")...), "up -c "+toml, "respawn")
 
 	contains(t, start(strings.Replace(config, "# option config_file", "option config_file", 1)), "up -c "+root+"/etc/sheaf/sheaf.toml")
+
+	// That file does not exist, so its check fails. procd then hears nothing, and keeps the running gateway.
+	upgrade := exec.Command("env", append([]string{"APK_SCRIPT=post-upgrade", "busybox"}, rc...)...)
+	if out, err := upgrade.CombinedOutput(); err == nil || strings.Contains(string(out), "respawn") {
+		t.Errorf("an upgrade with apk restarts the gateway although the check fails: %v: %s", err, out)
+	}
 }
