@@ -9,9 +9,6 @@ type Split struct {
 	Why    string `json:"why,omitempty"`
 	// Off is true if split mode has been turned off on purpose.
 	Off bool `json:"off,omitempty"`
-	// ClientTLS is true if both gateways can pass on the ALPN name and the certificate's fingerprint of
-	// a client whose TLS one of them terminates.
-	ClientTLS bool `json:"client_tls,omitempty"`
 	// PacketMode is the number of connections that stay in packet mode because they were open before
 	// split mode was. They gain from it only once their clients connect again.
 	PacketMode int `json:"packet_mode_connections,omitempty"`

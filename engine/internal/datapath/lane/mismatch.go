@@ -9,8 +9,8 @@ import (
 )
 
 // isMismatch reports whether the last of some failures in a row shows that the two ends are
-// incompatible. A missing Hello does so only if it persists. It is how wire version 1 declines
-// over TCP, but a restart or a reset on the path looks the same.
+// incompatible. A missing Hello does so only if it persists, because a restart or a reset on the path
+// looks the same.
 func isMismatch(why error, repeats int) bool {
 	staysSilent := errors.Is(why, ErrNoHello) && repeats >= lanestatus.Flaps
 	return errors.Is(why, wire.ErrHello) || staysSilent

@@ -4,7 +4,7 @@ import "time"
 
 // The protocol has no flag for a sender's backlog, so the receiver infers one from the segment sizes.
 // A sender with a backlog cuts its segments off at MaxSegment, or at the end of its credit.
-// If its send buffer is the limit instead, it flushes. These signs are the same in all wire versions.
+// If its send buffer is the limit instead, it flushes.
 // A message can also have such a size by chance, so the signs expire.
 
 // Arrivals describes the bytes that the peer has sent.

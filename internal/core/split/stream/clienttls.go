@@ -48,8 +48,7 @@ type clientTLSState struct {
 	replyAt   int64 // replyAt is the position of the first byte from the server after any greeting.
 }
 
-// AnnounceTLS promises a call of SetClientTLS before the first Write. It must directly follow Open or
-// Ask, and the peer must speak wire version 9.
+// AnnounceTLS promises a call of SetClientTLS before the first Write. It must directly follow Open or Ask.
 func (s *Stream) AnnounceTLS() { s.tls.announced = true }
 
 // SetClientTLS sends the description of the client's handshake. It does nothing unless AnnounceTLS was called.

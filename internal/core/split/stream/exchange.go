@@ -36,7 +36,7 @@ const (
 )
 
 // Post sends the opener's next question, or the other end's answer to the latest one, and takes ownership of it.
-// The peer must speak wire version 11. An answer may be posted only after [Stream.Connect].
+// An answer may be posted only after [Stream.Connect].
 func (s *Stream) Post(now time.Duration, message []byte, d Delivery) {
 	if s.detached || s.out.rst {
 		return
