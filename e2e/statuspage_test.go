@@ -31,7 +31,7 @@ func TestPageInBrowser(t *testing.T) {
 	all := l.Configure(lab.TunnelOptions{Offload: true, Top: `stall = "20s"`})
 	clients, broker := all[0], all[1]
 	for g, top := range map[*lab.Gateway]string{
-		broker:  "http = ':9477'\nmetrics = '127.0.0.1:9474'\nprice = '0.4 EUR/MB'\nbudget = '1 MB/month'\npeer_budget = '5 kB/month'\nmonth_file = 'month'\n",
+		broker:  "http = ':9477'\nhttp_token_file = 'token'\nmetrics = '127.0.0.1:9474'\nprice = '0.4 EUR/MB'\nbudget = '1 MB/month'\npeer_budget = '5 kB/month'\nmonth_file = 'month'\n",
 		clients: "http = '0.0.0.0:9477'\nhttp_token_file = 'token'\n",
 	} {
 		text, err := os.ReadFile(g.Config)
@@ -122,6 +122,8 @@ func TestPageInBrowserOnNewHub(t *testing.T) {
 
 	b := startBrowser(hub.Node)
 	b.do("/url", jsonObject{"url": pageURL}, nil)
+	b.shows("Enter the token")
+	b.press(strings.TrimSpace(hub.Sh("cat /var/lib/sheaf/sheaf.page-token")) + keyEnter)
 	b.shows("Forecast - not known yet", "Saved - less than set-up has cost", "plant-8 10.99.0.3 down", "plant-7 10.99.0.2 up", "tunnel address 10.99.0.1")
 	pageUnfoldsTotals(b)
 	b.shows("Saved today - less than set-up has cost", "Joins and")
@@ -156,6 +158,12 @@ func pageFollowsFleet(b *browser, s *lab.Site, hub *lab.Gateway) {
 func pageLoads(b *browser) {
 	var load struct{ Bytes, Milliseconds float64 }
 	b.do("/url", jsonObject{"url": pageURL}, nil)
+	b.shows("Enter the token")
+	b.press(pageToken + keyEnter)
+	b.shows("Peers up 1 of 2")
+	// The reload keeps the token. Reading the log clears it of the refused request.
+	b.do("/refresh", jsonObject{}, nil)
+	b.do("/se/log", jsonObject{"type": "browser"}, new([]any))
 	b.shows("Peers up 1 of 2", "Down or failing 1 gw3 never seen", "Forecast over budget 1 gw1", "Billing month", "Forecast")
 	if b.lacks("Top topics") == "" {
 		b.t.Error("the fleet's view shows a peer's topics")

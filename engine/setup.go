@@ -167,7 +167,7 @@ func (g *Gateway) buildPath(current *currentConfig, roster *roster.Roster, port 
 }
 
 func openAdmin(cfg *Config, network localnet.Network, log *slog.Logger) (*admin.Server, error) {
-	token, err := cfg.PageToken()
+	token, err := pageToken(cfg, log)
 	if err != nil {
 		return nil, err
 	}

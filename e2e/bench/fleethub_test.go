@@ -82,9 +82,13 @@ func newFleetHub(t *testing.T, program string, memoryLimit, peers, withKeys int)
 func (h *fleetHub) writeConfig(text string) {
 	text, err := configedit.Unset(text, "control") // Init writes this key if the host has another gateway.
 	h.lab.OrFatal(err)
-	const format = "control = %q\nmetrics = '127.0.0.1:9474'\nhttp = ':9477'\n%s[memory]\nprocess = %d\n"
-	h.lab.OrFatal(os.WriteFile(h.Config, fmt.Appendf(nil, format, h.Control, text, h.memoryLimit), 0o600))
+	const format = "control = %q\nmetrics = '127.0.0.1:9474'\nhttp = ':9477'\nhttp_token_file = %q\n%s[memory]\nprocess = %d\n"
+	tokenFile := h.Config + ".token"
+	h.lab.OrFatal(os.WriteFile(tokenFile, []byte(fleetPageToken), 0o600))
+	h.lab.OrFatal(os.WriteFile(h.Config, fmt.Appendf(nil, format, h.Control, tokenFile, text, h.memoryLimit), 0o600))
 }
+
+const fleetPageToken = "0123456789abcdef"
 
 // setLoad sets what the sites do. For metered sites, "sheaf init" configures the hub, with any further flags.
 // It must be called before the hub starts.
@@ -159,7 +163,10 @@ func (h *fleetHub) addPeer() {
 // get requests a path from one of the hub's HTTP ports, without compression.
 func (h *fleetHub) get(portAndPath string) string {
 	transport := &http.Transport{DialContext: h.Site.Router.Dial(netip.MustParseAddr("127.0.0.1")), DisableCompression: true, DisableKeepAlives: true}
-	resp, err := (&http.Client{Transport: transport, Timeout: lab.HangGuard}).Get("http://127.0.0.1" + portAndPath)
+	request, err := http.NewRequest(http.MethodGet, "http://127.0.0.1"+portAndPath, nil)
+	h.lab.OrFatal(err)
+	request.Header.Set("Authorization", "Bearer "+fleetPageToken)
+	resp, err := (&http.Client{Transport: transport, Timeout: lab.HangGuard}).Do(request)
 	h.lab.OrFatal(err)
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)

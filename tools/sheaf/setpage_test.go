@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"sheaf/netstack/porttest"
@@ -28,15 +29,47 @@ func wantPage(t *testing.T, address, token string, want int) {
 	}
 }
 
+func generatedTokenPath(config string) string {
+	return strings.TrimSuffix(config, ".toml") + ".page-token"
+}
+
+// generatedToken returns the token that a gateway has written, and checks that no other user can read it.
+func generatedToken(t *testing.T, config string) string {
+	t.Helper()
+	info, err := os.Stat(generatedTokenPath(config))
+	clitest.Must(t, err)
+	if info.Mode().Perm() != 0o600 {
+		t.Errorf("the token's file has the mode %v, want 0600", info.Mode())
+	}
+	return strings.TrimSpace(clitest.ReadText(t, generatedTokenPath(config)))
+}
+
+func TestExposedOrDamagedPageTokenIsReplaced(t *testing.T) {
+	f, address := newTestFleet(t, consent, ""), porttest.Free(t)
+	f.run(f.Broker, "set http="+address, 0)
+	for _, spoil := range []func(string) error{
+		func(path string) error { return os.Chmod(path, 0o644) },
+		func(path string) error { return os.Truncate(path, 0) },
+	} {
+		old := generatedToken(t, f.Broker)
+		clitest.Must(t, spoil(generatedTokenPath(f.Broker)))
+		f.run(f.Broker, "reload", 0)
+		wantPage(t, address, old, http.StatusUnauthorized)
+		wantPage(t, address, generatedToken(t, f.Broker), http.StatusOK)
+	}
+}
+
 func TestSetTurnsThePageOnAndOff(t *testing.T) {
 	f := newTestFleet(t, consent, "")
 	for _, config := range []string{f.Broker, f.Clients} {
 		first, second := porttest.Free(t), porttest.Free(t)
-		f.run(config, "set http="+first, 0, "http://"+first+"/", "The gateway has applied it")
-		wantPage(t, first, "", http.StatusOK)
+		f.run(config, "set http="+first, 0, "http://"+first+"/", "cat "+generatedTokenPath(config), "The gateway has applied it")
+		token := generatedToken(t, config)
+		wantPage(t, first, token, http.StatusOK)
+		wantPage(t, first, "", http.StatusUnauthorized)
 		f.run(config, "set http="+second, 0)
 		wantPage(t, first, "", 0)
-		wantPage(t, second, "", http.StatusOK)
+		wantPage(t, second, token, http.StatusOK)
 		f.run(config, "set http=off", 0, "The status page is off")
 		wantPage(t, second, "", 0)
 	}
@@ -57,7 +90,7 @@ func TestSetKeepsThePageAfterABadAddress(t *testing.T) {
 		"http=off budget=1GB":          "this gateway's own",
 	} {
 		f.run(f.Broker, "set "+arguments, 2, want)
-		wantPage(t, address, "", http.StatusOK)
+		wantPage(t, address, generatedToken(t, f.Broker), http.StatusOK)
 		if after := clitest.ReadText(t, f.Broker); after != before {
 			t.Fatalf("%s has changed the file to:\n%s", arguments, after)
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
@@ -172,6 +173,21 @@ func TestSummaryHasTheBillsOfTheMostExpensivePeers(t *testing.T) {
 		}
 		if strings.Contains(get(metricsHandler(source, false)), "sheaf_site_bill") {
 			t.Error("the detailed metrics have each bill twice")
+		}
+	}
+}
+
+// The metrics have no token, so they must show nothing that the page's token protects.
+func TestMetricsNameNoTopicOrDevice(t *testing.T) {
+	events := []status.Event{{Protocol: "mqtt", Message: "PUBLISH", Event: "ward-3/bed-12"}}
+	source := &fixedReporter{status: status.Gateway{Peers: []status.Peer{{
+		Name: "a", Up: true,
+		Lanes:   []status.Lane{{Class: "messages", Events: events, ReceivedEvents: events}},
+		Devices: []status.Device{{Address: netip.MustParseAddr("10.1.0.77")}},
+	}}}}
+	for _, isSummary := range []bool{false, true} {
+		if text := get(metricsHandler(source, isSummary)); strings.Contains(text, "ward-3") || strings.Contains(text, "10.1.0.77") {
+			t.Errorf("the metrics show a topic or a device:\n%s", text)
 		}
 	}
 }

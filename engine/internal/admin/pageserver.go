@@ -85,8 +85,8 @@ func (p *pageServer) close() {
 	p.closed = true
 }
 
-// A pageSocket is the page at one address. It has its own handler, so that a request to a public
-// address can never reach the handler of a page on loopback, which needs no token.
+// A pageSocket is the page at one address. It has its own handler, so that a request can never
+// reach a handler with the token of another address.
 type pageSocket struct {
 	address, token string
 	listener       net.Listener

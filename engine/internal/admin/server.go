@@ -45,7 +45,7 @@ type Config struct {
 	Page    string
 	// File is the path of the gateway's configuration file, if it has one.
 	File string
-	// PageToken is the bearer token that the page requires, if any.
+	// PageToken is the bearer token that the page requires. If it is empty, the page admits nobody.
 	PageToken string
 	// SummaryMetrics sums most series over all peers.
 	SummaryMetrics bool

@@ -15,6 +15,7 @@ const (
 	AdoptedSuffix   = ".adopted"
 	ProofsSuffix    = ".proofs"
 	RetainedSuffix  = ".retained"
+	PageTokenSuffix = ".page-token"
 )
 
 // SettingsName returns the name of the file with the hub's settings for a site that has the given tunnel addresses.

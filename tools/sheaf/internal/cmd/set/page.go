@@ -7,7 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	"sheaf/engine/page"
 	"sheaf/engine/status"
+	"sheaf/internal/base/advice"
 	"sheaf/internal/store/setkeys"
 	"sheaf/tools/sheaf/internal/base/display"
 )
@@ -28,19 +30,21 @@ func (c *command) checkPage(inEffect []status.Setting, unapplied []string) error
 	return errors.New(display.OneLine(strings.Join(unapplied, "; ")))
 }
 
-// writePage says where the status page is, and who can read it.
+// writePage says where the status page is, and how to open it. It does not print the token, because the output of a
+// script often ends up in a log.
 func (c *command) writePage() {
 	address := display.Escape(c.cfg.PageAddress())
-	switch {
-	case address == "":
+	if address == "" {
 		fmt.Fprintln(c.out, "The status page is off.")
-	case c.cfg.HTTPTokenFile != "":
-		fmt.Fprintf(c.out, "The status page is at http://%s/ and asks for the token in %s.\n",
-			address, c.cfg.HTTPTokenFile)
-	default:
-		_, port, _ := net.SplitHostPort(address) // The configuration has been validated.
-		fmt.Fprintf(c.out, "The status page is at http://%s/ for every user of this host.\n", address)
-		fmt.Fprintf(c.out, "To open it from another host, run there: ssh -L %s THIS-HOST\n",
+		return
+	}
+	fmt.Fprintf(c.out, "The status page is at http://%s/ and asks for a token.\n", address)
+	if file := c.cfg.PageTokenPath(); file != "" {
+		fmt.Fprintf(c.out, "To show the token once the gateway runs, run: %s\n",
+			advice.Shell{Sudo: c.shell.Sudo}.Here("sudo cat", display.Escape(file)))
+	}
+	if host, port, _ := net.SplitHostPort(address); page.Loopback(host) { // The configuration has been validated.
+		fmt.Fprintf(c.out, "To open the page from another host, run there: ssh -L %s THIS-HOST\n",
 			display.ShellQuote(port+":"+address))
 	}
 }
