@@ -216,7 +216,7 @@ func trySample(t *testing.T, sample string) {
 		t.Fatal(err)
 	}
 	dialler, listener := newSampleHosts(t)
-	own, counterpart := dialler, lab.RepositoryFile(t, "examples/broker.toml")+"\nreach = [\"10.2.0.10:1883\"]\n"
+	own, counterpart := dialler, lab.RepositoryFile(t, "examples/broker.toml")
 	if cfg.Listen != "" {
 		own, counterpart = listener, lab.RepositoryFile(t, "examples/minimal-clients.toml")
 	}

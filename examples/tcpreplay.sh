@@ -88,6 +88,7 @@ name = "far"
 fingerprint = "$far_key"
 endpoint = "198.18.0.2:4747"
 allowed = ["0.0.0.0/0", "::/0"]
+reach = ["local"]
 EOF
 cat >>"$dir/$far.toml" <<EOF
 address = "198.18.1.2/32"

@@ -68,8 +68,10 @@ func TestExamples(t *testing.T) {
 			t.Fatal(err)
 		}
 		name := filepath.Base(path)
-		if _, err := engine.ParseConfig(b); err != nil {
+		if cfg, err := engine.ParseConfig(b); err != nil {
 			t.Errorf("parsing the example %s: %v", name, err)
+		} else if slices.ContainsFunc(cfg.Peers, func(p engine.Peer) bool { return p.Reach == nil }) {
+			t.Errorf("the example %s has a peer without reach", name)
 		}
 		all := optional.ReplaceAll(b, []byte("$1"))
 		if _, err := engine.ParseConfig(all); err != nil {

@@ -146,3 +146,15 @@ func TestAmbiguousBudgetIsUsedWithAWarning(t *testing.T) {
 	}
 	expectOutput(t, cli.ExitUnusable, hint, "set", "budget=1.024 GB", "-c", p.Broker)
 }
+
+func TestPeerAddWritesItsReach(t *testing.T) {
+	p, peers := emptyHub(t)
+	file := filepath.Join(peers, "clients.toml")
+	add := []string{"peer", "add", "clients", "--fingerprint", p.Prints[0], "--allowed", "10.99.0.1", "-c", p.Broker}
+	expectOutput(t, cli.ExitOK, "It may send to: local (the networks", add...)
+	clitest.WantWords(t, clitest.ReadText(t, file), "reach = ['local']")
+
+	// A script can repeat its command for a file without that key.
+	clitest.WriteText(t, file, strings.Replace(clitest.ReadText(t, file), "reach = ['local']\n", "", 1))
+	expectOutput(t, cli.ExitOK, "Added", add...)
+}

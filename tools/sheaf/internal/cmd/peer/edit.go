@@ -1,13 +1,17 @@
 package peer
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"sheaf/engine"
 	"sheaf/engine/config"
+	"sheaf/internal/base/usertext"
 	"sheaf/internal/store/setkeys"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/cli"
@@ -33,7 +37,7 @@ DDS and OPC UA send their own addresses, so they need a setting under --map: see
 docs/reference/routing.md.
 
 To add a site without copying its fingerprint, use "sheaf invite" instead.`,
-		Example: `  sudo sheaf peer add plant-7 --fingerprint FINGERPRINT --allowed 10.1.0.0/16`,
+		Example: `  sudo sheaf peer add plant-7 --fingerprint FINGERPRINT --allowed 10.1.0.0/16 --reach 10.2.0.0/24`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case len(args) != 1:
@@ -56,7 +60,11 @@ To add a site without copying its fingerprint, use "sheaf invite" instead.`,
 			if err != nil {
 				return cli.Explain(err)
 			}
-			return report(cmd, "Added", p.Name, applied)
+			if err := report(cmd, "Added", p.Name, applied); err != nil {
+				return err
+			}
+			_, err = fmt.Fprintln(cmd.OutOrStdout(), "It may send to:", describeReach(p.Reach))
+			return err
 		},
 	}
 	f := cmd.Flags()
@@ -74,16 +82,32 @@ To add a site without copying its fingerprint, use "sheaf invite" instead.`,
 	return cmd
 }
 
-// defaultReach returns the reach that an invited site would get. A peer that exists without a reach key
-// keeps that, so that a script can repeat its command.
+// defaultReach returns the reach that an invited site would get, so that the peer's file names it. A peer that exists
+// with the default reach keeps that, so that a script can still repeat its command.
 func defaultReach(cfg *engine.Config, p *engine.Peer) []string {
-	if cfg.Enrol == nil {
-		return nil
+	local := []string{"local"}
+	if existing := savedPeer(cfg, p.Name); existing != nil && (existing.Reach == nil || slices.Equal(existing.Reach, local)) {
+		return existing.Reach
 	}
-	if existing := savedPeer(cfg, p.Name); existing != nil && existing.Reach == nil {
-		return nil
+	if cfg.Enrol != nil && cfg.Enrol.Reach != nil {
+		return cfg.Enrol.Reach
 	}
-	return cfg.Enrol.Reach
+	return local
+}
+
+// describeReach lists a peer's destinations. It spells out local, which is wider than its name suggests.
+func describeReach(reach []string) string {
+	const local = "local (the networks behind this gateway, which in TUN mode include all private addresses)"
+	if reach == nil {
+		return local
+	}
+	words := slices.Clone(reach)
+	for i, word := range words {
+		if usertext.Keyword(word) == "local" {
+			words[i] = local
+		}
+	}
+	return cmp.Or(strings.Join(words, ", "), "nothing but replies")
 }
 
 // savedPeer returns the peer that a file in the peer directory defines, or nil if there is no valid file.
