@@ -92,8 +92,8 @@ func TestPrefixMovesWhileTheHubDials(t *testing.T) {
 		north, south := h.startSite("north"), h.startSite("south")
 		h.wantName("north", "anonymous")
 		h.wantName("south", "anonymous")
-		identitytest.Give(t, h.store, north, "pump", time.Time{})
-		identitytest.Give(t, h.store, south, "valve", time.Time{})
+		identitytest.Give(t, h.store, north, "pump", time.Time{}, siteDevice)
+		identitytest.Give(t, h.store, south, "valve", time.Time{}, siteDevice)
 
 		streams := h.g.path.peers.ByName("north").Split
 		eventually(t, "north has no connection", func() bool { return streams.Status().Connections == 0 })

@@ -103,3 +103,25 @@ func TestIdentityCommands(t *testing.T) {
 	h.sheaf("peer remove plant", true)
 	h.wantEmptyStore()
 }
+
+func TestUsersOfAnIdentity(t *testing.T) {
+	const gatewayOnly, both = "used by the gateway's host.", "used by the gateway's host, 10.1.0.20, 10.1.0.32/28."
+	h := newStoppedHub(t, identityUpstream)
+	pump, _ := h.device("pump")
+	valve, valveID := h.device("valve")
+	h.sheaf("invite depot --device 10.1.0.20", false, "expected --certificate")
+	h.sheaf("invite depot --device 10.1.0.20/24"+pump, false, "host bits")
+	h.sheaf("invite depot --device 10.1.0.20 --device 10.1.0.32/28"+pump, true, both)
+
+	h.sheaf("peer add plant --allowed 10.99.0.2/32 --fingerprint "+clitest.NewKey(t, filepath.Join(h.dir, "site")), true)
+	h.sheaf("identity allow plant 10.1.0.20", false, "has no identity")
+	h.sheaf("identity add plant"+pump, true, gatewayOnly, "sheaf identity allow plant ADDRESS")
+	h.sheaf("identity allow plant", false, "addresses or --only")
+	h.sheaf("identity allow plant pump", false, `"pump"`)
+	h.sheaf("identity allow plant 10.1.0.32/28", true)
+	h.sheaf("identity allow plant 10.1.0.20", true, both)
+	h.sheaf("identity renew plant"+valve, true)
+	h.sheaf("identity list plant", true, valveID+": allowed for the gateway's host, 10.1.0.20, 10.1.0.32/28")
+	h.sheaf("invite --replace plant"+pump, true, both)
+	h.sheaf("identity allow plant --only", true, gatewayOnly)
+}

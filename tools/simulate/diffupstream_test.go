@@ -67,7 +67,8 @@ func (t *trial) issueCertificates(w *world, hub *engine.Config) {
 		key, err := x509.MarshalPKCS8PrivateKey(leaf.PrivateKey)
 		must(err)
 		holder := siteidentity.Peer(new(t.peerTable(w.sites[n])))
-		_, err = siteidentity.StoreOf(hub).Add(holder, []siteidentity.Identity{{Chain: leaf.Certificate, Key: key}})
+		_, err = siteidentity.StoreOf(hub).Add(holder, []siteidentity.Identity{{Chain: leaf.Certificate, Key: key}},
+			netip.MustParsePrefix("0.0.0.0/0"), netip.MustParsePrefix("::/0"))
 		must(err)
 	}
 }

@@ -10,5 +10,8 @@
 // Identities belong to a site's tunnel key. Names and addresses can pass to another site, so they
 // never grant access to a file.
 //
+// A device selects an identity by presenting its certificate. A client without one gets a site's only identity if it is
+// one of that identity's [Users].
+//
 // Removing an identity does not close the connections that have used it.
 package siteidentity

@@ -22,6 +22,9 @@ func (f Fingerprint) Short() string { return hex.EncodeToString(f[:6]) }
 type Identity struct {
 	Chain [][]byte `json:"chain"` // Chain holds the certificate and then its issuers, in DER. It is never empty.
 	Key   []byte   `json:"key"`   // Key is in PKCS #8.
+	// Users says who may use the identity without presenting its certificate. It is nil in an identity that was stored
+	// without that limit, which all of the site's hosts may use.
+	Users *Users `json:"users,omitempty"`
 }
 
 // Fingerprint returns the fingerprint of the certificate.

@@ -13,6 +13,7 @@ import (
 )
 
 const (
+	// recordVersion stays the same when a release adds a field, which earlier releases ignore.
 	recordVersion = 1
 	// maxIdentities bounds the work for a connection, which reads all identities of its site.
 	maxIdentities = 256

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -90,16 +91,22 @@ func (s Store) Update(h Holder, change func([]Identity) ([]Identity, error)) err
 	return s.write(h, all)
 }
 
-// Add gives a holder those of the identities that it lacks, and returns how many it has then.
-func (s Store) Add(h Holder, added []Identity) (total int, err error) {
+// Add gives a holder those of the identities that it lacks, and returns all that it has then. They may be used by
+// the holder's present users, and by the devices.
+func (s Store) Add(h Holder, added []Identity, devices ...netip.Prefix) (result []Identity, err error) {
 	err = s.Update(h, func(all []Identity) ([]Identity, error) {
+		users, err := UsersOf(all).With(devices)
+		if err != nil {
+			return nil, err
+		}
 		for _, id := range added {
 			all = Put(all, id)
 		}
-		total = len(all)
+		SetUsers(all, users)
+		result = all
 		return all, nil
 	})
-	return total, err
+	return result, err
 }
 
 // Put appends an identity to a list. It replaces one with the same certificate, whose chain may differ.

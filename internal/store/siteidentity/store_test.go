@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -39,7 +40,7 @@ func must(t *testing.T, err error) {
 
 // peer returns a peer with numbered keys.
 func peer(name string, keys ...byte) *config.Peer {
-	p := &config.Peer{Name: name}
+	p := &config.Peer{Name: name, Allowed: config.Prefixes{{Prefix: netip.PrefixFrom(gateway, 32)}}}
 	for _, key := range keys {
 		p.Fingerprint = append(p.Fingerprint, tunnel.Fingerprint{key}.String())
 	}
@@ -89,7 +90,7 @@ func TestSelect(t *testing.T) {
 		"during a key rotation":     {site: peer("one", 3, 1), want: only.Chain[0]},
 	} {
 		var got []byte
-		choice, err := s.Select(test.site, test.device)
+		choice, err := s.Select(test.site, gateway, test.device)
 		if choice.Certificate != nil {
 			got = choice.Certificate.Certificate[0]
 		}
@@ -122,7 +123,7 @@ func TestFilesArePrivateToTheGatewaysUser(t *testing.T) {
 		}
 	}
 	must(t, os.Chmod(s.file(1), 0o644))
-	if _, err := s.Select(peer("plant", 1), siteidentity.Fingerprint{}); !strings.Contains(fmt.Sprint(err), "chmod 600") {
+	if _, err := s.Select(peer("plant", 1), gateway, siteidentity.Fingerprint{}); !strings.Contains(fmt.Sprint(err), "chmod 600") {
 		t.Errorf("an exposed file gives %v", err)
 	}
 }
@@ -132,7 +133,7 @@ func TestFormat(t *testing.T) {
 	id := s.give(p)
 	must(t, os.WriteFile(s.file(1), []byte(`{"version":1,"site":"plant","identities":[{"chain":["AA=="],"key":"AA=="}]}`), 0o600))
 	s.wantCount(siteidentity.Peer(p), 1)
-	if _, err := s.Select(p, siteidentity.Fingerprint{}); !strings.Contains(fmt.Sprint(err), "is damaged") {
+	if _, err := s.Select(p, gateway, siteidentity.Fingerprint{}); !strings.Contains(fmt.Sprint(err), "is damaged") {
 		t.Errorf("an invalid key gives %v", err)
 	}
 	for text, want := range map[string]string{
@@ -199,7 +200,7 @@ func TestForgetFindsASiteByItsKey(t *testing.T) {
 func TestUpdateChangesAllOrNothing(t *testing.T) {
 	s, p := newStore(t), peer("plant", 1, 2)
 	h, first := siteidentity.Peer(p), s.give(p)
-	if total, err := s.Add(h, []siteidentity.Identity{first, s.give(peer("other", 3))}); total != 2 || err != nil {
+	if total, err := s.Add(h, []siteidentity.Identity{first, s.give(peer("other", 3))}); len(total) != 2 || err != nil {
 		t.Errorf("the site has %d identities: %v", total, err)
 	}
 	for _, want := range []error{errors.New("no such identity"), nil} {

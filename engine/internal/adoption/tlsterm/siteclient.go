@@ -49,7 +49,7 @@ func (c *siteClient) tlsConfig(device netstack.UpstreamClient) (*tls.Config, err
 }
 
 func (c *siteClient) selectIdentity(presented siteidentity.Fingerprint) (*tls.Certificate, error) {
-	choice, err := c.upstream.identities.Select(c.origin.Site, presented)
+	choice, err := c.upstream.identities.Select(c.origin.Site, c.address.Addr().Unmap(), presented)
 	c.mayBeProbe.Store(presented == siteidentity.Fingerprint{} && probe.IsOwnPort(c.address.Port()))
 	switch {
 	case err != nil && c.mayBeProbe.Load():

@@ -3,6 +3,7 @@ package identitytest
 
 import (
 	"crypto/x509"
+	"net/netip"
 	"testing"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 // Give adds a new identity with a common name and an expiry time to a holder, and returns it.
 func Give(
 	t testing.TB, store siteidentity.Store, h siteidentity.Holder, name string, until time.Time,
+	devices ...netip.Prefix,
 ) siteidentity.Identity {
 	t.Helper()
 	pair := certtest.NewCA(t, "devices").Issue(t, certtest.Leaf{Name: name, Until: until})
@@ -21,7 +23,7 @@ func Give(
 		t.Fatal(err)
 	}
 	id := siteidentity.Identity{Chain: pair.Certificate, Key: key}
-	if _, err := store.Add(h, []siteidentity.Identity{id}); err != nil {
+	if _, err := store.Add(h, []siteidentity.Identity{id}, devices...); err != nil {
 		t.Fatal(err)
 	}
 	return id

@@ -19,6 +19,8 @@ type Row struct {
 	Fingerprint string    `json:"sha256"`
 	Subject     string    `json:"subject"`
 	Expires     time.Time `json:"expires"`
+	// Users is nil if every host of the site may use its only identity.
+	Users *siteidentity.Users `json:"users,omitempty"`
 }
 
 // Rows describes the identities that can be read, and returns an error for each of the others.
@@ -38,7 +40,7 @@ func Rows(store siteidentity.Store, holders []siteidentity.Holder) (rows []Row, 
 			}
 			rows = append(rows, Row{
 				Site: h.Site, Joined: h.Expires.IsZero(), ID: id.String(), Fingerprint: id.Fingerprint().String(),
-				Subject: leaf.Subject.String(), Expires: leaf.NotAfter,
+				Subject: leaf.Subject.String(), Expires: leaf.NotAfter, Users: id.Users,
 			})
 		}
 	}

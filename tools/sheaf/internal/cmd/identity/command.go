@@ -50,10 +50,10 @@ after each change, so that owners and modes are kept:
 		Example: `  sudo sheaf identity list
   sudo sheaf identity add plant-7 --certificate device.crt --key device.key`,
 		Args: cobra.ArbitraryArgs,
-		RunE: cli.NeedSubcommand("list, add, renew or remove"),
+		RunE: cli.NeedSubcommand("list, add, allow, renew or remove"),
 	}
 	cmd.PersistentFlags().StringVarP(&h.path, "config", "c", cli.DefaultConfig(), "configuration `FILE`")
-	cmd.AddCommand(newList(&h), newAdd(&h), newRenew(&h), newRemove(&h))
+	cmd.AddCommand(newList(&h), newAdd(&h), newAllow(&h), newRenew(&h), newRemove(&h))
 	return cmd
 }
 

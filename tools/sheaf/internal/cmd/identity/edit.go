@@ -22,9 +22,10 @@ func newAdd(h *hub) *cobra.Command {
 		Long: `Copy certificates and their keys to the hub's store. Repeat both flags for several
 devices. Adding the same certificate again succeeds.
 
-A site with one identity uses it for devices without TLS. With several, each device
-must present its own certificate. So it must at a site that has strict_identities,
-which a new site gets when it joins with --tls.`,
+A site with one identity uses it for clients without TLS, if they run on its gateway's
+host or at an address that --device or "sheaf identity allow" has named. With several,
+each device must present its own certificate. So it must at a site that has
+strict_identities, which a new site gets when it joins with --tls.`,
 		Example: `  sudo sheaf identity add pump-12 --certificate device.crt --key device.key`,
 	}
 	files.AddFlags(cmd.Flags())
@@ -45,14 +46,14 @@ which a new site gets when it joins with --tls.`,
 		if err != nil {
 			return err
 		}
-		total, err := h.store.Add(holders[0], added)
+		all, err := h.store.Add(holders[0], added, files.Devices...)
 		if err != nil {
 			return err
 		}
 		for _, id := range added {
 			fmt.Fprintf(cmd.OutOrStdout(), "Added identity %v.\n", id)
 		}
-		identities.WriteCount(cmd.OutOrStdout(), holders[0], total)
+		identities.WriteCount(cmd.OutOrStdout(), cli.Shell(cmd), holders[0], all)
 		return nil
 	})
 }
@@ -62,7 +63,7 @@ func newRenew(h *hub) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "renew SITE [ID]", Short: "Replace one of a site's identities",
 		Long: `Replace an identity in one step. If the site has several, name the old one with an ID
-from "sheaf identity list".
+from "sheaf identity list". The hosts that could use the old identity can use the new one.
 
 A device that uses TLS must present the new certificate from then on. To avoid a gap,
 add the new identity, update the device, and then remove the old identity.`,
@@ -87,8 +88,11 @@ add the new identity, update the device, and then remove the old identity.`,
 			return err
 		}
 		err = h.store.Update(holders[0], func(all []siteidentity.Identity) ([]siteidentity.Identity, error) {
+			users, usersErr := siteidentity.UsersOf(all).With(files.Devices)
 			kept, err := without(all, args[0], args[1:])
-			return siteidentity.Put(kept, added[0]), err
+			kept = siteidentity.Put(kept, added[0])
+			siteidentity.SetUsers(kept, users)
+			return kept, errors.Join(err, usersErr)
 		})
 		if err != nil {
 			return err
@@ -137,7 +141,7 @@ revoke the certificate at the broker if its device is no longer trusted.`,
 			return err
 		}
 		fmt.Fprintln(cmd.OutOrStdout(), "Removed. Open connections stay until they are closed.")
-		identities.WriteCount(cmd.OutOrStdout(), holders[0], len(kept))
+		identities.WriteCount(cmd.OutOrStdout(), cli.Shell(cmd), holders[0], kept)
 		return nil
 	})
 }

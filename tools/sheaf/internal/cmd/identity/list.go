@@ -65,4 +65,9 @@ func writeTable(w io.Writer, rows []identities.Row) {
 		t.Add(row.Site, row.ID, state, row.Expires.Local().Format("2006-01-02 15:04 MST"), display.OneLine(row.Subject))
 	}
 	t.Write(w)
+	for _, row := range rows {
+		if row.Users != nil && len(row.Users.Devices) > 0 {
+			fmt.Fprintf(w, "%s %s: allowed for %s\n", row.Site, row.ID, identities.DescribeUsers(row.Users))
+		}
+	}
 }
