@@ -9,6 +9,9 @@
 //	 2. On a second connection, called the watch, mosquitto copies each message that its bridge must forward (watch.go).
 //	 3. The judge compares those copies with the central broker's acknowledgements. It has no clock or I/O (judge.go).
 //
+// The kernel lets only the gateway's user and root answer on that port, also after the gateway has stopped
+// (reservation.go).
+//
 // A command is a message from the central broker to the site.
 //
 // # What the relay changes
@@ -59,5 +62,7 @@
 //   - A stall is noticed only after the site's broker has accepted another message at QoS 1 or 2.
 //   - Until a new connection has caught up, a device's retained message is taken for a copy if it equals an earlier
 //     command on the same topic. It then counts as dropped (witness.go).
+//   - The reservation of the port needs nftables and CAP_NET_ADMIN. Without that capability, the gateway relies on the
+//     reservation of "sheaf bridge --install", which ends at the next reboot and admits only the gateway's user of that time.
 //   - Any program on the host can connect to the port. It gains no access, because the relay holds no credentials.
 package bridge

@@ -43,6 +43,7 @@ type Server struct {
 	isClosed bool
 	record   *bridgerecord.Record // record is nil unless the server listens.
 	fault    error
+	reserved reservation
 	stop     context.CancelFunc // stop ends the listener and its connections.
 	// A new connection replaces the previous one of the same kind, which mosquitto has abandoned.
 	// These functions close the current ones.
@@ -66,6 +67,7 @@ func Open(path, retainedPath string, network localnet.Network, log *slog.Logger)
 		return nil
 	}
 	s := &Server{path: path, network: network, log: log, retained: openRetainedLog(retainedPath)}
+	s.reserved.log = log
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.refresh()
@@ -79,6 +81,7 @@ func (s *Server) Close() error {
 	}
 	s.mu.Lock()
 	s.isClosed = true
+	s.reserved.renew()
 	s.stopServing()
 	s.mu.Unlock()
 	s.workers.Wait()
@@ -89,6 +92,9 @@ func (s *Server) Close() error {
 // refresh applies the stored record. It keeps serving the previous one if the file is unusable. The caller holds mu.
 func (s *Server) refresh() {
 	record, err := bridgerecord.Read(s.path)
+	if err == nil && !s.isClosed && s.network.IsHost() {
+		s.reserved.move(record.ReservedPort())
+	}
 	if err == nil && !s.isClosed && !reflect.DeepEqual(record, s.record) {
 		s.stopServing()
 		err = s.listen(record)
@@ -134,6 +140,7 @@ func (s *Server) listen(record *bridgerecord.Record) error {
 	if err != nil {
 		return err
 	}
+	s.reserved.verify()
 	ctx, cancel := context.WithCancel(context.Background())
 	s.record = record
 	s.judge = newJudge(time.Now())
@@ -316,6 +323,7 @@ func (s *Server) Poll(gather func(clientID string) Evidence) status.Bridge {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.refresh()
+	s.reserved.renew()
 	s.save()
 	switch now := time.Now(); {
 	case s.record == nil && s.fault != nil:

@@ -17,6 +17,9 @@ import (
 const (
 	// WatchID is the client identifier of the connection on which mosquitto copies what its bridge must forward.
 	WatchID = "$watch"
+	// FirstPort and LastPort bound the ports that sheaf bridge chooses from.
+	FirstPort = 18830
+	LastPort  = 18929
 	// MaxFileSize limits the file.
 	MaxFileSize = 1 << 20
 	// version is that of the file's format. A release that adds a field keeps it.
@@ -52,6 +55,15 @@ type recordFile struct {
 // Address returns where mosquitto connects to the gateway.
 func (r *Record) Address() netip.AddrPort {
 	return netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), r.Port)
+}
+
+// ReservedPort returns the port that only the gateway's user may serve, or 0 for none. r may be nil. A port that was
+// chosen by hand is not reserved, because other programs may get it as the source port of their own connections.
+func (r *Record) ReservedPort() uint16 {
+	if r == nil || r.Port < FirstPort || r.Port > LastPort {
+		return 0
+	}
+	return r.Port
 }
 
 // Read returns the record in a file, or nil if there is no such file.

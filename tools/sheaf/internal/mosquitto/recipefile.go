@@ -69,11 +69,7 @@ func (r Recipe) Render(s Setting) string {
 		t.WriteString(refusedState)
 	}
 	if s.Port != 0 {
-		t.line("\n# Devices connect with a password. Keep the port closed on the WAN side.")
-		t.line("listener %d\nallow_anonymous false\npassword_file %s", s.Port, DevicePasswordFile)
-		if r.SendsSingly(s) {
-			t.line("# With one message in flight, mosquitto would acknowledge and drop a device's second one at QoS 2.\nmax_qos 1")
-		}
+		r.renderListeners(t, s)
 	}
 	t.line("")
 	t.global("set_tcp_nodelay", "true")
@@ -84,6 +80,26 @@ func (r Recipe) Render(s Setting) string {
 	r.renderWatch(t, s)
 	return fmt.Sprintf("# Written by \"sheaf bridge\" (version %d, checksum %s).\n%s",
 		recipeVersion, checksum(t.String()), t.String())
+}
+
+func (r Recipe) renderListeners(t *recipeText, s Setting) {
+	listen := func(where string) {
+		t.line("listener %s", where)
+		if r.SendsSingly(s) {
+			t.line("# With one message in flight, mosquitto would acknowledge and drop a device's second one at QoS 2.\nmax_qos 1")
+		}
+	}
+	if r.Listen == nil {
+		t.line("\n# Devices connect with a password. Keep the port closed on the WAN side.")
+		listen(fmt.Sprint(s.Port))
+	} else {
+		t.line("\n# Devices connect with a password, to these addresses of the broker's host.")
+		t.line("# The sysctl ip_nonlocal_bind must be 1, so that mosquitto can start before a LAN has its address.")
+	}
+	for _, a := range r.Listen {
+		listen(fmt.Sprint(s.Port, " ", a))
+	}
+	t.line("allow_anonymous false\npassword_file %s", DevicePasswordFile)
 }
 
 func (r Recipe) renderQueue(t *recipeText, s Setting) {
@@ -263,6 +279,11 @@ func ParseRecipe(text string) (r Recipe, err error) {
 			MQTT5: strings.Contains(text, "\n"+refusedMQTT5),
 			State: strings.Contains(text, "\n"+refusedState),
 		},
+	}
+	for _, l := range (&Config{Options: parse("", text)}).Listeners(nil) {
+		if l.origin == declared && l.addr().IsValid() {
+			r.Listen = append(r.Listen, l.addr())
+		}
 	}
 	if m := recipeSite().FindStringSubmatch(text); m != nil {
 		r.Site = m[1]

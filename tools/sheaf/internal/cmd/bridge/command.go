@@ -26,6 +26,7 @@ type command struct {
 	// given holds the values of the flags.
 	given                            mosquitto.Recipe
 	passwordFile, devicePasswordFile string
+	listen                           []string
 }
 
 // New returns the subcommand.
@@ -55,6 +56,11 @@ mosquitto's own files stay in effect. Unless the bridge has TLS, it passes throu
 gateway, which lets it use MQTT 5. If a long round trip would make the bridge slow, the
 command names the limit on messages in flight that would do.
 
+That listener serves loopback, and this host's addresses in the LANs that the site was
+invited with. Without such LANs, it serves the private addresses of the interfaces that
+have no default route. --listen names other addresses, or all with 0.0.0.0. --install sets
+the sysctl ip_nonlocal_bind, so that mosquitto can start before a LAN has its address.
+
 When you repeat the command, the queue is kept, and so are the values that you leave out.
 It overwrites no file that it did not write, or that you have edited. It does not restart a
 mosquitto that cannot save its queue.
@@ -83,6 +89,8 @@ and 2 after any other error.`,
 	f.StringVar(&c.passwordFile, "password-file", "", "read the password for the central broker from `FILE`")
 	f.StringVar(&c.devicePasswordFile, "device-password-file", "",
 		"with --install, read the devices' password from `FILE`")
+	f.StringSliceVar(&c.listen, "listen", nil,
+		"serve the devices on this `ADDRESS` and on loopback; may be repeated (default: in the site's LANs)")
 	f.StringVar(&c.given.ClientID, "client-id", "", "connect with this client `ID` (default: the site's name)")
 	f.StringArrayVar(&c.given.Out, "out", nil, "forward only the topics that match `FILTER`; may be repeated")
 	f.StringArrayVar(&c.given.In, "in", nil,
@@ -130,6 +138,9 @@ func (c *command) run(broker string) error {
 		return conflict
 	} else if conflict != nil {
 		c.warn("%v", conflict)
+	}
+	if r.Listen, err = c.listenAddresses(s, plan); err != nil {
+		return err
 	}
 	if err := c.readAccount(&r); err != nil {
 		return err

@@ -101,7 +101,7 @@ func (f *fixture) snapshot() files {
 }
 
 func TestExampleIsTheOutput(t *testing.T) {
-	clitest.GoldenFile(t, "../../../../../examples/store-and-forward.conf", newFixture(t, nil).run("", cli.ExitOK))
+	clitest.GoldenFile(t, "../../../../../examples/store-and-forward.conf", newRouter(t, nil).run("", cli.ExitOK))
 }
 
 func TestBroker(t *testing.T) {

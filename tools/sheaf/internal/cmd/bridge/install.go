@@ -54,6 +54,9 @@ func (c *command) installRecipe(s *site, plan *hostsetup.BridgePlan, r mosquitto
 		isRelaying := s.status.Bridge != nil && in.check.Record != nil && in.check.Record.Relay != nil
 		plan.Setting.GatewayGuards = !isRelaying || s.status.Bridge.GuardsCommands
 	}
+	if err := plan.AllowEarlyStart(r); err != nil {
+		c.warn("%v", err)
+	}
 	outcome, err := in.run(ctx, devicePassword)
 	c.warnOfLimits(in.recipe, plan.Setting)
 	if errors.Is(err, hostsetup.ErrNoService) {
@@ -66,7 +69,7 @@ func (c *command) installRecipe(s *site, plan *hostsetup.BridgePlan, r mosquitto
 	w := c.OutOrStdout()
 	_, brokerErr := c.host.FindBroker(plan.File)
 	if _, readsOtherFile := errors.AsType[*hostsetup.OtherFileError](brokerErr); !readsOtherFile {
-		fmt.Fprintln(w, plan.Devices())
+		fmt.Fprintln(w, plan.Devices(in.recipe))
 		describe(w, in.recipe, plan.Setting)
 		in.describeRate(ctx, w)
 	}
@@ -101,6 +104,8 @@ func (in *installer) run(ctx context.Context, devicePassword string) (o doctor.B
 func (in *installer) ensure(ctx context.Context, devicePassword string) (doctor.BridgeOutcome, error) {
 	if in.plan.IsInstalled(in.recipe) && reflect.DeepEqual(in.check.Record, in.recipe.Record(in.plan.Setting)) {
 		if o := in.check.Now(ctx); o.Works() || in.plan.CheckRestart(ctx) != nil {
+			served, _ := in.site.servedBridge(ctx) // The check reports a gateway that does not serve the bridge.
+			in.reservePort(in.check.Record, served != nil)
 			fmt.Fprintf(in.OutOrStdout(), "%s was written earlier and is unchanged.\n", in.plan.File)
 			return o, nil
 		}
@@ -190,7 +195,7 @@ func (in *installer) apply(ctx context.Context, change hostsetup.BridgeChange) (
 	in.check.Restarted = time.Now()
 	written, err := in.plan.Install(ctx, change)
 	if written == nil {
-		return o, errors.Join(err, bridgerecord.Write(in.site.cfg.BridgePath(), in.check.Record))
+		return o, errors.Join(err, in.host.WriteBridgeRecord(in.site.cfg.BridgePath(), in.check.Record))
 	}
 	in.recipe = change.Recipe
 	in.check.Record = record
@@ -208,7 +213,7 @@ func (in *installer) apply(ctx context.Context, change hostsetup.BridgeChange) (
 // tellGateway writes the gateway's record of a recipe. If the gateway cannot serve that, the bridge does without it.
 func (in *installer) tellGateway(ctx context.Context, r mosquitto.Recipe) (*bridgerecord.Record, error) {
 	record := r.Record(in.plan.Setting)
-	err := bridgerecord.Write(in.site.cfg.BridgePath(), record)
+	err := in.host.WriteBridgeRecord(in.site.cfg.BridgePath(), record)
 	if record == nil {
 		return nil, err
 	}
@@ -220,6 +225,7 @@ func (in *installer) tellGateway(ctx context.Context, r mosquitto.Recipe) (*brid
 		in.plan.Setting.GatewayGuards = served.GuardsCommands
 	}
 	if err == nil {
+		in.reservePort(record, served != nil)
 		return record, nil
 	}
 	in.warn("the bridge does without the gateway's help, so a stall does not show on the hub: %v", err)
@@ -227,5 +233,22 @@ func (in *installer) tellGateway(ctx context.Context, r mosquitto.Recipe) (*brid
 	if earlier, _ := bridgerecord.Read(in.site.cfg.BridgePath()); earlier == nil {
 		return nil, nil
 	}
-	return nil, bridgerecord.Write(in.site.cfg.BridgePath(), nil)
+	return nil, in.host.WriteBridgeRecord(in.site.cfg.BridgePath(), nil)
+}
+
+// reservePort keeps other users from answering mosquitto in the gateway's place. record may be nil.
+func (in *installer) reservePort(record *bridgerecord.Record, isServed bool) {
+	var err error
+	switch {
+	case isServed:
+		err = in.host.ReserveBridgePort(record)
+	case in.site.cfg.TUN != nil:
+		err = in.host.HoldBridgePort(record)
+	case in.host.IsBridgePortOpen(record):
+		err = errors.New("the gateway's user is unknown; start the gateway, and repeat this command")
+	}
+	if err != nil {
+		in.warn("while the gateway is stopped, another user of this host could listen on %v, "+
+			"and get the bridge's password and messages: %v", record.Address(), err)
+	}
 }

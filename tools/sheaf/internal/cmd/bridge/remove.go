@@ -9,7 +9,6 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"sheaf/internal/store/bridgerecord"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/hostsetup"
@@ -45,7 +44,7 @@ func (c *command) removeBridge(s *site, plan *hostsetup.BridgePlan) error {
 	r := plan.Previous
 	if r.Address == "" {
 		fmt.Fprintf(w, "There is no bridge in %s.\n", plan.File)
-		return bridgerecord.Write(s.cfg.BridgePath(), nil)
+		return c.host.WriteBridgeRecord(s.cfg.BridgePath(), nil)
 	}
 	acceptsLosses, err := c.confirmLosses(c.foreseeLosses(c.Context(), s, plan))
 	if err != nil {
