@@ -21,6 +21,9 @@
 // Spans are only hints: a wrong span costs bytes on the link, but cannot corrupt a packet. A Stream can therefore
 // guess after a gap or in the middle of a connection, and never has to reassemble a payload.
 //
+// A guess can take a piece of a login for a message, so a span with Guessed set must not have its topic shown. A
+// protocol's Logins locates the passwords and tokens in its messages, which the encoder keeps from other devices.
+//
 // The package uses no goroutine, clock, log or I/O.
 //
 // Limitations:

@@ -52,6 +52,8 @@ type Protocol struct {
 	// Content lists the message types, by Span.Name, that carry application data but may have no topic. A message
 	// of any other type counts as application data only if it has a topic.
 	Content []uint8
+	// Logins describes the messages that carry credentials.
+	Logins Logins
 	// Probe rates how well the start of a segment's payload fits the protocol. The segment may be from either
 	// direction and from the middle of a connection. Probe's cost must be bounded, and payload is borrowed until
 	// it returns.

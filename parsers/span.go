@@ -11,11 +11,13 @@ type Span struct {
 	Class     Class      // determines how long the message may be delayed for batching
 	Encrypted bool       // the bytes from Body on are ciphertext, so searching for matches is useless
 	Front     Front      // whether the message's header is split across spans
-	Rescanned bool       // the bytes are resent or late, so what looks like a topic may be a piece of a password
+	Rescanned bool       // the bytes are resent or late
+	Guessed   bool       // the message's start is a guess, so what looks like a topic may be a piece of a password
 	Retained  bool       // the message is an MQTT PUBLISH that its broker keeps as the topic's last value
 	Event     []byte     // the topic, subject or channel, or nil; borrowed until the flow's next Scan
 	Key       uint64     // hash of protocol, type and topic; equal keys mean comparable messages; 0 if opaque
 	Body      int        // offset of the message body in the span; Len if the span has no body bytes
+	Lead      int        // bytes at the start of the span that only frame its message, such as a WebSocket header
 	Holes     [MaxHoles]Hole
 	NumHoles  int
 
@@ -23,6 +25,9 @@ type Span struct {
 	// link, or nil. It is not part of Key. The scanner owns the bytes, and never overwrites them.
 	OtherEvent []byte
 }
+
+// EndsWithTopic reports whether a span has a topic, but no byte of a body.
+func (sp *Span) EndsWithTopic() bool { return len(sp.Event) > 0 && sp.Body >= sp.Len }
 
 // A Front reports whether a message's header, which includes its topic, is split across spans, and which part of
 // it a span holds.

@@ -3,6 +3,8 @@ package parsers
 import (
 	"encoding/binary"
 	"math/bits"
+	"slices"
+	"strings"
 )
 
 // The functions below search text eight bytes at a time within a uint64 (SWAR). Tokens in text protocols are
@@ -77,4 +79,11 @@ func Decimal(b []byte) (n int, ok bool) {
 		n = n*10 + int(c-'0')
 	}
 	return n, true
+}
+
+// IsOneOf reports whether a word equals one of the names, ignoring case.
+func IsOneOf(word []byte, names ...string) bool {
+	return slices.ContainsFunc(names, func(name string) bool {
+		return len(word) == len(name) && strings.EqualFold(string(word), name)
+	})
 }

@@ -17,6 +17,7 @@
 //	mask.go       removes WebSocket masks
 //	validate.go   checks the spans that a protocol parser returns
 //	isolation.go  decides which flows may be compared
+//	secrets.go    gives passwords and tokens spans of their own; loginwatch.go finds them
 //	groups.go     finds a group of equal payloads
 //	retained.go   keeps retained messages on one topic in order
 //	schedule.go   describes the packet to the scheduler
@@ -33,4 +34,7 @@
 // A packet of more than 65,575 bytes is refused. A packet whose length field is wrong, or whose headers exceed 240
 // bytes, is carried verbatim. TCP timestamps (RFC 7323) that do not tick in milliseconds are predicted badly. A
 // flow's context belongs to one lane. Memory is bounded by wire.Limits and by Config.MaxIdle.
+//
+// Only the credentials that [parsers.Logins] describes are kept from other devices, and only in TCP segments. A login
+// is not recognised if it follows a PROXY header in the same segment, or if its start is late on an unknown port.
 package aggregate

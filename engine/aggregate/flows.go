@@ -13,6 +13,7 @@ import (
 type flow struct {
 	codec.Flow
 	stream     parsers.Stream
+	logins     loginWatch
 	records    *tlsRecords // records is nil unless the flow's TLS records may be decrypted.
 	tlsChecked bool        // tlsChecked is set once records has been looked up.
 	scanned    bool        // scanned is set once the flow has had payload, and so may have a scanner.

@@ -175,7 +175,7 @@ func TestLiteralsOfDomains(t *testing.T) {
 			groups = append(groups, codec.Group{Domain: d, Cost: codec.Cost{Literals: 2 * len(text)}}, codec.Group{})
 		}
 		in := bytes.Repeat([]byte(text), 2*len(domains))
-		out, coding := c.compress(in, groups)
+		out, coding := c.compress(in, groups, nil)
 		if got, err := new(decompressor).decompress(wire.Frame{Literals: out, Coding: coding}); err != nil || !bytes.Equal(got, in) {
 			t.Fatalf("with the domains %v, the literals decompress to %q, %v, want %q", domains, got, err, in)
 		}

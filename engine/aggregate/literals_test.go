@@ -23,7 +23,7 @@ func TestLiteralsAreCompressedWhereThereAreEnough(t *testing.T) {
 	} {
 		c := compressor{level: tt.level, pool: new(Pool)}
 		in := bytes.Repeat([]byte("a"), tt.n)
-		out, coding := c.compress(in, nil)
+		out, coding := c.compress(in, nil, nil)
 		if coding != tt.coding {
 			t.Errorf("%d bytes, level %d: coding %d, expected %d", tt.n, tt.level, coding, tt.coding)
 		}
@@ -42,7 +42,7 @@ func TestLiteralsAreNotMadeLonger(t *testing.T) {
 			in := append(bytes.Clone(noise[:length]), noise[:n]...)
 			all := zstdOf(t, in)
 			c := compressor{level: 3, pool: new(Pool)}
-			out, coding := c.compress(in, nil)
+			out, coding := c.compress(in, nil, nil)
 			want, by := in, wire.Coding(0)
 			switch {
 			case len(all) > len(in):
@@ -82,7 +82,7 @@ func TestLiteralsComeThrough(t *testing.T) {
 	c, d := compressor{level: 3, pool: new(Pool)}, decompressor{}
 	for _, n := range []int{0, 1, 63, 64, 1000, 64, 1 << 18} {
 		in := bytes.Repeat([]byte("literal "), (n+7)/8)[:n]
-		out, coding := c.compress(in, nil)
+		out, coding := c.compress(in, nil, nil)
 		got, err := d.decompress(wire.Frame{Literals: out, Coding: coding})
 		if err != nil || !bytes.Equal(got, in) {
 			t.Errorf("%d bytes: %d come out, %v", n, len(got), err)
@@ -144,10 +144,10 @@ func TestFrameStatesTheCodingOfItsLiterals(t *testing.T) {
 
 func TestResidue(t *testing.T) {
 	c := compressor{level: 3, pool: new(Pool), residue: true}
-	if _, coding := c.compress(randomImage(50_000), nil); coding != 0 || c.pool.held().Sent != 0 {
+	if _, coding := c.compress(randomImage(50_000), nil, nil); coding != 0 || c.pool.held().Sent != 0 {
 		t.Error("random bytes were given to zstd")
 	}
-	if out, _ := c.compress(append(randomImage(10_000), textImage(40_000)...), nil); len(out) > 40_000 {
+	if out, _ := c.compress(append(randomImage(10_000), textImage(40_000)...), nil, nil); len(out) > 40_000 {
 		t.Errorf("text after random bytes takes %d bytes", len(out))
 	}
 }

@@ -17,7 +17,7 @@ type Memory struct {
 const (
 	zstdReaderBytes = 512 << 10
 	zstdWriterBytes = 2 << 20
-	flowBytes       = 432 // This includes its entries in flows.
+	flowBytes       = 464 // This includes its entries in flows.
 	scannerBytes    = 128
 	eventBytes      = 256
 )
@@ -33,7 +33,8 @@ func (l *Lane) Memory() Memory {
 			m.flows.scanned*(scannerBytes+m.scheduler.FlowBytes()) +
 			len(m.stats.Messages)*eventBytes +
 			codec.Held(p.list) + codec.Held(p.groups) + p.kept + cap(p.store) + cap(p.events) +
-			codec.Held(m.spans) + codec.Held(m.account.shares) + cap(m.control) + cap(m.bodies) + cap(m.literals.buf),
+			codec.Held(m.spans) + codec.Held(m.secrets.pieces) +
+			codec.Held(m.account.shares) + cap(m.control) + cap(m.bodies) + cap(m.literals.buf),
 	}
 
 	if m.cfg.Pool == nil {

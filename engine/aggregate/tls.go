@@ -39,6 +39,20 @@ type tlsRecords struct {
 	conn     *seal.Conn
 	inner    parsers.Stream // inner parses the decrypted application data.
 	messages tls.Dissector  // messages parses the handshake.
+	next     seqnum.Value   // next is the sequence number after the last segment that was not resent.
+}
+
+// advance takes the flow's next segment, and reports whether bytes are missing before it.
+func (r *tlsRecords) advance(seg *parsers.Segment) (isAfterGap bool) {
+	seq := seqnum.Value(seg.Seq)
+	end := seq.Add(seqnum.Size(len(seg.Payload())))
+	if seq == end || !r.next.LessThan(end) {
+		return false
+	}
+
+	isAfterGap = r.next.LessThan(seq)
+	r.next = end
+	return isAfterGap
 }
 
 // records returns the TLS state for a new flow, or nil if the flow is not to be decrypted.
@@ -47,7 +61,7 @@ func (m *Merger) records(f *flow) *tlsRecords {
 		return nil
 	}
 	if c := m.cfg.TLS.Flow(f.used, &f.Key); c != nil {
-		return &tlsRecords{conn: c}
+		return &tlsRecords{conn: c, next: seqnum.Value(m.seg.Seq)}
 	}
 	return nil
 }
@@ -65,6 +79,7 @@ func (m *Merger) scan(f *flow) (payload []byte, opened bool) {
 	if r := f.records; r != nil {
 		if seg.Flags&parsers.FlagSYN != 0 {
 			r.conn.Begin(seg.Seq)
+			r.next = seqnum.Value(seg.Seq).Add(1)
 			r.inner = parsers.Stream{}
 			r.messages = tls.Dissector{}
 		}
@@ -101,8 +116,12 @@ func (m *Merger) countEncrypted(f *flow) {
 // those are the unchanged payload. m.spans is empty if nothing is known about them.
 func (m *Merger) open(r *tlsRecords, payload []byte) (b []byte, ok bool) {
 	m.opened, m.pieces, ok = r.conn.Out.Open(m.opened[:0], m.pieces[:0], seqnum.Value(m.seg.Seq), payload)
-	if out := &r.conn.Out; out.Missed {
+	// Records that stay encrypted before the first application data usually belong to the handshake.
+	hasMissedData := r.conn.Out.Missed && r.inner.Protocol() != parsers.Opaque
+	if isAfterGap := r.advance(&m.seg); isAfterGap || hasMissedData {
 		r.inner.Lost()
+	}
+	if out := &r.conn.Out; out.Missed {
 		r.messages = tls.Dissector{}
 		out.Missed = false
 	}
@@ -131,7 +150,7 @@ func (m *Merger) open(r *tlsRecords, payload []byte) (b []byte, ok bool) {
 		m.piece(r, p, b)
 	}
 	if rest := len(b) - at; rest > 0 && at > 0 {
-		m.spans = append(m.spans, parsers.OpaqueSpan(rest))
+		m.spans = append(m.spans, framingSpan(rest))
 	}
 
 	// A ClientHello can refer to a session ticket that the lane has already carried. All flows share those
@@ -189,7 +208,7 @@ func (m *Merger) piece(r *tlsRecords, p *seal.Piece, b []byte) {
 	switch {
 	case len(b) == 0 && p.Plain: // The piece consists only of markers.
 	case p.Closing:
-		m.spans = append(m.spans, parsers.OpaqueSpan(len(b)))
+		m.spans = append(m.spans, framingSpan(len(b)))
 	case messages:
 		m.spans = r.messages.Cut(m.tls, b, m.spans)
 		if t := r.messages.Ticket; t[1] > 0 {
@@ -210,16 +229,24 @@ func (m *Merger) piece(r *tlsRecords, p *seal.Piece, b []byte) {
 		return
 	}
 	if first == len(m.spans) {
-		m.spans = append(m.spans, parsers.OpaqueSpan(prefix))
+		m.spans = append(m.spans, framingSpan(prefix))
 		return
 	}
 
 	s := &m.spans[first]
 	s.Len += prefix
 	s.Body += prefix
+	s.Lead += prefix
 	for k := range s.NumHoles {
 		s.Holes[k].Off += prefix
 	}
+}
+
+// framingSpan returns a span of n bytes that belong to the records, and not to the messages in them.
+func framingSpan(n int) parsers.Span {
+	s := parsers.OpaqueSpan(n)
+	s.Lead = n
+	return s
 }
 
 // noteClose tells the TLS connection if the current segment has FIN or RST.

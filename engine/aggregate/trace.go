@@ -41,7 +41,7 @@ func (l *Lane) trace(o traceObserver, table *seal.Table) {
 type mergeTrace struct {
 	frame *frametrace.Frame
 	// topics has the names of the pending spans. A codec.Span lacks the second name, which would cost every gateway
-	// memory, and has no name if its bytes were rescanned.
+	// memory, and has no name if its start was guessed.
 	topics map[*codec.Span]topicNames
 }
 

@@ -140,6 +140,7 @@ func Protocol() parsers.Protocol {
 		Ports:        []uint16{5672},
 		SecurePorts:  []uint16{5671},
 		MessageNames: names[:],
+		Logins:       parsers.Logins{Has: parsers.LoginTypes(loginMethods...), Read: readLogin},
 		Probe:        Probe,
 		New:          func(id parsers.ProtocolID) parsers.Scanner { return NewScanner(id) },
 	}

@@ -120,6 +120,7 @@ func Protocol() parsers.Protocol {
 		Name:         "amqp10",
 		Ports:        []uint16{5672},
 		MessageNames: list,
+		Logins:       parsers.Logins{Has: hasLogin, Read: readLogin},
 		Probe:        Probe,
 		New:          func(id parsers.ProtocolID) parsers.Scanner { return NewScanner(id) },
 	}

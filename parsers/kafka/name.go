@@ -92,6 +92,7 @@ func Protocol() parsers.Protocol {
 		Ports:        []uint16{9092},
 		SecurePorts:  []uint16{9093},
 		MessageNames: names,
+		Logins:       parsers.Logins{Has: parsers.LoginTypes(saslAuthenticate), Read: readLogin},
 		Probe:        Probe,
 		New:          func(id parsers.ProtocolID) parsers.Scanner { return NewScanner(id) },
 	}

@@ -193,9 +193,9 @@ func (r *reader) connect(version uint8) {
 		return
 	}
 	flags := r.b[r.at-1]
-	hasWill := flags&0x04 != 0
-	hasUser := flags&0x80 != 0
-	hasPassword := flags&0x40 != 0
+	hasWill := flags&flagWill != 0
+	hasUser := flags&flagUser != 0
+	hasPassword := flags&flagPassword != 0
 	switch willFlags := flags & 0x38; {
 	case flags&1 != 0 && version > 3, // [MQTT-3.1.2-3]
 		!hasWill && willFlags != 0 && version > 3, // [MQTT-3.1.2-11], [MQTT-3.1.2-13]

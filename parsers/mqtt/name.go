@@ -74,6 +74,7 @@ func Protocol() parsers.Protocol {
 		Ports:        []uint16{1883},
 		SecurePorts:  []uint16{8883},
 		MessageNames: names[:],
+		Logins:       parsers.Logins{Has: parsers.LoginTypes(CONNECT, AUTH), Read: readLogin},
 		Probe:        Probe,
 		New:          func(id parsers.ProtocolID) parsers.Scanner { return NewScanner(id) },
 	}

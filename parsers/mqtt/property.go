@@ -7,9 +7,10 @@ import (
 )
 
 const (
-	propSubscriptionID = 0x0b
-	propTopicAlias     = 0x23
-	propUser           = 0x26
+	propSubscriptionID     = 0x0b
+	propAuthenticationData = 0x16
+	propTopicAlias         = 0x23
+	propUser               = 0x26
 )
 
 // aliasSize is the size of a topic alias with its identifier.
@@ -44,28 +45,28 @@ var properties = [0x2b]struct {
 	kind   propertyKind
 	places uint16
 }{
-	0x01:               {kindByte, in(PUBLISH, will)},
-	0x02:               {kindUint32, in(PUBLISH, will)},
-	0x03:               {kindText, in(PUBLISH, will)},
-	0x08:               {kindText, in(PUBLISH, will)},
-	0x09:               {kindBinary, in(PUBLISH, will)},
-	propSubscriptionID: {kindVarint, in(PUBLISH, SUBSCRIBE)},
-	0x11:               {kindUint32, in(CONNECT, CONNACK, DISCONNECT)},
-	0x12:               {kindText, in(CONNACK)},
-	0x13:               {kindUint16, in(CONNACK)},
-	0x15:               {kindText, in(CONNECT, CONNACK, AUTH)},
-	0x16:               {kindBinary, in(CONNECT, CONNACK, AUTH)},
-	0x17:               {kindByte, in(CONNECT)},
-	0x18:               {kindUint32, in(will)},
-	0x19:               {kindByte, in(CONNECT)},
-	0x1a:               {kindText, in(CONNACK)},
-	0x1c:               {kindText, in(CONNACK, DISCONNECT)},
-	0x1f:               {kindText, in(CONNACK, PUBACK, PUBREC, PUBREL, PUBCOMP, SUBACK, UNSUBACK, DISCONNECT, AUTH)},
-	0x21:               {kindUint16, in(CONNECT, CONNACK)},
-	0x22:               {kindUint16, in(CONNECT, CONNACK)},
-	propTopicAlias:     {kindUint16, in(PUBLISH)},
-	0x24:               {kindByte, in(CONNACK)},
-	0x25:               {kindByte, in(CONNACK)},
+	0x01:                   {kindByte, in(PUBLISH, will)},
+	0x02:                   {kindUint32, in(PUBLISH, will)},
+	0x03:                   {kindText, in(PUBLISH, will)},
+	0x08:                   {kindText, in(PUBLISH, will)},
+	0x09:                   {kindBinary, in(PUBLISH, will)},
+	propSubscriptionID:     {kindVarint, in(PUBLISH, SUBSCRIBE)},
+	0x11:                   {kindUint32, in(CONNECT, CONNACK, DISCONNECT)},
+	0x12:                   {kindText, in(CONNACK)},
+	0x13:                   {kindUint16, in(CONNACK)},
+	0x15:                   {kindText, in(CONNECT, CONNACK, AUTH)},
+	propAuthenticationData: {kindBinary, in(CONNECT, CONNACK, AUTH)},
+	0x17:                   {kindByte, in(CONNECT)},
+	0x18:                   {kindUint32, in(will)},
+	0x19:                   {kindByte, in(CONNECT)},
+	0x1a:                   {kindText, in(CONNACK)},
+	0x1c:                   {kindText, in(CONNACK, DISCONNECT)},
+	0x1f:                   {kindText, in(CONNACK, PUBACK, PUBREC, PUBREL, PUBCOMP, SUBACK, UNSUBACK, DISCONNECT, AUTH)},
+	0x21:                   {kindUint16, in(CONNECT, CONNACK)},
+	0x22:                   {kindUint16, in(CONNECT, CONNACK)},
+	propTopicAlias:         {kindUint16, in(PUBLISH)},
+	0x24:                   {kindByte, in(CONNACK)},
+	0x25:                   {kindByte, in(CONNACK)},
 	propUser: {kindPair, in(CONNECT, CONNACK, PUBLISH, will, PUBACK, PUBREC, PUBREL, PUBCOMP,
 		SUBSCRIBE, SUBACK, UNSUBSCRIBE, UNSUBACK, DISCONNECT, AUTH)},
 	0x27: {kindUint32, in(CONNECT, CONNACK)},

@@ -65,6 +65,7 @@ func Protocol() parsers.Protocol {
 		Name:         "nats",
 		Ports:        []uint16{4222, 7422}, // The second is for leaf nodes.
 		MessageNames: names[:],
+		Logins:       parsers.Logins{Has: parsers.LoginTypes(CONNECT), Read: readLogin},
 		Probe:        Probe,
 		New:          func(id parsers.ProtocolID) parsers.Scanner { return NewScanner(id) },
 	}

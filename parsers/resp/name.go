@@ -110,6 +110,7 @@ func Protocol() parsers.Protocol {
 		Ports:        []uint16{6379},
 		SecurePorts:  []uint16{6380},
 		MessageNames: names[:],
+		Logins:       parsers.Logins{Has: parsers.LoginTypes(AUTH, HELLO), Read: readLogin},
 		Probe:        Probe,
 		New:          func(id parsers.ProtocolID) parsers.Scanner { return NewScanner(id) },
 	}

@@ -67,6 +67,7 @@ func Protocol() parsers.Protocol {
 		Ports:        []uint16{61613},
 		SecurePorts:  []uint16{61614, 61617},
 		MessageNames: names[:],
+		Logins:       parsers.Logins{Has: parsers.LoginTypes(CONNECT, STOMP), Read: readLogin},
 		Probe:        Probe,
 		New:          func(id parsers.ProtocolID) parsers.Scanner { return NewScanner(id) },
 	}

@@ -47,6 +47,7 @@ func Protocol() parsers.Protocol {
 		Name:         "websocket",
 		MessageNames: names[:],
 		Content:      []uint8{uint8(Text), uint8(Binary)},
+		Logins:       logins(uint8(Upgrade), parsers.Logins{}),
 		Probe:        func(payload []byte) parsers.Confidence { return probe(payload, nil) },
 		New:          func(id parsers.ProtocolID) parsers.Scanner { return NewScanner(id, nil) },
 	}
@@ -61,6 +62,7 @@ func Over(inner parsers.Protocol, ports ...uint16) parsers.Protocol {
 		Name:         inner.Name + "-ws",
 		Ports:        ports,
 		MessageNames: append(all, names[:]...),
+		Logins:       logins(uint8(len(inner.MessageNames))+uint8(Upgrade), inner.Logins),
 		Probe:        func(payload []byte) parsers.Confidence { return probe(payload, &inner) },
 		New:          func(id parsers.ProtocolID) parsers.Scanner { return NewScanner(id, &inner) },
 	}

@@ -185,7 +185,7 @@ func (s *Scanner) frame(dst []parsers.Span, p []byte, headerLen int) ([]parsers.
 // outerSpan appends a span of n bytes that is reported as WebSocket rather than as the inner protocol. Its first
 // headerLen bytes are header.
 func (s *Scanner) outerSpan(dst []parsers.Span, n, headerLen int) []parsers.Span {
-	dst = append(dst, parsers.Span{Len: n, Body: headerLen})
+	dst = append(dst, parsers.Span{Len: n, Body: headerLen, Lead: headerLen})
 	s.describe(&dst[len(dst)-1])
 	return dst
 }
@@ -250,12 +250,14 @@ func (s *Scanner) scanInner(dst []parsers.Span, data []byte, headerLen int, more
 			s.headerBytes += begun + headerLen
 			sp.Len += headerLen
 			sp.Body += headerLen
+			sp.Lead = headerLen
 			for k := range sp.Holes[:sp.NumHoles] {
 				sp.Holes[k].Off += headerLen
 			}
 		}
 		if sp.Protocol == parsers.Opaque {
 			s.describe(sp)
+			sp.Guessed = true
 			continue
 		}
 		s.at[0] += sp.Len
@@ -322,6 +324,7 @@ func (s *Scanner) upgrade(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
 		n++
 	}
 	dst = s.outerSpan(dst, n, n)
+	dst[len(dst)-1].Lead = 0 // The upgrade is a message without a body, and has no frame.
 	if s.at[1] > maxUpgrade {
 		s.Lost()
 	}

@@ -87,6 +87,7 @@ func Protocol() parsers.Protocol {
 		Name:         "zmtp",
 		MessageNames: names[:],
 		Content:      []uint8{uint8(Message)}, // A single-frame message has no topic, but is application data.
+		Logins:       parsers.Logins{Has: parsers.LoginTypes(Hello), Read: readLogin},
 		Probe:        Probe,
 		New:          func(id parsers.ProtocolID) parsers.Scanner { return NewScanner(id) },
 	}

@@ -42,7 +42,7 @@
 //	sentlog.go    sent segments that the peer's frames may refer to
 //
 //	choose.go     the Encoder's heuristics, with similar.go, pairs.go, choosemixed.go,
-//	              noise.go, gain.go, cpubudget.go and timeslice.go
+//	              noise.go, gain.go, secrecy.go, cpubudget.go and timeslice.go
 //	header.go     parsing and rebuilding of headers
 //	trace.go      the record of a frame's parts and their costs, for "sheaf inspect"
 //

@@ -12,8 +12,8 @@ import (
 // template and that template's base. The encoder alone chooses these, so the decoder knows nothing about domains.
 
 // A Domain is a set of flows whose payloads may be compared with one another. An Encoder never gives a span a
-// template or a base from another domain. Without isolation, all flows are in domain 0. Any other value requires
-// Config.Private.
+// template or a base from another domain. Without isolation, all flows are in domain 0. The caller may use other
+// values only with Config.Private, and must leave the bit secretDomains clear.
 type Domain uint64
 
 // A domainKey is the look-up key of a template. The domain is not hashed into the key, because an attacker could

@@ -87,6 +87,11 @@ func (d *Describer) Received(a *codec.Arrival, _ float64) {
 	if g.Kind.TCP() {
 		spans := d.trace.Advice[len(d.received)-1]
 		isWhole := func() bool {
+			// A password that looks like a topic ends its message, so a last message without a body proves nothing.
+			last := len(spans) - 1
+			if spans[last].Topic != "" && spans[last].Header == len(g.Spans[last].Body) {
+				return false
+			}
 			return dissect.IsWhole(d.Registry.Name(parsers.ProtocolID(spans[0].Protocol)), a.Payload)
 		}
 		guesses := d.boundaries.follow(seg, spans, isWhole)

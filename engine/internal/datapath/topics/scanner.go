@@ -3,6 +3,8 @@ package topics
 import (
 	"sync"
 
+	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
+
 	"sheaf/engine/aggregate/codec"
 	"sheaf/engine/aggregate/seal"
 	"sheaf/internal/base/splitmark"
@@ -43,18 +45,42 @@ type Scanner struct {
 	registry *parsers.Registry
 	tls      *seal.Table
 
-	flows    []*flow // flows is indexed by the codec's contexts. An entry is nil until its flow has payload.
-	shared   flow
+	flows  []*flow // flows is indexed by the codec's contexts. An entry is nil until its flow has payload.
+	shared flow
+	// openings holds the latest SYNs by their context, because a flow takes no memory before its first payload.
+	openings [128]opening
 	flowsUse int // flowsUse sums the flows' held.
 	part     parsers.Segment
 	packet   packet
 	end      int // end is where the last part of the current packet's payload ends.
 }
 
+// An opening records a SYN, so that a gap before the flow's first payload is noticed.
+type opening struct {
+	flow int32 // flow is the index of the context plus one, or 0.
+	seq  uint32
+}
+
 type flow struct {
 	outer parsers.Stream
 	inner parsers.Stream // inner parses decrypted data.
-	held  int
+	next  seqnum.Value   // next is the sequence number after the last segment that was not resent.
+	held  int32          // held is 0 until the first payload has been scanned.
+}
+
+// follow tells the parser of the decrypted data if it misses bytes before or in a packet.
+func (f *flow) follow(a *codec.Arrival) {
+	seq := seqnum.Value(a.Segment.Seq)
+	end := seq.Add(seqnum.Size(len(a.Segment.Payload())))
+	if !f.next.LessThan(end) {
+		return
+	}
+
+	staysEncrypted := !a.Group.Opened && f.inner.Protocol() != parsers.Opaque
+	if f.next.LessThan(seq) || staysEncrypted {
+		f.inner.Lost()
+	}
+	f.next = end
 }
 
 // NewScanner returns a Scanner that counts in c. The table is that of the epoch's codec, and may be nil.
@@ -71,6 +97,9 @@ func (s *Scanner) Add(a *codec.Arrival, literalCost float64) {
 	seg := &a.Segment
 	if a.Fresh || seg.Flags&parsers.FlagSYN != 0 {
 		s.forget(a.Flow)
+	}
+	if seg.Flags&parsers.FlagSYN != 0 {
+		s.openings[a.Flow%len(s.openings)] = opening{int32(a.Flow + 1), seg.Seq}
 	}
 	if a.Member > 0 && len(a.Payload) == 0 && seg.Flags&(parsers.FlagSYN|parsers.FlagFIN|parsers.FlagRST) == 0 {
 		return
@@ -102,8 +131,12 @@ func (s *Scanner) report(a *codec.Arrival, payload []byte, spans []parsers.Span,
 // scan counts the messages of a packet with payload.
 func (s *Scanner) scan(a *codec.Arrival) {
 	f := s.flow(a.Flow)
+	if f.held == 0 && f != &s.shared {
+		s.begin(f, a)
+	}
 	spans := spanLists.Get().(*[]parsers.Span)
 	s.end = len(a.Payload)
+	f.follow(a)
 	switch {
 	case splitmark.IsControl(a.Segment.Packet, a.Segment.Flags): // The payload belongs to no protocol or topic.
 		*spans = append((*spans)[:0], parsers.OpaqueSpan(len(a.Payload)))
@@ -135,10 +168,22 @@ func (s *Scanner) scan(a *codec.Arrival) {
 		}
 		return
 	}
-	s.flowsUse = s.flowsUse + held - f.held
-	f.held = held
+	s.flowsUse = s.flowsUse + held - int(f.held)
+	f.held = int32(held)
 	if s.flowsUse > maxFlowBytes-roomForFlow {
 		s.forget(a.Flow)
+	}
+}
+
+// begin prepares a flow for its first payload, and shows its parser the SYN if that is still known.
+func (s *Scanner) begin(f *flow, a *codec.Arrival) {
+	syn := a.Segment
+	f.next = seqnum.Value(syn.Seq)
+	if o := s.openings[a.Flow%len(s.openings)]; int(o.flow) == a.Flow+1 {
+		syn.Packet = syn.Packet[:syn.HeaderLen+syn.TransportLen]
+		syn.Flags = parsers.FlagSYN
+		syn.Seq = o.seq
+		f.outer.Scan(s.registry, &syn, nil)
 	}
 }
 
@@ -156,10 +201,7 @@ func (s *Scanner) scanRange(a *codec.Arrival, f *flow, spans *[]parsers.Span, fr
 			*spans = append((*spans)[:0], parsers.OpaqueSpan(len(b)))
 		case f == &s.shared && stream.Protocol() != parsers.Opaque:
 			*spans = stream.RescanInner(b, (*spans)[:0])
-			// These bytes are new, and the flows that share a parser have no other source of names.
-			for i := range *spans {
-				(*spans)[i].Rescanned = false
-			}
+			trustFromStart(*spans)
 		case a.Group.Opened:
 			*spans = stream.ScanInner(s.registry, &seg.Key, b, (*spans)[:0])
 		default:
@@ -174,6 +216,17 @@ func (s *Scanner) scanRange(a *codec.Arrival, f *flow, spans *[]parsers.Span, fr
 			s.part.Packet = nil
 		}
 		s.count(a, *spans, from, end)
+	}
+}
+
+// trustFromStart lets the guesses of the shared parser name their topics, because its flows have no other source of
+// names. It stops at the first sign that the bytes may be a piece of a login.
+func trustFromStart(spans []parsers.Span) {
+	for i := range spans {
+		if spans[i].Protocol == parsers.Opaque || spans[i].EndsWithTopic() {
+			return
+		}
+		spans[i].Guessed = false
 	}
 }
 
@@ -205,8 +258,11 @@ func (s *Scanner) flow(i int) *flow {
 }
 
 func (s *Scanner) forget(i int) {
+	if o := &s.openings[i%len(s.openings)]; int(o.flow) == i+1 {
+		*o = opening{}
+	}
 	if i < len(s.flows) && s.flows[i] != nil {
-		s.flowsUse -= s.flows[i].held
+		s.flowsUse -= int(s.flows[i].held)
 		s.flows[i] = nil
 	}
 }

@@ -27,6 +27,9 @@ const (
 // The digits at the end of these names look like the start of a PUBLISH, whose topic is the next field.
 var mqttLogin = mqttMessage(0x10, sized(2, "MQTT")+"\x04\xc2\x00\x3c"+sized(2, "meter01")+sized(2, "sensor10")+sized(2, password))
 
+// The length of this password makes that PUBLISH complete.
+var longMQTTLogin = mqttMessage(0x10, sized(2, "MQTT")+"\x04\xc2\x00\x3c"+sized(2, "meter")+sized(2, "sensor02")+sized(2, strings.Repeat(mark, 24)))
+
 // An opener prints every frame in every format, which would take the command a replay for each.
 type opener struct{ inspector }
 
@@ -77,6 +80,7 @@ func TestLoginsAreHiddenAndMessagesShown(t *testing.T) {
 		greeting, login, message string
 	}{
 		"MQTT":                 {1883, "", mqttLogin, publish},
+		"MQTT with a long one": {1883, "", longMQTTLogin, publish},
 		"MQTT on another port": {1884, "", mqttLogin, publish},
 		"MQTT after PROXY":     {1883, "", "PROXY UNKNOWN\r\n" + mqttLogin, publish},
 		"MQTT control topic":   {1883, "", mqttPublish("$CONTROL/dynamic-security/v1", password), publish},
