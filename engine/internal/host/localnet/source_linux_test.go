@@ -128,7 +128,7 @@ func TestFirewallBeforeLoopback(t *testing.T) {
 		t.Skip("needs nft")
 	}
 	for rule, want := range map[string]string{
-		"ip saddr != 127.0.0.0/8 ip daddr 127.0.0.0/8 reject":   "127.0.0.1",
+		"ip saddr != 127.0.0.0/8 ip daddr 127.0.0.0/8 reject":      "127.0.0.1",
 		"tcp dport != 1883 tcp flags == syn reject with tcp reset": "192.0.2.7",
 	} {
 		t.Run(rule, func(t *testing.T) {
