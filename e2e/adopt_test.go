@@ -38,7 +38,11 @@ func newAdoptionLab(t *testing.T, setup deployment.Setup) *adoptionLab {
 	pick := func(v4, v6 string) string {
 		return map[bool]string{false: v4, true: v6}[setup.IP == deployment.OverIPv6]
 	}
-	hub := netip.MustParseAddr(pick("192.0.2.2", "fd00:ff::2"))
+	hub := netip.MustParseAddr(pick("192.0.2.2", "2001:db8::2"))
+	if hub.Is6() { // The lab's own addresses are private, and an unencrypted client would have no direct path to them.
+		l.Hub.IP("addr add 2001:db8::2/64 dev wan0 nodad")
+		l.Plant.IP("addr add 2001:db8::1/64 dev wan0 nodad")
+	}
 	l.server, l.otherPort = netip.AddrPortFrom(hub, 1883), netip.AddrPortFrom(hub, 8080)
 	l.device, l.outsider = netip.MustParseAddr(pick("10.1.0.10", "fd00:1::10")), netip.MustParseAddr(pick("10.1.9.10", "fd00:9::10"))
 	l.uplink, l.lan = hub.Prev(), pick("10.1.0.0/24", "fd00:1::/64")

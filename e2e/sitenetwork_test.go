@@ -136,6 +136,9 @@ func (l *adoptionLab) movePlantBesideRouter() {
 func (l *adoptionLab) adoptBesideRouter() {
 	l.movePlantBesideRouter()
 	l.Join(" --subnet "+l.lan, "")
+	if l.device.Is6() { // Join names only the hub's endpoint, and the broker has another address.
+		l.Plant.LAN.IP(fmt.Sprintf("route add %v via fd00:1::3", l.server.Addr()))
+	}
 	l.subscribeFrom(l.uplink) // An ICMP redirect would now teach the device to avoid the gateway.
 	l.mustSet("+=")
 	clients := l.wantPath(false)

@@ -26,6 +26,10 @@ type Steering struct {
 	// Direct counts the devices that are on the direct path, and DirectWhy is the latest reason.
 	Direct    int    `json:"direct,omitempty"`
 	DirectWhy string `json:"direct_why,omitempty"`
+	// NeedsTLS is true if the server has a private address, and only connections with TLS may take the direct path.
+	NeedsTLS bool `json:"needs_tls,omitempty"`
+	// DirectLimit says how the host's firewall or its marks have limited a device's direct path, when it was last needed.
+	DirectLimit string `json:"direct_limit,omitempty"`
 	// LockedOut lists the devices that have lately failed on both paths.
 	LockedOut []LockedOutDevice `json:"locked_out,omitempty"`
 }

@@ -11,6 +11,9 @@ func IsPublic(a netip.Addr) bool {
 	return a.IsGlobalUnicast() && !a.IsPrivate() && !shared.Contains(a.Unmap())
 }
 
+// PrivateAPN tells the operator how to restore the direct path to an adopted server with a private address.
+const PrivateAPN = `on a private APN, put fallback = "plain" under [tun] in the site's own file, and restart the site`
+
 // MapCaution accompanies all advice to use a map, which does not translate the addresses inside messages.
 const MapCaution = "DDS and OPC UA need a setting under a map, as docs/reference/routing.md explains"
 

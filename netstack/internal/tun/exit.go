@@ -45,7 +45,8 @@ func exitPorts(index int) portRange {
 }
 
 // DialDirectFor is like [Interface.DialDirect], but takes the route that a client's own packets would take to a steered
-// server without steering. It fails if they have none. It cannot follow the rules that depend on a firewall mark.
+// server without steering. It fails if they have none. It cannot follow the rules that depend on a firewall mark,
+// which [Interface.InspectDirect] reports.
 func (t *Interface) DialDirectFor(ctx context.Context, client, server netip.AddrPort) (net.Conn, error) {
 	source, ports, err := t.prepareExit(client, server)
 	switch {
@@ -120,13 +121,11 @@ func (t *Interface) spareLookUps(server netip.AddrPort) error {
 
 // unsteeredRoute returns the route that a packet from an interface would take without steering.
 func (t *Interface) unsteeredRoute(from netip.Addr, in int, server netip.AddrPort) (route, error) {
-	return t.kernel.lookUp(server.Addr(), flow{
-		from:       from,
-		in:         in,
-		proto:      unix.IPPROTO_TCP,
-		sourcePort: lookUpPort,
-		port:       server.Port(),
-	})
+	return t.kernel.lookUp(server.Addr(), unsteeredFlow(from, in, server))
+}
+
+func unsteeredFlow(from netip.Addr, in int, server netip.AddrPort) flow {
+	return flow{from: from, in: in, proto: unix.IPPROTO_TCP, sourcePort: lookUpPort, port: server.Port()}
 }
 
 // isOwnRoute reports whether [Interface.DialDirect] takes a route, or one of another table with the same link and

@@ -172,7 +172,7 @@ func (t *Interface) SetFallback(metric uint32) (all error) {
 		}
 		all = errors.Join(all, err)
 	}
-	return all
+	return errors.Join(all, t.applyBlocks())
 }
 
 // putFallback adds the fallback route of p and reports whether it was missing.

@@ -21,7 +21,7 @@ import (
 //
 // The kernel applies the same rules in its reverse path check, so strict rp_filter accepts the replies. It removes
 // the routes together with the interface. The rules of a gateway that was killed therefore lead to an empty table,
-// and the packets go on to the host's own routes.
+// and the packets go on to the host's own routes, unless a block follows (block.go).
 
 // A steered holds the rules and the route for one server.
 type steered struct {
@@ -169,7 +169,7 @@ func (t *Interface) applySteering() (first error) {
 		}
 	}
 	t.steeringRoutes = routes
-	return first
+	return cmp.Or(first, t.applyBlocks())
 }
 
 // removeSteeringRules removes the interface's rules that are not wanted, and returns the remaining rules. It lists
@@ -254,6 +254,7 @@ func (t *Interface) Unsteered() (servers []netip.AddrPort, err error) {
 // staleSteeringRules returns the rules whose interface is gone.
 func staleSteeringRules(kernel *routeSocket, handle *netlink.Handle) ([]steeringRule, error) {
 	rules, err := kernel.steeringRules()
+	rules = slices.DeleteFunc(rules, func(r steeringRule) bool { return isBlockTable(r.table) })
 	isStale := map[uint32]bool{}
 	for _, r := range rules {
 		if _, known := isStale[r.table]; !known {

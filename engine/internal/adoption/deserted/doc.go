@@ -23,6 +23,7 @@
 //   - The direct path has another public address than the tunnel, for example one of the other IP version.
 //   - The site owes nothing yet when its probe ends. That happens if its devices only publish, because the site then
 //     notices the outage long before its heartbeat is due.
+//   - The site keeps a connection that has no direct path. It then makes no probe that the hub would count.
 //   - The site's gateway has crashed, or its probe has lost a SYN or a FIN.
 //   - The server closes an unused connection within the grace period, or defers accepting it until it has bytes.
 //   - Another site at the same address has lately gone silent, and has made no probe.
@@ -32,7 +33,7 @@
 //
 //   - A neighbour that is no site of this hub passes for a silent site if it closes an unused connection at a
 //     probe's age.
-//   - The hub resets all of a site's open connections to the server, also those of clients that have no direct path.
-//     The bytes that the site still holds for those connections are lost.
+//   - The hub resets all of a site's open connections to the server, and relies on the site to hide its probe if it
+//     keeps some. A site with 0.14.0 does not, so its guests without a direct path lose their connections.
 //   - If a device connects again before the probe has ended, its will can still follow its new login.
 package deserted

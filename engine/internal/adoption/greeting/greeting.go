@@ -72,6 +72,15 @@ func Classify(b []byte) Kind {
 	return Opaque
 }
 
+// MayBeTLS reports whether a client's first bytes, which are borrowed for the call, begin like a ClientHello as far as
+// they go. [MinLength] bytes settle that.
+func MayBeTLS(b []byte) bool {
+	// The record's type and major version come first, and the message's type follows the record's header (RFC 8446
+	// sections 5.1 and 4).
+	const typeOffset = 5
+	return startsLike(b, "\x16\x03") && startsLike(b[min(len(b), typeOffset):], "\x01")
+}
+
 // scanClientHello accepts the handshake records of a client's first flight. Early data has another type (RFC 8446
 // section 4.2.10).
 func scanClientHello(b []byte) (length int) {

@@ -23,6 +23,8 @@
 //	history.go   weighs the races' failures, and asks package ways when the devices return to the tunnel
 //	plan.go      says which path a connection tries first, and corrects the choice once the program is known
 //	conn.go      runs a race on real connections
+//	decision.go  carries out a race's decision
+//	access.go    keeps the connections that have no direct path in the tunnel
 //	clientend.go lets a client answer its last bytes before it is reset
 //	server.go    holds the connections to one server, and resets those that have a better path
 //	stale.go     discards what a device on the direct path has left in the tunnel
@@ -47,6 +49,13 @@
 // take the direct path too. If the broker runs on the hub's host, that host routes all packets for a site's subnet into
 // the tunnel. A direct connection from an address of that subnet would therefore get no reply, which is why a site
 // without NAT needs a map.
+//
+// # Clients without a direct path
+//
+// A [Gate] can deny a client the direct path, or permit it only for TLS. In the second case, a direct leg gets no byte
+// until the client has begun a ClientHello. If all of a server's clients so far were unencrypted, the site does not even
+// open that leg. A connection without a direct path stays in the tunnel through an outage. The site then probes in a
+// way that the hub does not count (package deserted), so the old connections of its other devices linger.
 //
 // # Senders that do not wait
 //

@@ -8,7 +8,7 @@ import (
 	"sheaf/netstack"
 )
 
-// A gateway is a world as its server's [Tunnel], [Splicer] and [Stepper].
+// A gateway is a world as its server's [Tunnel], [Splicer], [Stepper] and [Gate].
 type gateway struct{ w *world }
 
 func (g gateway) Dial(ctx context.Context, client, _ netip.AddrPort, isOptimistic bool) (Leg, error) {
@@ -20,6 +20,12 @@ func (g gateway) UploadPause(netip.Addr, netip.AddrPort) (time.Duration, bool) {
 	defer g.w.mu.Unlock()
 	now := g.w.clock()
 	return max(0, now-g.w.uploadStop), now < g.w.uploadEnd
+}
+
+func (g gateway) Access(client netip.AddrPort) Access {
+	g.w.mu.Lock()
+	defer g.w.mu.Unlock()
+	return g.w.access[client.Addr().As4()[3]]
 }
 
 func (g gateway) SearchHub()                               {}

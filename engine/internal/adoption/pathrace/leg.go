@@ -107,14 +107,21 @@ func (l *leg) write(b []byte, eof bool) {
 	}
 }
 
+// abort stops a leg's dial, or resets its connection. The leg must still be discarded.
+func (l *leg) abort() {
+	l.cancel()
+	if l.stream != nil {
+		l.stream.Reset()
+	}
+}
+
 // discard ends a leg that has not been chosen. The leg may be nil.
 func (l *leg) discard() {
 	if l == nil {
 		return
 	}
-	l.cancel()
+	l.abort()
 	if l.stream != nil {
-		l.stream.Reset()
 		<-l.replied
 		l.awaitWrite()
 		l.stream.Close()

@@ -38,8 +38,12 @@ func (s *Server) startProbe(client netip.AddrPort) {
 	c := s.history.conditions(s.link)
 	s.probedOutage = outage
 	s.stopProbe = cancel
+	probe := s.probe
+	if s.survey.keepsSome {
+		probe = s.probeUnseen
+	}
 	s.probes.Go(func() {
-		if s.probe(ctx, client, c) {
+		if probe(ctx, client, c) {
 			s.noteProbe(outage)
 		}
 	})
@@ -72,33 +76,62 @@ func (s *Server) noteProbe(outage time.Duration) {
 // probe reports whether the direct path works both before and after a grace period for the tunnel. It makes one
 // connection, and sends no bytes. The handshake is the first test, and the server's answer to a close the second.
 func (s *Server) probe(ctx context.Context, client netip.AddrPort, c conditions) bool {
-	began := s.now()
-	leg, err := s.dialDirect(ctx, client)
-	for errors.Is(err, system.ENETUNREACH) && sleep(ctx, routeInterval) {
-		leg, err = s.dialDirect(ctx, client)
-	}
+	leg, pause, err := s.beginProbe(ctx, client, c)
 	if err != nil {
 		return false
 	}
 	defer leg.Close()
 	defer context.AfterFunc(ctx, leg.Reset)()
-	pause := c.grace()
-	if c.mayHaveMetGap(s.now() - began) {
-		pause = recoveryTime
-	}
 	if !sleep(ctx, pause) {
 		return false
 	}
-	began = s.now()
+
+	began := s.now()
 	_ = leg.CloseWrite() // If the server has closed first, awaitClose still sees that close.
-	switch {
-	case !awaitClose(leg):
+	return awaitClose(leg) && s.awaitRecovery(ctx, c, s.now()-began)
+}
+
+// probeUnseen is like probe for a site that keeps some connections in the tunnel, all of which the hub would reset if
+// it saw a probe. Each test is a handshake of its own, whose connection ends long before the ages of [ProbeAges].
+func (s *Server) probeUnseen(ctx context.Context, client netip.AddrPort, c conditions) bool {
+	leg, pause, err := s.beginProbe(ctx, client, c)
+	if err != nil {
 		return false
-	case c.mayHaveMetGap(s.now() - began), s.hasHubReturned():
-		s.searchHub()
-		return sleep(ctx, recoveryTime)
 	}
-	return true
+	leg.Close()
+	if !sleep(ctx, pause) {
+		return false
+	}
+
+	began := s.now()
+	if leg, err = s.dialDirect(ctx, client); err != nil {
+		return false
+	}
+	leg.Close()
+	return s.awaitRecovery(ctx, c, s.now()-began)
+}
+
+// beginProbe makes a probe's first test. It returns the connection, and the tunnel's grace period.
+func (s *Server) beginProbe(ctx context.Context, client netip.AddrPort, c conditions) (Leg, time.Duration, error) {
+	began := s.now()
+	leg, err := s.dialDirect(ctx, client)
+	for errors.Is(err, system.ENETUNREACH) && sleep(ctx, routeInterval) {
+		leg, err = s.dialDirect(ctx, client)
+	}
+	if c.mayHaveMetGap(s.now() - began) {
+		return leg, recoveryTime, err
+	}
+	return leg, c.grace(), err
+}
+
+// awaitRecovery gives the tunnel more time if a probe's second test, which took the given time, suggests a gap in the
+// link. It reports false if ctx ends first.
+func (s *Server) awaitRecovery(ctx context.Context, c conditions, took time.Duration) bool {
+	if !c.mayHaveMetGap(took) && !s.hasHubReturned() {
+		return true
+	}
+	s.searchHub()
+	return sleep(ctx, recoveryTime)
 }
 
 // hasHubReturned reports whether the hub's host has begun to answer again during the outage.

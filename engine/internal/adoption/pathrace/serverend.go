@@ -111,12 +111,18 @@ func (e *serverEnd) awaitLeg() (Leg, error) {
 
 // Send implements [netstack.Stream].
 func (e *serverEnd) Send(b []byte) error {
-	if !isClosed(e.conn.decided) && e.hold(slices.Clone(b)) {
+	c := e.conn
+	c.classify(b)
+	if !isClosed(c.decided) && e.hold(slices.Clone(b)) {
 		return nil
 	}
 	stream, err := e.awaitLeg()
 	if err != nil {
 		return err
+	}
+	if c.needsTLS && c.chosen == c.direct && c.kind() == TrafficUnencrypted {
+		c.cancel()
+		return net.ErrClosed
 	}
 	return stream.Send(b)
 }

@@ -53,7 +53,8 @@ func (s *Server) takeStale() (superseded []*conn, clients []netip.Addr) {
 		return nil, nil
 	}
 	for c := range s.conns {
-		if c.path == pathTunnel && c.hasClientEnded.Load() && s.history.hasGoneDirectSince(c.client.Addr(), c.began) {
+		isClosing := c.path == pathTunnel && c.hasClientEnded.Load() && !c.isConfined.Load()
+		if isClosing && s.history.hasGoneDirectSince(c.client.Addr(), c.began) {
 			c.path = pathEnded
 			superseded = append(superseded, c)
 		}

@@ -200,6 +200,8 @@ type world struct {
 	lastLeg   *pipeEnd
 	// hasDialled has the clients for which the tunnel has been dialled.
 	hasDialled map[netip.AddrPort]bool
+	// access has the access of each device that lacks some.
+	access map[byte]Access
 	// gapEnd is when the link returns.
 	gapEnd time.Duration
 	log    []string
@@ -213,7 +215,7 @@ func runWorld(t *testing.T, test func(*world)) {
 		w.ctx = ctx
 		w.hasDialled = map[netip.AddrPort]bool{}
 		g := gateway{w}
-		w.Server = New(Config{Clock: w.clock, Log: slog.New(slog.DiscardHandler), Tunnel: g, Direct: directPath{w}, Splicer: g, Stepper: g})
+		w.Server = New(Config{Clock: w.clock, Log: slog.New(slog.DiscardHandler), Tunnel: g, Direct: directPath{w}, Splicer: g, Stepper: g, Gate: g})
 		w.running.Go(w.stepServer)
 		defer w.running.Wait()
 		defer w.Close()

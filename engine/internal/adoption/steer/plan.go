@@ -28,6 +28,9 @@ type Plan struct {
 	Problem bool
 	// Routed is set if an ordinary route leads to the server through the tunnel.
 	Routed bool
+
+	// isBehindHub is set unless the server's address or its route rules an adoption out.
+	isBehindHub bool
 }
 
 // A Survey describes a site, as far as adoption depends on it.
@@ -86,9 +89,7 @@ func (p *Plan) decline(why string) {
 
 func (s *Survey) complete(p *Plan) {
 	a := p.Server.Addr()
-	subnets := slices.DeleteFunc(slices.Clone(s.Subnets), func(subnet netip.Prefix) bool {
-		return subnet.Addr().Is4() != a.Is4()
-	})
+	subnets := s.subnetsFor(a)
 	switch peer, isHub := s.RouteOf(a); {
 	case slices.Contains(s.Addresses, a):
 		p.decline("it is the site's own address")
@@ -108,8 +109,16 @@ func (s *Survey) complete(p *Plan) {
 	case len(subnets) == 0:
 		p.decline("the hub accepts no IPv4 address from the site")
 	default:
+		p.isBehindHub = true
 		s.selectSources(p, subnets)
 	}
+}
+
+// subnetsFor returns the site's subnets that have the IP version of an address.
+func (s *Survey) subnetsFor(a netip.Addr) []netip.Prefix {
+	return slices.DeleteFunc(slices.Clone(s.Subnets), func(subnet netip.Prefix) bool {
+		return subnet.Addr().Is4() != a.Is4()
+	})
 }
 
 func isPublicIPv6(a netip.Addr) bool { return a.Is6() && a.IsGlobalUnicast() && !a.IsPrivate() }

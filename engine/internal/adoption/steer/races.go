@@ -47,8 +47,10 @@ type Paths struct {
 	Tunnel     Tunnel
 	Direct     pathrace.Dialer
 	Streams    Streams
-	// IsConfined is [pathrace.Config.IsConfined]. It may be nil only at a site without guests.
+	// IsConfined reports whether a client may use only the tunnel, whatever the host's rules are.
 	IsConfined func(client netip.Addr) bool
+	// Inspector may be nil if the host forwards no packets.
+	Inspector Inspector
 }
 
 // newRaces returns the [pathrace.Server] for a newly adopted server, or nil if the selector must choose
@@ -65,14 +67,14 @@ func (s *Site) newRaces(v *server) *pathrace.Server {
 	}
 	o := raceObserver{s, v}
 	return pathrace.New(pathrace.Config{
-		Address:    v.address,
-		Clock:      s.now,
-		Log:        log,
-		Tunnel:     paths.Tunnel,
-		Direct:     o,
-		Splicer:    paths.Terminator,
-		Stepper:    o,
-		IsConfined: paths.IsConfined,
+		Address: v.address,
+		Clock:   s.now,
+		Log:     log,
+		Tunnel:  paths.Tunnel,
+		Direct:  o,
+		Splicer: paths.Terminator,
+		Stepper: o,
+		Gate:    o,
 	})
 }
 
@@ -135,7 +137,7 @@ func (s *Site) Serve(ctx context.Context, r hosttcp.Request) bool {
 // as packets instead of terminating them. The caller holds mu.
 func (s *Site) stepRaces(v *server) (d decision) {
 	d.ping, d.deadline = v.races.Step()
-	if s.down && v.races.Status().IsBypassed {
+	if s.down && !s.isBlocked(v) && v.races.Status().IsBypassed {
 		s.resetMatching(v, func(_ netip.Addr, f flow) bool { return !f.terminated })
 	}
 	return d
@@ -156,6 +158,9 @@ func (s *Site) promptLegs() {
 // checkResources gives a server back to the host if a device needs the direct path, and the gateway has no file
 // descriptor or no memory to take it there. The caller holds mu.
 func (s *Site) checkResources(v *server) {
+	if s.isBlocked(v) {
+		return
+	}
 	if time.Duration(v.starvedAt.Load()) > v.selector.entered {
 		v.hostFault = errors.New("the site's gateway has no file descriptors left")
 		return

@@ -49,6 +49,8 @@ func (s *Site) status() (all []status.Steering) {
 				t.Return = start.Add(at)
 			}
 		}
+		t.NeedsTLS = v.plan.isBehindHub && s.needsTLS(address) && len(v.record.From) > 0
+		t.DirectLimit = v.whyLimited()
 		v.addOverrides(&t)
 		if v.directDevices > 0 {
 			t.Direct = v.directDevices

@@ -24,6 +24,7 @@ var errNewer = errors.New("a later release has written it")
 type file struct {
 	Version int            `json:"version"`
 	Subnets []storedSubnet `json:"subnets"`
+	Servers []Server       `json:"servers,omitempty"`
 }
 
 type storedSubnet struct {
@@ -34,8 +35,8 @@ type storedSubnet struct {
 	Until time.Time `json:"until,omitzero"`
 }
 
-// parseFile returns the subnets of a file, whose prefixes are all valid.
-func parseFile(text []byte) ([]storedSubnet, error) {
+// parseFile returns the content of a file, whose prefixes and servers are all valid.
+func parseFile(text []byte) (*file, error) {
 	var f file
 	switch err := json.Unmarshal(text, &f); {
 	case f.Version > fileVersion:
@@ -50,7 +51,12 @@ func parseFile(text []byte) ([]storedSubnet, error) {
 			return nil, fmt.Errorf("%v is not a subnet that can be refused", p)
 		}
 	}
-	return f.Subnets, nil
+	for _, s := range f.Servers {
+		if !s.isValid() {
+			return nil, fmt.Errorf("%v from %v is not a server that can be blocked", s.Address, s.From)
+		}
+	}
+	return &f, nil
 }
 
 func (g *Guard) load() error {
@@ -61,12 +67,13 @@ func (g *Guard) load() error {
 	if err != nil {
 		return err
 	}
-	subnets, err := parseFile(text)
+	f, err := parseFile(text)
 	if err != nil {
 		return fmt.Errorf("%s: %w", g.path, err)
 	}
+	g.servers = f.Servers
 	now := time.Now()
-	for _, stored := range subnets {
+	for _, stored := range f.Subnets {
 		left := holdTime
 		if !stored.Until.IsZero() {
 			left = min(left, stored.Until.Sub(now)) // The clock may have been set back.
@@ -146,6 +153,7 @@ func (g *Guard) snapshot() (f file, unsaved bool) {
 	}
 	g.unsaved = false
 	f.Version = fileVersion
+	f.Servers = g.servers
 	now := time.Now()
 	for p, s := range g.subnets.All() {
 		stored := storedSubnet{Prefix: p, Peer: s.peer, Map: s.mapRange}

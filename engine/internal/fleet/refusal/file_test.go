@@ -138,10 +138,14 @@ func TestFailedWriteIsRepeated(t *testing.T) {
 
 func FuzzParseFile(f *testing.F) {
 	f.Add([]byte(version1))
+	f.Add([]byte(withServers))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		subnets, _ := parseFile(text)
+		stored, err := parseFile(text)
+		if err != nil {
+			return
+		}
 		var g Guard
-		for _, s := range subnets {
+		for _, s := range stored.Subnets {
 			g.entry(s.Prefix)
 			if _, ok := g.subnets.Get(s.Prefix); !ok {
 				t.Errorf("%v was accepted but cannot be stored", s.Prefix)

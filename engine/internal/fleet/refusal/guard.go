@@ -10,6 +10,8 @@
 // while it was stopped. A subnet inside one that is in use gets no unreachable route, because the
 // longer prefix would take packets away from the tunnel.
 //
+// The file also has a site's adopted servers with private addresses (servers.go), which package steer blocks.
+//
 // A removed default route is released at once, because holding it would cut the host off. For the same reason, a site
 // that takes its settings from a hub releases a removed route at once if the route lies inside the site's own LAN.
 // At its start, such a site also releases a subnet that it would decline as a route, unless a peer has had that subnet.
@@ -71,6 +73,8 @@ type Guard struct {
 	kernel      Kernel
 	pool        []netip.Prefix
 	invitations invitations
+	// servers is replaced and never modified.
+	servers []Server
 	// hidesLAN is nil unless SpareLANs was called.
 	hidesLAN func(netip.Prefix) bool
 	// unsaved is true if the file is out of date.

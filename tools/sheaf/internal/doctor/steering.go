@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"sheaf/engine/status"
+	"sheaf/internal/base/addrscope"
 	"sheaf/internal/base/advice"
 	"sheaf/internal/base/cidr"
 	"sheaf/internal/base/containernet"
@@ -59,6 +60,10 @@ func (d *doctor) checkSteering(ctx context.Context) {
 				command("set --reconnect")), "%s", text)
 		default:
 			d.ok(subjectAdoption, "%s", text)
+		}
+		if s.NeedsTLS {
+			d.ok(subjectAdoption, "%v has a private address, so connections without TLS have no direct path; to keep it %s",
+				s.Server, addrscope.PrivateAPN)
 		}
 	}
 	d.checkMarkRules()

@@ -26,6 +26,9 @@ func writeSteering(w io.Writer, s *engine.Status) {
 // DescribeSteering says which path the connections to an adopted server take, and why.
 func DescribeSteering(s *engine.Status, t *status.Steering) string {
 	text := describeNewConnections(s, t)
+	if t.DirectLimit != "" {
+		text += "; " + t.DirectLimit
+	}
 	if t.Direct == 0 {
 		return text
 	}
@@ -45,6 +48,9 @@ func describeNewConnections(s *engine.Status, t *status.Steering) string {
 			t.Server, display.List(t.From), t.Why, describeNextTry(s, t))
 	case t.Tunnel:
 		return fmt.Sprintf("%v uses the tunnel, from %s", t.Server, display.List(t.From))
+	case t.NeedsTLS:
+		return fmt.Sprintf("%v does not use the tunnel, because %s%s; only TLS may take the direct path to a private address",
+			t.Server, t.Why, describeNextTry(s, t))
 	}
 	return fmt.Sprintf("%v uses the direct path, because %s%s", t.Server, t.Why, describeNextTry(s, t))
 }

@@ -116,6 +116,7 @@ func (c *command) examine(ctx context.Context, server string) (_ *adoptee, err e
 	var conn *connection
 	if err == nil {
 		c.noteAddresses(a, host)
+		a.notePrivateAddress()
 		conn, err = c.network.connect(ctx, c.cfg, a.table, a.addresses)
 	}
 	switch {
@@ -124,7 +125,7 @@ func (c *command) examine(ctx context.Context, server string) (_ *adoptee, err e
 	case err != nil:
 		a.isUnreachable = true
 		a.note("Warning: the hub cannot connect to %s: %v.", server, err)
-		a.note("The sites will connect their devices directly. Correct that, and repeat this command.")
+		a.note("The sites will connect their devices directly, where those have a direct path. Correct that, and repeat this command.")
 		a.note("If a router forwards that port, " +
 			"name the broker's private address as to in an [[adoption]] table (docs/reference/configuration.md).")
 		return a, nil
@@ -158,6 +159,17 @@ func (c *command) noteAddresses(a *adoptee, host string) {
 		strings.TrimPrefix(a.table.Server, host))
 }
 
+// notePrivateAddress says that the unencrypted clients of a private address lose their direct path.
+func (a *adoptee) notePrivateAddress() {
+	i := slices.IndexFunc(a.addresses, func(address netip.Addr) bool { return !addrscope.IsPublic(address) })
+	if i < 0 {
+		return
+	}
+	a.note("%v is a private address, so connections without TLS never go there directly, even while a site is stopped.",
+		a.addresses[i])
+	a.note("To keep that path %s.", addrscope.PrivateAPN)
+}
+
 // writeAdoption says what a change of the adopted servers does to the devices.
 func (c *command) writeAdoption(earlier []string) {
 	writeGroup(c.out, "Also changed the list that was set with --site", c.file.ChangedSites)
@@ -168,7 +180,7 @@ func (c *command) writeAdoption(earlier []string) {
 		fmt.Fprintln(c.out,
 			"Connections to an adopted server are reset once, and then use the tunnel. If that does not work,"+
 				display.LineBreak(c.out, "")+
-				"they connect directly as before, without the tunnel's encryption, whatever fallback says.")
+				"they connect directly as before, without the tunnel's encryption.")
 	}
 	if givesBack {
 		fmt.Fprintln(c.out, "Connections to a server that is given back are reset once, and then connect directly.")

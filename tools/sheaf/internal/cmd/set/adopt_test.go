@@ -305,3 +305,15 @@ func TestChangeOfAdoptionWarnsOfWills(t *testing.T) {
 	h.set("adopt+=192.0.2.2:1883", 0, "publishes the wills")
 	h.set("adopt-=192.0.2.2:1883", 0, "publishes the wills")
 }
+
+func TestPrivateAddressNamesTheKeyForItsDirectPath(t *testing.T) {
+	for host, isPrivate := range map[string]bool{
+		"172.31.0.9": true, "100.64.0.9": true, "[fd00::9]": true, "both.example.net": true, "carrier.example.net": true,
+		"100.128.0.9": false, "mqtt.example.net": false,
+	} {
+		out := newTestHub(t).set("adopt+="+host+":1883", 0)
+		if got := strings.Contains(out, `fallback = "plain" under [tun]`); got != isPrivate {
+			t.Errorf("adopting %s names the key: %v, want %v\n%s", host, got, isPrivate, out)
+		}
+	}
+}

@@ -1,0 +1,80 @@
+//go:build linux
+
+package tun
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// InspectDirect describes the route that [Interface.DialDirectFor] would take for a client. The result uplink names
+// the interface to which the host would forward the client's own packets. It is empty if they have no route, or the
+// client is a program on this host. The result isHidden is set if a firewall mark could give them another route.
+func (t *Interface) InspectDirect(client netip.Addr, server netip.AddrPort) (uplink string, isHidden bool) {
+	t.routing.Lock()
+	defer t.routing.Unlock()
+	if t.closed {
+		return "", true
+	}
+
+	marks, err := t.routingMarks(server.Addr())
+	f, flowErr := t.flowOfClient(client, server)
+	if err != nil || flowErr != nil {
+		return "", err != nil || len(marks) > 0
+	}
+
+	unmarked, unmarkedErr := t.kernel.lookUp(server.Addr(), f)
+	isHidden = slices.ContainsFunc(marks, func(mark uint32) bool {
+		f.mark = mark
+		marked, err := t.kernel.lookUp(server.Addr(), f)
+		return err != nil || unmarkedErr != nil || marked.link != unmarked.link || marked.nextHop() != unmarked.nextHop()
+	})
+	if unmarkedErr != nil || f.in == 0 {
+		return "", isHidden
+	}
+
+	link, err := t.handle.LinkByIndex(unmarked.link)
+	if err != nil { // The interface has just gone, and its route with it.
+		return "", isHidden
+	}
+	return link.Attrs().Name, isHidden
+}
+
+// flowOfClient returns the flow with which the kernel finds the route that a client's packets would take to a steered
+// server without steering.
+func (t *Interface) flowOfClient(client netip.Addr, server netip.AddrPort) (flow, error) {
+	if _, isSteered := t.steered[server]; !isSteered {
+		return flow{}, errNotSteered
+	}
+	if err := t.spareLookUps(server); err != nil {
+		return flow{}, err
+	}
+
+	back, err := t.kernel.lookUp(client, flow{proto: unix.IPPROTO_TCP})
+	if back.kind == unix.RTN_LOCAL { // The host's own packets arrive on no interface.
+		back.link = 0
+	}
+	return unsteeredFlow(client, back.link, server), err
+}
+
+// routingMarks returns the firewall marks for which another program's rule gives the packets of an address's IP version
+// a table of their own, or discards them. The marks of wg-quick and Tailscale do not count, because they only spare
+// the VPN's own packets.
+func (t *Interface) routingMarks(a netip.Addr) (marks []uint32, err error) {
+	rules, err := t.handle.RuleList(family(a))
+	isUsual := func(r netlink.Rule) bool { return r.Table == unix.RT_TABLE_MAIN || r.Table == unix.RT_TABLE_DEFAULT }
+	for _, r := range rules {
+		// The kernel rejects the packets of a mark that only spares them if the usual tables have no route.
+		onlySpares := r.Table <= 0 && slices.ContainsFunc(rules, func(other netlink.Rule) bool {
+			return other.Mark == r.Mark && isUsual(other)
+		})
+		if r.Mark != 0 && !r.Invert && !isUsual(r) && !onlySpares && !isSteeringRule(r) {
+			marks = append(marks, r.Mark)
+		}
+	}
+	slices.Sort(marks)
+	return slices.Compact(marks), err
+}
