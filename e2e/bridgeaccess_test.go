@@ -9,9 +9,10 @@ import (
 )
 
 // listenAsNobody runs a broker of another user on the bridge's port, and prints whether a client gets through to it.
-const listenAsNobody = `setpriv --reuid 65534 --regid 65534 --clear-groups mosquitto -p 18830 >/run/other.log 2>&1 & other=$!
+const listenAsNobody = `: >/run/other.log
+setpriv --reuid 65534 --regid 65534 --clear-groups mosquitto -p 18830 >/run/other.log 2>&1 & other=$!
 until grep -q running /run/other.log; do sleep 0.1; done
-timeout 3 mosquitto_pub -h 127.0.0.1 -p 18830 -t a -m b && echo reached || echo blocked
+timeout 3 bash -c '</dev/tcp/127.0.0.1/18830' && echo reached || echo blocked
 kill $other; wait $other`
 
 func TestBridgeTalksOnlyToTheGateway(t *testing.T) {
@@ -21,7 +22,7 @@ func TestBridgeTalksOnlyToTheGateway(t *testing.T) {
 		centre := s.listen("site/#")
 		s.install("", "ok +bridge.*exit 0")
 
-		// A flush leaves the bridge as a release without the reservation has installed it.
+		// Without the table, the host is like one whose bridge is older than the reservation.
 		const deleteTable = "nft delete table ip sheaf-port-18830"
 		plant.StopGateway()
 		plant.Sh(deleteTable)
