@@ -201,7 +201,7 @@ func TestUpdateChangesAllOrNothing(t *testing.T) {
 	s, p := newStore(t), peer("plant", 1, 2)
 	h, first := siteidentity.Peer(p), s.give(p)
 	if total, err := s.Add(h, []siteidentity.Identity{first, s.give(peer("other", 3))}); len(total) != 2 || err != nil {
-		t.Errorf("the site has %d identities: %v", total, err)
+		t.Errorf("the site has %d identities: %v", len(total), err)
 	}
 	for _, want := range []error{errors.New("no such identity"), nil} {
 		s.wantCount(h, 2)
