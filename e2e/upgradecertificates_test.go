@@ -9,10 +9,10 @@ import (
 	"sheaf/internal/testbed/lab/userhost"
 )
 
-// Devices have proved their client certificates to a hub of release 0.7.0. With every later pair of releases, their TLS
+// Devices have proved their client certificates to a hub of the last release. With every later pair of releases, their TLS
 // ends at the site without a new proof.
 func TestUpgradeAndRollBackWithClientCertificates(t *testing.T) {
-	forEachOrder(t, commit070, "0.7.0", testUpgradeWithClientCertificates)
+	forEachOrder(t, testUpgradeWithClientCertificates)
 }
 
 func testUpgradeWithClientCertificates(t *testing.T, r upgradePlan) {
@@ -42,6 +42,6 @@ func testUpgradeWithClientCertificates(t *testing.T, r upgradePlan) {
 			t.Errorf("after the change at the %s, the site has not ended the TLS of all devices: %+v", changed.Name, s)
 		}
 	}
-	r.upgrade(l.Hub, func(h *userhost.Host, _ bool) { wantEndAtSite(h) })
-	r.rollBack(l.Hub, func(*userhost.Host) {}, wantEndAtSite)
+	r.upgrade(l.Hub, wantEndAtSite)
+	r.rollBack(l.Hub, wantEndAtSite)
 }

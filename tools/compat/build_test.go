@@ -33,7 +33,7 @@ type build struct {
 
 // compileRelease builds the last release.
 func compileRelease(t *testing.T, flags ...string) *build {
-	return compile(t, &build{isReleased: true, source: released.Checkout(t, released.Commit), flags: flags})
+	return compile(t, &build{isReleased: true, source: released.Checkout(t), flags: flags})
 }
 
 // compileTree builds the working tree.

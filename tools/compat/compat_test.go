@@ -169,7 +169,7 @@ func TestChecksCatchBreaks(t *testing.T) {
 		{"files", "engine/internal/billing/monthfile/record.go", `json:"savings,`, `json:"saved,`, "rollback: savings"},
 		{"traffic", "tunnel/internal/identity/tls.go", `"sheaf/1"`, `"sheaf/2"`, "quic"},
 	}
-	source, dir, replace := released.Checkout(t, released.Commit), t.TempDir(), map[string]string{}
+	source, dir, replace := released.Checkout(t), t.TempDir(), map[string]string{}
 	for i, b := range breaks {
 		path := filepath.Join(source, b.file)
 		text := readFile(t, cmp.Or(replace[path], path))

@@ -15,19 +15,19 @@ import (
 // Commit and Version name the last release. It is the only one that tests build.
 const Commit, Version = "1d4371eb", "0.14.0"
 
-// Checkout returns a directory with the files of a commit. The path is the same in every run, so
+// Checkout returns a directory with the files of the last release. The path is the same in every run, so
 // that Go's build cache applies. The working directory must be inside the repository.
-func Checkout(t *testing.T, commit string) string {
+func Checkout(t *testing.T) string {
 	t.Helper()
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir := filepath.Join(cache, "sheaf-compat", commit)
+	dir := filepath.Join(cache, "sheaf-compat", Commit)
 	if _, err := os.Stat(dir); err == nil {
 		return dir
 	}
-	if err := extract(commit, dir); err != nil {
+	if err := extract(Commit, dir); err != nil {
 		t.Fatalf("%v\nThe test needs the full history. In a shallow clone, run: git fetch --unshallow", err)
 	}
 	return dir
