@@ -46,6 +46,7 @@ var checks = []check{
 	{"stop", checkStop}, {"strict", checkStrictIdentities}, {"tls-site", checkTLSSite}, {"bridge", checkBridge},
 	{"facts", checkJoinFacts}, {"relay", checkBridgeRelay}, {"retained", checkRetained}, {"proofs", checkProofs},
 	{"logs", checkLogs}, {"init", checkInit}, {"leases", checkLeases}, {"replicas", checkReplicas}, {"rootless", checkRootless},
+	{"setups", checkNewSetups},
 }
 
 // A report collects the result of a check.

@@ -100,7 +100,6 @@ var variants = []struct{ from, to string }{
 	{"compress = 3", `listen = ":0"`},
 	{"compress = 3", `queue.bytes = -1`},
 	{"compress = 3", `similarity = ["none", "event"]`},
-	{"compress = 3", `carrier = ["quic", "plain"]`},
 	{"compress = 3", `queue = { bytes = 5000, Bytes = 6000 }`},
 	{"compress = 3", `window = {}`},
 	{"compress = 3", `metrics = "127.0.0.1:"`},

@@ -24,6 +24,7 @@
 //
 // These checks pass stored files from one build to the other:
 //
+//	setups      what init and join write, after a rollback (this needs user namespaces)
 //	files       key and month files
 //	fleet       state, peer and port files, invitations and tokens, and mixed joins
 //	bills       the bills file and a peer file with a budget
@@ -47,8 +48,8 @@
 // Only a check of the first group can have a deliberate break. It is listed in testdata/COMMIT.accepted, below a line
 // "### TEXT", where TEXT is the start of the heading or table row of CHANGELOG.md that explains the break.
 //
-// After a release, name it in package released, start an empty list of accepted breaks, and fit the edits of
-// TestChecksCatchBreaks to its source.
+// After a release, name it in package released, record its files as package stored describes, start an empty list of
+// accepted breaks, and fit the edits of TestChecksCatchBreaks to its source.
 //
 // The API is compared for the host's GOOS only. Gateways with traffic run in userspace mode on loopback.
 package compat

@@ -101,7 +101,8 @@ func (f *fleet) joiner(t *testing.T, b *build) func(dir string) error {
 func (f *fleet) joinerFrom(t *testing.T, b *build, mainFile string) func(dir string) error {
 	source, err := filepath.Abs(mainFile)
 	must(t, err)
-	program := filepath.Join(t.TempDir(), "join")
+	// Go does not link the program again for the next check, because its path stays the same.
+	program := filepath.Join(filepath.Dir(b.program), filepath.Base(filepath.Dir(source)))
 	b.goBuild(t, "-o", program, source)
 	return func(dir string) error {
 		ctx, cancel := context.WithTimeout(t.Context(), hangGuard)
