@@ -33,11 +33,11 @@ func hideToken(args []string) (words []string) {
 }
 
 // warnIfShown names a program such as sudo that has started this one, and has the token in its own command line.
-// Only a debugger could remove it there.
+// Only a debugger could remove it there. That matters once join waits for its hub, or runs the gateway.
 func warnIfShown(w io.Writer, host machine.Machine, token engine.Token) {
 	if program := ancestorWith(host, os.Getppid(), token.Text()); program != "" {
 		fmt.Fprintf(w, "sheaf: warning: every user of this host can read the token in the arguments of %s until that ends. "+
-			"Leave the token out, and join asks for it. With --up, set %s.\n", display.OneLine(program), tokenFileVariable)
+			"Write \"-\" in its place, and join reads it from the terminal or from standard input.\n", display.OneLine(program))
 	}
 }
 

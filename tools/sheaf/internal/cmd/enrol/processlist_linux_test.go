@@ -57,5 +57,5 @@ func TestJoinNamesTheProgramThatShowsItsToken(t *testing.T) {
 		t.Errorf("past the limit of ancestors: got %q, want none", got)
 	}
 	addProcess(first+maxAncestors-1, 0, "/usr/bin/sudo", "sheaf", "join", token[:60], token[60:])
-	site.sheaf("join --timeout 10ms "+token, 1, "can read the token in the arguments of sudo")
+	site.sheaf("join --up --timeout 10ms "+token, 1, "can read the token in the arguments of sudo")
 }

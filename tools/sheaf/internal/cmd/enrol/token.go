@@ -27,18 +27,9 @@ const (
 
 var errNoToken = errors.New("there is no token")
 
-// readToken returns the token, and warns if other users can still see it.
-func (c *joinCommand) readToken(cmd *cobra.Command, args []string) (engine.Token, error) {
-	token, err := c.findToken(cmd, args)
-	if err == nil && !c.refresh {
-		warnIfShown(cmd.ErrOrStderr(), c.host.Machine, token)
-	}
-	return token, err
-}
-
-// findToken takes the token from the arguments, into which a shell may have split it, from the
+// readToken takes the token from the arguments, into which a shell may have split it, from the
 // environment, or from standard input. With --up, only "-" selects standard input.
-func (c *joinCommand) findToken(cmd *cobra.Command, args []string) (engine.Token, error) {
+func (c *joinCommand) readToken(cmd *cobra.Command, args []string) (engine.Token, error) {
 	text := strings.Join(args, "")
 	variable := os.Getenv(tokenVariable)
 	path := os.Getenv(tokenFileVariable)
