@@ -57,7 +57,7 @@ func TestEnrolStockMosquitto(t *testing.T) {
 	hub.Enrol("sheaf init --broker")
 
 	// After a reboot, only the saved settings apply, and the broker starts before the gateway.
-	hub.Sh("sysctl -w net.ipv4.ip_nonlocal_bind=0 && sysctl -p /etc/sysctl.d/90-sheaf.conf")
+	hub.Sh("sysctl -w net.ipv4.ip_nonlocal_bind=0 && sysctl -e -p /etc/sysctl.d/90-sheaf.conf")
 	hub.RestartMosquitto()
 	hub.StartGateway("sheaf up")
 	hub.Enrol("sheaf invite plant")

@@ -111,8 +111,8 @@ var curedFaults = map[string]func(fixLab){
 		l.Hub.WantOutput("sheaf set reach+=10.99.0.2:1883", "Accepted, but only reach in a site's own file[^\n]*\nexit 0")
 		l.Hub.Sh("sheaf set --unset reach")
 		l.wantFailure(l.Hub, "-h 10.99.0.2")
-		key, reload := l.printedFix(l.Plant, "sheaf doctor", "reachability", `reach = \[.*\]`), l.command(l.Plant, "reachability")
-		l.Plant.Sh(`sed -i '/^\[\[peer\]\]/a ` + key + `' /etc/sheaf/sheaf.toml && ` + reload)
+		l.printedFix(l.Plant, "sheaf doctor", "reachability", `add "10.99.0.2:1883" to reach`)
+		l.Plant.Sh(`sed -i 's/^reach = \[/&"10.99.0.2:1883", /' /etc/sheaf/sheaf.toml && ` + l.command(l.Plant, "reachability"))
 		l.wantSuccess(l.Hub, "-h 10.99.0.2")
 		l.wantCured()
 	},

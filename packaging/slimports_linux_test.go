@@ -31,7 +31,7 @@ func TestSlimFollowsNamedPorts(t *testing.T) {
 
 			joined := site.run(t, "sheaf join "+hub.run(t, "sheaf invite plant --subnet 10.3.0.0/24"))
 			site.run(t, firewallCommands(t, joined))
-			site.run(t, `sed -i '/^allowed = /a reach = ["gateway", "local"]' /etc/sheaf/sheaf.toml`)
+			site.run(t, `sed -i 's/^reach = .*/reach = ["gateway", "local"]/' /etc/sheaf/sheaf.toml`)
 			background(t, append(site, "exec sheaf up")...)
 			site.await(t, `sheaf status --json | grep '"active": *true'`)
 			wantSplit("31883", "2")

@@ -40,6 +40,9 @@ func TestKeyFile(t *testing.T) {
 		if _, err := LoadKey(path); !errors.Is(err, ErrPermissions) || !strings.Contains(err.Error(), "chmod 600 "+path) {
 			t.Errorf("mode %04o: %v", mode, err)
 		}
+		if got, err := InspectKey(path); err != nil || got.Fingerprint() != k.Fingerprint() {
+			t.Errorf("inspecting a key with mode %04o: got the error %v, want its fingerprint", mode, err)
+		}
 	}
 	os.Chmod(path, 0o400)
 	if _, err := LoadKey(path); err != nil {

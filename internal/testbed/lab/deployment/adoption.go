@@ -16,6 +16,7 @@ func (l *Lab) publicBroker() string {
 
 // openDirectPath makes the site a router with NAT, and opens the broker's port at the hub.
 func (l *Lab) openDirectPath() {
+	l.Plant.Sysctl(l.pick("net.ipv4.ip_forward", "net.ipv6.conf.all.forwarding") + "=1")
 	l.Hub.Sh("nft add rule inet filter input iifname wan0 tcp dport " + l.Port() + " accept")
 	l.Plant.LAN.IP("route add default via " + l.pick("10.1.0.1", "fd00:1::1"))
 	l.Plant.Sh(`nft 'add rule inet filter forward iifname lan0 oifname wan0 accept; add rule inet filter forward iifname wan0 ct state established accept
