@@ -76,7 +76,8 @@ func Saved(root string) (settings []string) {
 func parse(text string) (settings []string) {
 	for line := range strings.Lines(text) {
 		name, value, _ := strings.Cut(line, "=")
-		if name = strings.TrimSpace(name); InterfaceOf(name) == "" {
+		name = strings.TrimSpace(name)
+		if InterfaceOf(name) == "" {
 			continue
 		}
 		settings = slices.DeleteFunc(settings, func(s string) bool { return s == name })

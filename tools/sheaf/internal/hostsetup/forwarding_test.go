@@ -101,7 +101,8 @@ func TestForwardingIsSavedAndUndone(t *testing.T) {
 		if got, want := strings.Contains(text, "until the next reboot"), file != SysctlFile; got != want {
 			t.Errorf("with %s, got:\n%s", file, text)
 		}
-		if text, _, _ = h.prepare(t, "/data/sheaf.toml", false); strings.Contains(text, "forwarding") {
+		text, _, _ = h.prepare(t, "/data/sheaf.toml", false)
+		if strings.Contains(text, "forwarding") {
 			t.Errorf("a second run prints:\n%s", text)
 		}
 

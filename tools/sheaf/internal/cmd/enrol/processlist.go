@@ -56,7 +56,8 @@ func ancestorWith(host machine.Machine, pid int, text string) string {
 
 		_, rest, _ := strings.Cut(read("status"), "\nPPid:\t")
 		parent, _, _ := strings.Cut(rest, "\n")
-		if pid, _ = strconv.Atoi(parent); pid == 0 {
+		pid, _ = strconv.Atoi(parent)
+		if pid == 0 {
 			break
 		}
 	}
