@@ -99,7 +99,10 @@ func addJSON(facts set, path string, text json.RawMessage, depth int) {
 func addHTTP(t *testing.T, facts set, p *pair) {
 	client := http.Client{Timeout: hangGuard, Transport: &http.Transport{DisableKeepAlives: true}}
 	get := func(address, route string) []byte {
-		resp, err := client.Get("http://" + address + route)
+		request, err := http.NewRequest(http.MethodGet, "http://"+address+route, nil)
+		must(t, err)
+		request.Header.Set("Authorization", "Bearer "+readFile(t, p.path("http_token_file")))
+		resp, err := client.Do(request)
 		must(t, err)
 		defer resp.Body.Close()
 		body, err := io.ReadAll(resp.Body)

@@ -59,6 +59,7 @@ terminate = { prefixes = ["10.2.0.10", "10.2.0.11"], map = { "10.2.0.10:1883" = 
 
 // hubFeatures turns on everything that adds metrics or status fields.
 const hubFeatures = `http = %q
+http_token_file = "http_token_file"
 price = "4 EUR/GB"
 budget = "1 GB/month"
 month_file = "month"
