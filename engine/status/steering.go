@@ -28,7 +28,7 @@ type Steering struct {
 	DirectWhy string `json:"direct_why,omitempty"`
 	// NeedsTLS is true if the server has a private address, and only connections with TLS may take the direct path.
 	NeedsTLS bool `json:"needs_tls,omitempty"`
-	// DirectLimit says how the host's firewall or its marks have limited a device's direct path, when it was last needed.
+	// DirectLimit says how the host's firewall or its marks limit the direct path of a device that has needed it.
 	DirectLimit string `json:"direct_limit,omitempty"`
 	// LockedOut lists the devices that have lately failed on both paths.
 	LockedOut []LockedOutDevice `json:"locked_out,omitempty"`

@@ -29,7 +29,7 @@ func (o raceObserver) Access(client netip.AddrPort) pathrace.Access {
 	if inspector := s.cfg.Paths.Inspector; inspector != nil {
 		var why string
 		access, why = inspector.Inspect(client, v.address)
-		s.noteLimit(v, client.Addr(), why)
+		s.noteLimit(v, client, why)
 	}
 	if s.needsTLS(v.address) {
 		access = max(access, pathrace.AccessTLS)
@@ -39,12 +39,12 @@ func (o raceObserver) Access(client netip.AddrPort) pathrace.Access {
 
 // A directLimit is the reason why the host limits one client's direct path.
 type directLimit struct {
-	client netip.Addr
+	client netip.AddrPort
 	why    string
 }
 
 // noteLimit records the result of a client's inspection. The status shows one limit, until its client no longer has it.
-func (s *Site) noteLimit(v *server, client netip.Addr, why string) {
+func (s *Site) noteLimit(v *server, client netip.AddrPort, why string) {
 	v.mu.Lock()
 	earlier := v.limit
 	if earlier.why == "" || earlier.client == client {
@@ -54,6 +54,18 @@ func (s *Site) noteLimit(v *server, client netip.Addr, why string) {
 
 	if earlier.why == "" && why != "" {
 		s.cfg.Log.Warn("the direct path to an adopted server is limited", "server", v.address, "why", why)
+	}
+}
+
+// recheckLimit takes a limit out of the status once the host no longer has it.
+func (s *Site) recheckLimit(v *server) {
+	v.mu.Lock()
+	limit := v.limit
+	v.mu.Unlock()
+
+	if limit.why != "" {
+		_, why := s.cfg.Paths.Inspector.Inspect(limit.client, v.address)
+		s.noteLimit(v, limit.client, why)
 	}
 }
 
