@@ -56,7 +56,7 @@ func (c *siteClient) selectIdentity(presented siteidentity.Fingerprint) (*tls.Ce
 		return nil, errProbe
 	case err != nil:
 		return nil, c.noIdentity(err)
-	case choice.Certificate != nil && c.origin.HasMoved():
+	case !choice.IsExpected && c.origin.HasMoved(): // A moved address is also missing from the allowed ones.
 		return nil, c.noIdentity(errMoved)
 	}
 	c.choice.Store(&choice)
