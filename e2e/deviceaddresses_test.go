@@ -116,10 +116,12 @@ func testSourcesOnTheHub(t *testing.T) {
 		l.hub.WantOutput("sheaf doctor", "ok +broker [^\n]*TLS handshake.*no problems found")
 	}
 
-	// A source rule sends the broker's replies to the uplink, which no rule of the firewall shows.
-	l.hub.IP("route add default dev wan0 table 100", "rule add from "+hubAddress+" lookup 100")
+	// A source rule sends the broker's replies to the uplink, which no rule of the firewall shows. It names the site's
+	// subnet, because the gateway overrides a wider rule.
+	const rule = "from " + hubAddress + " to 10.128.0.0/24 lookup 100"
+	l.hub.IP("route add default dev wan0 table 100", "rule add "+rule)
 	l.hub.WantOutput("sheaf doctor", "warn +broker +device_addresses is on.*device_addresses=false")
-	l.hub.IP("rule del from " + hubAddress + " lookup 100")
+	l.hub.IP("rule del " + rule)
 
 	// A banned device falls back to the direct path, and its neighbour stays in the tunnel.
 	l.hub.Sh("nft insert rule inet closed input ip saddr 10.128.0.11 reject")
