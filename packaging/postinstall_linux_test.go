@@ -6,21 +6,22 @@ import (
 )
 
 // postinstallHost runs the script in an upgrade, with a stand-in for each program that it calls. The gateway is a
-// process that has the arguments $@, or does not run if there are none. The check ends with the status $CHECK.
+// process in /run that has the arguments $@ and the variables $UNIT, or does not run if there are no arguments. The
+// check ends with the status $CHECK.
 const postinstallHost = `mount -t tmpfs none /run
 	mkdir -p /run/systemd/system
 	gateway=0
 	if [ $# -gt 0 ]; then
 		mkfifo /run/started /run/never
 		echo 'echo >/run/started; read -r _ </run/never' >/run/gateway
-		sh /run/gateway "$@" >/dev/null 2>&1 &
+		env -C /run -u SHEAF_CONFIG $UNIT sh /run/gateway "$@" >/dev/null 2>&1 &
 		gateway=$!
 		trap 'kill $gateway' EXIT
 		read -r _ </run/started
 	fi
 	getent() { :; }
 	systemctl() { if [ "$1" = show ]; then echo $gateway; else echo "systemctl $*"; fi; }
-	sheaf() { echo "sheaf $*" >&2; return $CHECK; }
+	sheaf() { echo "sheaf $*${SHEAF_CONFIG:+ with $SHEAF_CONFIG}" >&2; return $CHECK; }
 	set -- configure 0.14.0
 	. scripts/postinstall 2>&1`
 
@@ -42,6 +43,24 @@ func TestUpgradeRestartsOnlyAfterACheck(t *testing.T) {
 		out := run(t, "env", append(command, strings.Fields(test.gateway)...)...)
 		if !strings.Contains(out, test.want) || strings.Contains(out, test.not) {
 			t.Errorf("%s: the script prints\n%s\nwant %q, and not %q", name, out, test.want, test.not)
+		}
+	}
+}
+
+// A check of another file would fail, and leave a healthy gateway on the previous program.
+func TestUpgradeChecksTheFileOfTheGateway(t *testing.T) {
+	needNamespaces(t)
+	for name, test := range map[string]struct{ gateway, variable, want string }{
+		"a relative path":        {"sheaf up -c a.toml", "UNIT=", " -c /run/a.toml"},
+		"a joined flag":          {"sheaf up -c/srv/a.toml", "UNIT=", " -c /srv/a.toml"},
+		"the service's variable": {"sheaf up", "UNIT=SHEAF_CONFIG=/srv/a.toml", " -c /srv/a.toml"},
+		"the flag and that":      {"sheaf up -c /srv/b.toml", "UNIT=SHEAF_CONFIG=/srv/a.toml", " -c /srv/b.toml"},
+		"the operator's one":     {"sheaf up", "SHEAF_CONFIG=/srv/a.toml", ""},
+	} {
+		command := []string{"CHECK=0", test.variable, "unshare", "--mount", "sh", "-ec", postinstallHost, "host"}
+		out := run(t, "env", append(command, strings.Fields(test.gateway)...)...)
+		if want := "sheaf up --check" + test.want + "\n"; !strings.Contains(out, want) {
+			t.Errorf("%s: the script prints\n%s\nwant %q", name, out, want)
 		}
 	}
 }
