@@ -31,12 +31,12 @@ func TestDeclinedRouteIsNotBlockedAtBoot(t *testing.T) {
 	site.Sh("sheaf up --refuse")
 	wantBlocked("at boot")
 
-	// Release 0.13.0 has blocked the declined route too.
+	// A leftover route blocks the declined subnet too.
 	site.IP("addr add " + ownAddress)
 	site.Sh("ip route add unreachable " + declined + " proto 115 metric " +
 		`$(ip route show type unreachable ` + accepted + ` | sed 's/.*metric //')`)
 	site.StartGateway("sheaf up")
-	wantBlocked("after an upgrade")
+	wantBlocked("after a start beside the leftover route")
 	site.StopGateway()
 	site.Sh("ip route flush type unreachable; sheaf up --refuse")
 	wantBlocked("at the next boot")

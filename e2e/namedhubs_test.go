@@ -57,7 +57,7 @@ func (l *settingsLab) wantOnlyHub(second *userhost.Host) {
 	l.awaitState(second, "depot", "current")
 	second.WantOutput("sheaf peer remove depot", `^Removed peer depot.\s+exit 0`)
 
-	// An earlier release has left the retired hub's endpoint in [enrol].
+	// A stored file may still have the retired hub's endpoint in [enrol].
 	second.Sh(`sed -i '/^\[enrol\]/,/^pool/s/192.0.2.4/192.0.2.2/' /etc/sheaf/sheaf.toml`)
 	second.WantOutput("sheaf invite yard", "leads to 192.0.2.2:4747, which is not in the list.*exit 0")
 }

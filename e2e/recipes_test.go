@@ -74,7 +74,7 @@ func repairMosquitto(h *userhost.Host) {
 }
 
 // TestBrokerRecipe checks that the set-up of a new broker serves offline clients exactly as the stock broker
-// does, and so does the recipe of release 0.3.0 after doctor's repair.
+// does, and so does a stored recipe with per-listener settings after doctor's repair.
 func TestBrokerRecipe(t *testing.T) { forEachMosquitto(t, testBrokerRecipe) }
 
 func testBrokerRecipe(t *testing.T, release mosquittoRelease) {

@@ -37,7 +37,7 @@ func TestSeveralGateways(t *testing.T) {
 	const onlyFirst = `^unreachable 10\.99\.0\.1 [^\n]*\nexit 0`
 	site.WantOutput(down, onlyFirst)
 
-	// Release 0.9.0 gave both files the same key.
+	// Two stored files may name the same key.
 	site.Sh("sed -i s/second.key/key/ /etc/sheaf/second.toml && sheaf up --refuse -c /etc/sheaf/second.toml")
 	site.WantOutput(down, onlyFirst)
 }

@@ -15,14 +15,14 @@ const rutOS = `
 	echo 'exec busybox ash /etc/rc.sh "" "" "$2"' >/etc/rc.common
 	sed -i "s/enabled '0'/enabled '1'/; s/# option config_file/option config_file/" /etc/config/sheaf`
 
-// earlierRedirect adds the key that "sheaf join" wrote in 0.5.0, and the rules that it printed for firewall3.
+// earlierRedirect adds the key redirect, which a stored file may have, and its rules for firewall3.
 const earlierRedirect = `sed -i '/^\[split\]/a redirect = 4748' /etc/sheaf/sheaf.toml
 	echo 'add() { p=$1; shift; $p -t nat -C "$@" 2>/dev/null || $p -t nat -I "$@"; }' >/etc/sheaf/redirect.sh
 	echo 'add iptables PREROUTING -i br-lan -s 10.3.0.0/24 -d 10.99.0.1/32 -p tcp -m multiport --dports 1883,4222 -j REDIRECT --to-ports 4748' >>/etc/sheaf/redirect.sh
 	echo 'add iptables OUTPUT -o sheaf0 -p tcp ! --sport 12000:14999 -m multiport --dports 1883,4222 -j REDIRECT --to-ports 4748' >>/etc/sheaf/redirect.sh
 	uci set firewall.sheaf_redirect.path=/etc/sheaf/redirect.sh; /etc/init.d/firewall reload`
 
-// A router with RutOS and firewall3 has joined a hub, and has the NAT rules of 0.5.0. Its package is then removed, and installed again.
+// A router with RutOS and firewall3 has joined a hub, and has NAT rules of its own. Its package is then removed, and installed again.
 func TestRutOS(t *testing.T) {
 	router, centre, lan := newSlimSite(t)
 	control, data := unpackIPK(t, ipkPath(cpus[runtime.GOARCH].ipk))

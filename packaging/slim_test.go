@@ -20,7 +20,7 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// These bounds are in bytes, and lie 10 % above the highest figures of release 0.13.0. Resident memory includes the
+// These bounds are in bytes, and lie 10 % above the highest measured figures. Resident memory includes the
 // program's file of 25 MB, as far as the host's kernel maps it.
 const (
 	maxSlimFlash = 10_630_000

@@ -14,7 +14,7 @@ import (
 	"sheaf/engine/status"
 )
 
-// redirectRules are those of the manual of 0.5.0.
+// redirectRules are those of a site that has the key redirect.
 const redirectRules = `table inet sheaf_split {
 	chain clients {
 		type nat hook prerouting priority -100;

@@ -26,7 +26,7 @@ func TestEachReasonReachesTheHubWhole(t *testing.T) {
 }
 
 func TestDevicesAreTurnedAwayOnlyIfAllAre(t *testing.T) {
-	// This is the text that a site of release 0.10.0 sends.
+	// This is the text that a site sends.
 	const away = "the broker turns the clients away, and none is seen to get in directly either (at 10.1.0.1)"
 	for _, c := range [][3]string{{"a", "b", "a"}, {away, "b", "b"}, {"a", away, "a"}, {away, "", away}, {"", away, away}} {
 		if got := JoinReasons(c[0], c[1]); got != c[2] {

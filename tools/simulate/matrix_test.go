@@ -184,7 +184,7 @@ func TestTargetMetered(t *testing.T) {
 	}
 }
 
-// TestTargetFastLink holds the bytes per delivery on a fast link within 5 % of release c6558af.
+// TestTargetFastLink holds the bytes per delivery on a fast link within 5 % of their measured figures.
 func TestTargetFastLink(t *testing.T) {
 	skipIfShort(t)
 	s := newSimulator(t)

@@ -14,7 +14,7 @@ import (
 
 func TestTruncatedPeerFileIsInvalid(t *testing.T) {
 	for _, keys := range []string{fmt.Sprintf("%q", tunnel.Fingerprint{2}), fmt.Sprintf("[%q, %q]", tunnel.Fingerprint{2}, tunnel.Fingerprint{3})} {
-		// Earlier releases wrote the keys in this order.
+		// A stored file may have the keys in this order.
 		p, err := config.ParsePeer("b", []byte("version = 1\nallowed = ['10.128.0.0/24']\nfingerprint = "+keys+
 			"\nmap = {'192.168.1.0/24' = '10.128.0.0/24'}\nmemory = 100000000\nrate = {packets = 1000}\nreach = ['10.99.0.1:1883']\n"))
 		must(t, err)

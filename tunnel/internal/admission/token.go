@@ -17,8 +17,8 @@ import (
 // it, so it only selects a more trusted pool in a [Table].
 //
 // The nonce is 4 random bytes and a hint, which names one of numGroups groups of keys and so spares
-// the listener a hash per peer. The hint is masked with the listener's fingerprint. Earlier
-// releases send, and see, 8 random bytes.
+// the listener a hash per peer. The hint is masked with the listener's fingerprint, so a
+// listener with another key sees 8 random bytes.
 type Token [2 * nonceLen]byte
 
 const (

@@ -152,7 +152,7 @@ func TestLateReceiptsAreNoBlockage(t *testing.T) {
 	})
 }
 
-// A writer before release 0.9.0 gives up on its chunks after three of its own timeouts.
+// A stall can leave the reader's round trip far above the writer's (SPEC.md section 18.2).
 func TestProbeIsAnsweredAtOnceAfterAStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := newPair(t, nearby, nearby, 1)

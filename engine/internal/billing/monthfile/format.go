@@ -24,8 +24,8 @@ const slotSize = 4096 // This is the block size of most file systems, so the lin
 const maxText = slotSize - len("01234567 \n")
 
 // formatVersion is written into every record. A record without a version has the same fields as
-// version 1, and readers that predate versions ignore the field. A later format must keep the
-// slot layout, so that this code recognises the file and leaves it alone.
+// version 1. A later format must keep the slot layout, so that this code recognises the file and
+// leaves it alone.
 const formatVersion = 1
 
 // maxFileSize is the size beyond which a file is taken to be something other than a month file.

@@ -16,10 +16,10 @@ import (
 )
 
 func TestInvitationsDoNotOutlastTheKey(t *testing.T) {
-	for _, released := range []bool{false, true} {
+	for _, lacksKey := range []bool{false, true} {
 		h := newHub(t)
 		token, store := h.invite(terms("plant", 1, "10.1.0.0/16", "")), Store(h.cfg.Enrol.Directory)
-		if released { // Release 0.2.0 did not record the key.
+		if lacksKey { // A stored invitation may lack the record of its key.
 			must(t, os.Remove(store.path(token.ID(), hubFile)))
 		}
 		old := readText(t, h.cfg.Key)
@@ -30,7 +30,7 @@ func TestInvitationsDoNotOutlastTheKey(t *testing.T) {
 		all, err := store.List()
 		must(t, err)
 		if before, after := all[0].StateFor(time.Now(), token.Hub), all[0].StateFor(time.Now(), next.Fingerprint()); before != stateOpen || after != stateOldKey {
-			t.Errorf("released %v: it is %s with the old key, and %s with the new one", released, before, after)
+			t.Errorf("without a recorded key %v: it is %s with the old key, and %s with the new one", lacksKey, before, after)
 		}
 		h.invite(terms("plant", 1, "10.1.0.0/16", "")) // The dead token holds neither its name nor its subnet.
 	}

@@ -174,7 +174,7 @@ func TestFailedReplacementKeepsTheUse(t *testing.T) {
 	h.wantJoin(token, 2, plant)
 }
 
-// Release 0.1.0 reads only version 1, and ignores unknown fields.
+// A reader refuses a file whose version does not fit its content.
 func TestOnlyReplacementsHaveVersion2(t *testing.T) {
 	h, first := hubWithPlant(t)
 	token := h.replacement()

@@ -256,7 +256,7 @@ func TestLANIsSparedOnlyWhenASubnetIsRemoved(t *testing.T) {
 	})
 }
 
-// Release 0.13.0 blocked a declined route at boot, and then recorded it as a removed subnet.
+// A stored record may list a declined route as a removed subnet.
 func TestStrayThatConflictsWithTheHostIsReleased(t *testing.T) {
 	inBubble(t, func(t *testing.T, path string) {
 		const removed, recorded, leftover, harmless = "10.1.0.0/16", "10.2.0.0/16", "10.3.0.0/16", "172.16.0.0/24"

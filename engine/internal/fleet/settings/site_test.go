@@ -104,8 +104,8 @@ func TestStoredRecords(t *testing.T) {
 	}
 }
 
-// Release 0.2.0 stored only a hash of the file's hubs, and the file may be edited during the upgrade.
-func TestEditBesideARecordOfRelease020(t *testing.T) {
+// A stored record may have only a hash of the file's hubs, and the file may be edited during the upgrade.
+func TestEditBesideARecordWithOnlyAHash(t *testing.T) {
 	dir, rotated := t.TempDir(), tunnel.Fingerprint{2}.String()
 	good := hubDocument(fmt.Sprintf("[[sites.hub]]\nname = 'hub'\nendpoint = '192.0.2.1:1'\nfingerprint = %q", rotated))
 	must(0, os.WriteFile(filepath.Join(dir, "state.settings"), fmt.Appendf(nil, `{"version":1,"local":"cdd5e4074d71e5c5","good":%q}`, good.text), 0o600))

@@ -47,7 +47,7 @@ func TestVerdicts(t *testing.T) {
 		"packet mode":      {Mode{}, "yes"},
 		"turned off":       {Mode{Split: &status.Split{Off: true}}, "yes"},
 		"offered":          {Mode{Split: new(status.Split), Health: split.Health{Undecided: true}}, "unknown"},
-		"declined":         {Mode{Split: &status.Split{Why: "too old"}}, "no .* too old"},
+		"declined":         {Mode{Split: &status.Split{Why: "no table"}}, "no .* no table"},
 		"unused":           {Mode{Split: idle}, "unknown not enough traffic"},
 		"past trouble":     {Mode{Split: busy}, "yes"},
 		"from before":      {Mode{Split: &status.Split{Active: true, PacketMode: 3}}, "no .* 3 connections from before"},

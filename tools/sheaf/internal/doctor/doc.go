@@ -40,5 +40,5 @@
 // certificate that has yet to expire.
 //
 // Texts and fixes are values of the package advice, so each command for this gateway gets its -c. A gateway lists such
-// commands in its verdicts. The few facts that its JSON has only as prose are parsed in view/released.go.
+// commands in its verdicts.
 package doctor

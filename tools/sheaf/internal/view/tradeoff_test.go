@@ -28,8 +28,8 @@ func TestFleetShowsItsBestConditionalAdvice(t *testing.T) {
 	}
 }
 
-func TestMeanDelayOfEitherRelease(t *testing.T) {
-	for waits, want := range map[uint64]string{0: " 600", 3: " 200"} {
+func TestMeanDelayIsPerWait(t *testing.T) {
+	for waits, want := range map[uint64]string{1: " 600", 3: " 200"} {
 		var out strings.Builder
 		lane := status.Lane{Packets: 1, Waits: waits, Waited: 600 * time.Millisecond}
 		writeLanes(&out, &status.Peer{Lanes: []status.Lane{lane}})
