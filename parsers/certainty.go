@@ -7,12 +7,29 @@ type certainty uint8
 const (
 	// unproven means that the scanner may have begun inside a message. The next message decides.
 	unproven certainty = iota
-	// suspect means that this message ended with its topic, as a password ends its login.
+	// suspect means that this message may be the end of a login.
 	suspect
 	// lostTrack means that the scanner has to search for a message, so the rest of the segment consists of guesses.
 	lostTrack
 	certain
 )
+
+// maxFalseMessage is the size of the longest message whose length is the last character of a user name.
+const maxFalseMessage = 2 + 127
+
+// MayEndLogin reports whether the first of a segment's remaining spans may be the end of a login, with the password as
+// its topic. Such a message has no body. If the client has sent more, those bytes become the body, and the message
+// rarely ends where they do. If it does, nothing tells it from a real message.
+func MayEndLogin(spans []Span) bool {
+	sp := &spans[0]
+	if len(sp.Event) == 0 {
+		return false
+	}
+
+	endsTooLate := sp.isUnfinished && sp.Len-sp.Lead < maxFalseMessage
+	endsTooEarly := len(spans) > 1 && spans[1].Protocol == Opaque
+	return sp.EndsWithTopic() || endsTooLate || endsTooEarly
+}
 
 // judge sets Span.Guessed in the spans that a scanner has found in the next segment. There is at least one.
 func (c *certainty) judge(spans []Span) {
@@ -26,7 +43,7 @@ func (c *certainty) judge(spans []Span) {
 		case *c == certain:
 			continue
 		case *c == lostTrack, !sp.Front.Identifies(sp.At):
-		case *c == unproven && sp.EndsWithTopic():
+		case *c == unproven && MayEndLogin(spans[i:]):
 			*c = suspect
 		default:
 			*c = certain

@@ -212,6 +212,7 @@ func (c *cutter) first(fr Framer, dst []Span, p []byte) ([]Span, int) {
 		c.keep(sp, p)
 	}
 	sp.piece(sp, 0, n)
+	sp.isUnfinished = v == NeedMore
 	return dst, n
 }
 
@@ -246,6 +247,7 @@ func (c *cutter) resume(fr Framer, dst []Span, p []byte) ([]Span, int) {
 		dst, n := c.rest(fr, dst, p)
 		if n > 0 {
 			dst[first].Front = FrontResumed
+			dst[first].isUnfinished = c.state == inRest
 			dst[first].Event = topic
 			dst[first].OtherEvent = m.whole.OtherEvent
 		}

@@ -21,6 +21,9 @@ type Span struct {
 	Holes     [MaxHoles]Hole
 	NumHoles  int
 
+	// isUnfinished is set in the span with a message's topic if a Cutter expects more of that message.
+	isUnfinished bool
+
 	// OtherEvent is a second name that may be the topic instead of Event, such as the other address of an AMQP 1.0
 	// link, or nil. It is not part of Key. The scanner owns the bytes, and never overwrites them.
 	OtherEvent []byte

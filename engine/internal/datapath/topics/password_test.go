@@ -115,8 +115,11 @@ func TestEndOfALoginIsNoTopic(t *testing.T) {
 		for _, password := range passwords {
 			login := loginWith(password)
 			for cut := len(login) - len(password) - 8; cut < len(login); cut++ {
-				flows++
-				site.send(t, hub, newClient(flows).write(login[cut:]))
+				// A client need not wait for the answer. Its first message can then look like a body after the password.
+				for _, next := range [][]byte{nil, codectest.Publish("plant/1", "21.5", 0), later[0]} {
+					flows++
+					site.send(t, hub, newClient(flows).write(slices.Concat(login[cut:], next)))
+				}
 			}
 		}
 		wantOnlyTheTopic(t, site, hub, nil, nil)

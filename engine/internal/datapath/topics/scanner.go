@@ -223,7 +223,7 @@ func (s *Scanner) scanRange(a *codec.Arrival, f *flow, spans *[]parsers.Span, fr
 // names. It stops at the first sign that the bytes may be a piece of a login.
 func trustFromStart(spans []parsers.Span) {
 	for i := range spans {
-		if spans[i].Protocol == parsers.Opaque || spans[i].EndsWithTopic() {
+		if spans[i].Protocol == parsers.Opaque || parsers.MayEndLogin(spans[i:]) {
 			return
 		}
 		spans[i].Guessed = false
