@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -55,7 +56,7 @@ func (p *sourcePicker) sourceFor(server netip.Addr) netip.Addr {
 		choice = &p.ipv4
 	}
 
-	isUsable := choice.source.IsValid() && canBind(choice.source)
+	isUsable := choice.source.IsValid() && canBind(choice.source) && isOwn(choice.source)
 	if !isUsable && !time.Now().Before(choice.blockedUntil) {
 		p.choose(choice, server)
 	}
@@ -89,7 +90,24 @@ func (p *sourcePicker) choose(choice *sourceChoice, loopback netip.Addr) {
 	}
 }
 
-// canBind reports whether the host has an address, and has finished the duplicate address detection for it.
+// isOwn reports whether the host has an address. Binding to it does not show that if the sysctl ip_nonlocal_bind is set.
+func isOwn(a netip.Addr) bool {
+	// The kernel usually reaches its own address from that address. Asking it sends no packet, and is cheaper than
+	// listing the addresses of a host with many interfaces.
+	const discardPort = 9
+	c, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(a, discardPort)))
+	if err == nil {
+		defer c.Close()
+		if c.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap() == a {
+			return true
+		}
+	}
+
+	listed := hostAddresses()
+	return len(listed) == 0 || slices.Contains(listed, a) // Without a list, nothing speaks against the address.
+}
+
+// canBind reports false for an address that the host has lost, or whose duplicate address detection has not finished.
 func canBind(a netip.Addr) bool {
 	c, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(a, 0)))
 	if err == nil {

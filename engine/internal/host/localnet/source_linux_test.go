@@ -123,6 +123,26 @@ func TestSourceFollowsTheHostsAddresses(t *testing.T) {
 	}
 }
 
+// A bridge's listener sets ip_nonlocal_bind, with which a socket can still be bound to a lost address.
+func TestSourceIsGivenUpDespiteNonlocalBind(t *testing.T) {
+	for version, c := range map[string]struct{ loopback, before, after, flags string }{
+		"ipv4": {"127.0.0.1", "192.0.2.7", "192.0.2.8", ""},
+		"ipv6": {"::1", "fd00::7", "fd00::8", " nodad"},
+	} {
+		t.Run(version, func(t *testing.T) {
+			enterHost(t)
+			sh(t, "echo 1 >/proc/sys/net/"+version+"/ip_nonlocal_bind")
+			n := Network{}.ForRemoteClients(slog.New(slog.DiscardHandler))
+			for _, want := range []string{c.before, c.after} {
+				sh(t, "ip address flush dev eth0 && ip address add dev eth0 "+want+c.flags)
+				if got := n.sources.sourceFor(netip.MustParseAddr(c.loopback)); got.String() != want {
+					t.Errorf("the source is %v, want the host's only address, %s", got, want)
+				}
+			}
+		})
+	}
+}
+
 func TestFirewallBeforeLoopback(t *testing.T) {
 	if _, err := exec.LookPath("nft"); err != nil {
 		t.Skip("needs nft")
