@@ -86,3 +86,22 @@ func TestJudgeGuard(t *testing.T) {
 		}
 	}
 }
+
+func TestBridgeListenerHasLostItsAddress(t *testing.T) {
+	for address, wantWarning := range map[string]bool{"10.1.0.1": false, "10.1.0.7": true} {
+		p := newFakeHost(t)
+		recipe := mosquitto.Recipe{
+			Address: "10.2.0.10:1883", ClientID: "plant-7", Site: "plant-7", Out: []string{"#"},
+			Listen: []netip.Addr{netip.IPv6Loopback(), netip.MustParseAddr(address)},
+		}
+		p.set(t, mosquitto.MainFile, "include_dir /etc/mosquitto/conf.d\n")
+		p.set(t, "/etc/mosquitto/conf.d/sheaf-bridge.conf", recipe.Render(mosquitto.Setting{Port: mosquitto.Port}))
+		p.set(t, "/proc/net/tcp", "")
+
+		var out strings.Builder
+		p.doctor(t, &out).checkBridges(t.Context())
+		if got := strings.Contains(out.String(), "bridge --install --listen"); got != wantWarning {
+			t.Errorf("for a listener on %s, doctor warns: %v, want %v:\n%s", address, got, wantWarning, &out)
+		}
+	}
+}

@@ -22,6 +22,21 @@ func (p *BridgePlan) HasListener() bool {
 	})
 }
 
+// LostAddresses returns the addresses of the installed listener that the host does not have. Because of
+// ip_nonlocal_bind, mosquitto starts without an error all the same. It returns none if the host's addresses are unknown.
+func (p *BridgePlan) LostAddresses(n *machine.Network) (lost []netip.Addr) {
+	if n == nil || len(n.Addresses) == 0 {
+		return nil
+	}
+	for _, a := range p.Previous.Listen {
+		isOwn := slices.ContainsFunc(n.Addresses, func(own machine.Entry) bool { return own.Prefix.Addr() == a })
+		if !isOwn && !a.IsLoopback() {
+			lost = append(lost, a)
+		}
+	}
+	return lost
+}
+
 // LoopbackAddresses returns the addresses that the name localhost can have on this host.
 func (h *Host) LoopbackAddresses() []netip.Addr {
 	all := []netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1})}

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/hostsetup"
 )
@@ -24,6 +25,10 @@ func (c *command) listenAddresses(s *site, plan *hostsetup.BridgePlan) ([]netip.
 	case plan.Setting.Port == 0, slices.ContainsFunc(named, netip.Addr.IsUnspecified):
 		return nil, nil
 	case len(named) == 0 && plan.HasListener():
+		if lost := plan.LostAddresses(c.host.ReadNetwork()); len(lost) > 0 {
+			c.warn("the listener is on %s, which this host does not have; if its address has changed, %s",
+				display.List(lost), fixListen)
+		}
 		c.warnOfUnservedLANs(s, plan.Previous.Listen)
 		return plan.Previous.Listen, nil
 	case len(named) == 0:

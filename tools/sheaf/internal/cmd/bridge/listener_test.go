@@ -93,6 +93,15 @@ func TestInstalledListenerKeepsItsAddresses(t *testing.T) {
 	wantListeners(t, f.read(installed), "1883 127.0.0.1, 1883 10.7.0.1")
 }
 
+func TestRepeatedInstallNoticesAChangedAddress(t *testing.T) {
+	f := newRouter(t, files{mosquitto.MainFile: debian, nonlocalBind: "0"})
+	f.run(firstInstall, cli.ExitFailing)
+	f.host.Network = func() (*machine.Network, error) {
+		return &machine.Network{Addresses: []machine.Entry{{Prefix: netip.MustParsePrefix("10.1.0.7/24"), Interface: "lan0"}}}, nil
+	}
+	f.run("--install", cli.ExitFailing, "listener is on 10.1.0.1, which this host does not have", "--listen")
+}
+
 func TestMosquittoCanStartBeforeTheLAN(t *testing.T) {
 	f := newRouter(t, files{mosquitto.MainFile: debian, nonlocalBind: "0"})
 	f.run(firstInstall, cli.ExitFailing)
