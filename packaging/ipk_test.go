@@ -44,3 +44,8 @@ func wantSameFiles(t *testing.T, dir, expected string) {
 		t.Errorf("the files have the modes\n%s\nexpected\n%s", got, want)
 	}
 }
+
+// The bridge's file outlasts a firmware upgrade, and mosquitto needs ip_nonlocal_bind to start before the listener's LAN.
+func TestFirmwareUpgradeKeepsTheBridgesSysctl(t *testing.T) {
+	contains(t, read(t, "openwrt/control/keep"), "/etc/mosquitto/sheaf.d/\n", "/etc/sysctl.d/90-sheaf.conf\n")
+}
