@@ -92,6 +92,9 @@ func (e Access) permitServer(a monitor.Attempt) remedy {
 	switch isKnown := isDDS || e.isAtBroker(a); {
 	case !isKnown && slices.Contains(e.Named, a.Server.Addr()):
 		return fixf(`if the client wants another service under the broker's name, such as HTTPS, see "Other services" in docs/cloud.md; otherwise leave the port closed`)
+	case !isKnown && isSite && a.Direction == tunnel.Sent:
+		return fixf(`if that LAN was added after the site had joined, run "sheaf join --refresh" there; otherwise find out ` +
+			"why the client tries, and leave it closed unless that is intended; docs/reference/routing.md explains reach")
 	case !isKnown:
 		return fixf("no broker is known there, so find out why the client tries, " +
 			"and leave it closed unless that is intended; docs/reference/routing.md explains reach")

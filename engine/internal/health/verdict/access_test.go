@@ -61,6 +61,11 @@ func TestStrayConnectionsOpenNothing(t *testing.T) {
 	}
 }
 
+func TestHubNamesTheRefreshForASitesNewLAN(t *testing.T) {
+	e := refusal(settings.RoleSite, monitor.OutOfReach, tunnel.Sent, netip.AddrPortFrom(otherSite.Addr(), 502))
+	wantVerdicts(t, "Modbus", e.Judge(), `no .*"sheaf join --refresh" there.* \| $`)
+}
+
 func TestOtherPortOfABrokersNameLeadsToTheGuide(t *testing.T) {
 	e := refusal(settings.RoleSite, monitor.OutOfReach, tunnel.Received, netip.AddrPortFrom(broker.Addr(), 443))
 	e.Access.Named = []netip.Addr{broker.Addr()}
