@@ -184,7 +184,7 @@ async function ask() {
   if (question !== questions) return;
   $("login").hidden = answer?.status !== 401;
   if (!$("login").hidden) {
-    notice(token ? "The token is incorrect." : "Enter the token from the gateway's http_token_file, or else from its file NAME.page-token, usually in /var/lib/sheaf.");
+    notice(token ? "The token is incorrect." : "Enter the token from the gateway's http_token_file, or else from its file NAME.page-token, usually in /var/lib/sheaf. If it has neither, set http_token_file.");
     $("token").focus();
     return;
   }
