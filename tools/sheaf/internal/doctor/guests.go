@@ -48,6 +48,10 @@ func (d *doctor) checkGuests() {
 	for _, fault := range d.running.Guests.Faults {
 		d.fail(subjectGuests, plain("correct the file; the gateway reloads it automatically"), "%s", fault)
 	}
+	// The count includes the packets that vm.host has rejected, but cannot show whether there are any.
+	if d.cfg.VM.Host && !d.cfg.VM.Routed && d.running.Unroutable > 0 {
+		d.ok(subjectGuests, "they reach this host, but not its other networks, for which [vm] needs routed = true")
+	}
 	hypervisors := hypervisor.FindProcesses(d.host.Machine)
 	there := map[string]bool{}
 	for i := range d.running.Guests.Ports {

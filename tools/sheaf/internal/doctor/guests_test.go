@@ -71,3 +71,19 @@ func TestDoctorGuests(t *testing.T) {
 	running.Guests.Ports = []engine.PortStatus{well, {Name: "m9", Link: link.Status{Idle: true}}}
 	want(examine(running), "warn guests m7: "+well.Refusal, "m9: the hypervisor is connected, but", "share=on")
 }
+
+func TestDoctorNamesTheKeyThatRoutesGuests(t *testing.T) {
+	for keys, want := range map[string]bool{"": false, "host = true\n": true, "host = true\nrouted = true\n": false} {
+		p := newFakeHost(t)
+		p.config += "[vm]\naddress = [\"10.7.0.1/24\"]\n" + keys
+		var out bytes.Buffer
+		d := p.doctor(t, &out)
+		d.checkConfig(t.Context())
+		d.running = clitest.GuestsStatus()
+		d.running.Unroutable = 3
+		d.checkGuests()
+		if got := strings.Contains(out.String(), "routed = true"); got != want {
+			t.Errorf("with the keys %q, doctor names vm.routed: %v, want %v:\n%s", keys, got, want, &out)
+		}
+	}
+}
