@@ -119,3 +119,14 @@ func TestTrustedUplinkIsNotBlocked(t *testing.T) {
 		s.want(sec, "rules:2 rules:2 block:map[]")
 	})
 }
+
+// An exemption skips the block too, so a program that connects during the stop would send its login directly.
+func TestStopSparesNoNewSocketsOfABlockedServer(t *testing.T) {
+	runBlockingSite(t, nil, func(s *testSite) {
+		s.cfg.Exemptions = testHost{s}
+		s.Configure(newSurvey(privateBroker))
+		s.want(sec, "rules:2 rules:2 "+blocksBoth)
+		s.Quiesce()
+		s.want(2*stepInterval, "")
+	})
+}
