@@ -80,6 +80,22 @@ func TestPins(t *testing.T) {
 			commands:  "route add 10.2.0.0/16 dev vpn table 52;rule add pref 5270 lookup 52",
 			tunnelled: []string{device, "10.3.0.9"}, kept: []string{"10.2.1.9", "10.2.255.9"},
 		},
+		"replies on an uplink under a default route": {
+			prefixes:  []string{"0.0.0.0/0", "::/0"},
+			commands:  "rule add pref 2002 from 203.0.113.0/24 lookup 52;rule add pref 2003 from 10.1.0.0/24 lookup 52",
+			tunnelled: []string{device, "10.2.0.9", "10.2.0.9 from 10.1.0.1", "10.2.0.9 from 203.0.113.7 iif vpn"},
+			kept:      []string{"10.2.0.9 from 203.0.113.2"},
+		},
+		"marked replies on an uplink in a supernet": {
+			prefixes:  []string{"10.0.0.0/8", "fd02::/64"},
+			commands:  "addr add 10.200.0.2/32 dev vpn;addr add 10.99.0.1/32 dev vpn;rule add pref 2002 fwmark 0x200 lookup 52",
+			tunnelled: []string{device + marked, "10.2.0.9" + marked, "10.2.0.9 from 10.99.0.1" + marked},
+			kept:      []string{"10.2.0.9 from 10.200.0.2" + marked},
+		},
+		"uplink outside the prefixes": {
+			commands:  "rule add pref 2002 from 203.0.113.2 lookup 52",
+			tunnelled: []string{"10.2.0.9 from 203.0.113.2"},
+		},
 		"default routes": {
 			prefixes:  []string{"0.0.0.0/0", "::/0"},
 			commands:  "route add 172.0.0.0/8 dev vpn table 52;rule add pref 2002 lookup 52;-6 rule add pref 2002 lookup 52",

@@ -46,6 +46,8 @@ type pinPlanner struct {
 	tunnelled prefixtable.Table[bool]
 	// others are the routes that do not belong to a gateway.
 	others []route
+	// tunnelAddresses are the addresses of the gateways' interfaces.
+	tunnelAddresses []netip.Addr
 }
 
 // planPins returns the rules that a host should have, in the order in which they must be added. tunnels has the
@@ -82,6 +84,8 @@ func (p *pinPlanner) insert(r route, isViaTunnel bool) {
 	case r.table == unix.RT_TABLE_MAIN: // A multi-WAN manager may have copied the route into its own tables.
 		isInstalled, _ := p.tunnelled.Get(r.prefix)
 		p.tunnelled.Insert(r.prefix, isInstalled || isViaTunnel)
+	case r.kind == unix.RTN_LOCAL:
+		p.tunnelAddresses = append(p.tunnelAddresses, a)
 	}
 }
 
@@ -193,9 +197,42 @@ func (p *pinPlanner) classifyRules(prefixes []netip.Prefix) (respected []netlink
 			respected = append(respected, r)
 		default:
 			firstOverridden = min(firstOverridden, r.Priority)
+			respected = append(respected, p.uplinkReplies(r)...)
 		}
 	}
 	return respected, firstOverridden
+}
+
+// uplinkReplies returns the parts of a rule that let the host answer on the uplink to which the rule leads, if a
+// supernet or a default route contains that uplink's address. Such a prefix also contains the uplink's other hosts,
+// from which an operator may log in.
+//
+// IPv6 has no such exception. Its sockets repeat a failed look-up with the uplink's address, and would so evade the
+// fallback routes.
+func (p *pinPlanner) uplinkReplies(r netlink.Rule) (parts []netlink.Rule) {
+	if p.family != netlink.FAMILY_V4 || r.Invert {
+		return nil
+	}
+
+	uplinks := make(map[int]bool)
+	for _, other := range p.others {
+		if other.table == uint32(r.Table) && other.prefix.Bits() < defaultBits {
+			uplinks[other.link] = true
+		}
+	}
+
+	from := prefixOfNet(r.Src)
+	for _, own := range p.others {
+		a := own.prefix.Addr()
+		if own.kind != unix.RTN_LOCAL || !uplinks[own.link] || slices.Contains(p.tunnelAddresses, a) {
+			continue
+		}
+		if _, isCovered := p.tunnelled.Lookup(a); isCovered && (!from.IsValid() || from.Contains(a)) {
+			r.Src = &net.IPNet{IP: a.AsSlice(), Mask: net.CIDRMask(a.BitLen(), a.BitLen())}
+			parts = append(parts, r)
+		}
+	}
+	return parts
 }
 
 // priorityBefore returns the priority of the pins. No other rule has it or that of the exceptions, which would jump
