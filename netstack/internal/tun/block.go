@@ -22,6 +22,10 @@ import (
 // A block's rules lead to a table that has only unreachable routes. They have the priority of the rules that steer, so
 // an exemption skips both, and the kernel tries them in the order in which they were added. They must therefore be
 // added again whenever a rule that steers has been added behind them.
+//
+// While a server is not steered, its block is parked at a later priority. The kernel puts a rule without a priority
+// before the first rule, so a VPN that starts before the gateway would otherwise keep the packets from it for good.
+// A block is not parked behind another program's rule.
 
 // blockTables marks the upper half of the steering tables, whose numbers exceed any usual interface index.
 const blockTables = iprule.Tables | 1<<23
@@ -89,7 +93,7 @@ func (t *Interface) inspectBlocks() (faults []Fault, err error) {
 		return nil, nil
 	}
 
-	rules, err := t.kernel.steeringRules()
+	rules, hasRuleBetween, err := t.kernel.surveyRules()
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +102,7 @@ func (t *Interface) inspectBlocks() (faults []Fault, err error) {
 		return nil, err
 	}
 
-	p := t.blockPlan()
+	p := t.blockPlan().parked(rules, hasRuleBetween)
 	lacksRoute := func(r steeringRule) bool {
 		wanted := blockRoute(r)
 		return !slices.ContainsFunc(routes, func(r route) bool { return r.table == wanted.table && r.prefix == wanted.prefix })
@@ -169,13 +173,32 @@ func blockRoute(r steeringRule) route {
 	return unreachable
 }
 
+// parked returns the plan with parked rules for the servers that no listed rule steers.
+func (p blockPlan) parked(listed []steeringRule, hasRuleBetween bool) blockPlan {
+	if hasRuleBetween {
+		return p
+	}
+
+	p.rules = slices.Clone(p.rules)
+	for i, r := range p.rules {
+		if !slices.ContainsFunc(listed, func(other steeringRule) bool { return other.steers(r.to) }) {
+			p.rules[i].action = actionPark
+		}
+	}
+	return p
+}
+
+// steers reports whether the rule leads an address's packets to a gateway's interface.
+func (r steeringRule) steers(to netip.Addr) bool {
+	return r.action == actionSteer && r.to == to && !isBlockTable(r.table)
+}
+
 // missing returns the plan's rules that the kernel lacks, or has only before a rule that steers their server.
 func (p blockPlan) missing(listed []steeringRule) (missing []steeringRule) {
 	for _, wanted := range p.rules {
 		isInPlace := false
 		for _, r := range listed {
-			steersServer := r.action == actionSteer && r.to == wanted.to && !isBlockTable(r.table)
-			isInPlace = r == wanted || (isInPlace && !steersServer)
+			isInPlace = r == wanted || (isInPlace && !r.steers(wanted.to))
 		}
 		if !isInPlace {
 			missing = append(missing, wanted)
@@ -198,10 +221,11 @@ func (p blockPlan) firstSurplus(listed []steeringRule) int {
 // apply adds rules before it removes any, so that no packet escapes in between. It returns the servers that are no
 // longer blocked.
 func (p blockPlan) apply(kernel *routeSocket) (released []netip.AddrPort, err error) {
-	listed, err := kernel.steeringRules()
+	listed, hasRuleBetween, err := kernel.surveyRules()
 	if err != nil {
 		return nil, err
 	}
+	p = p.parked(listed, hasRuleBetween)
 
 	for _, r := range p.rules {
 		if err := kernel.add(blockRoute(r), unix.NLM_F_REPLACE); err != nil {

@@ -71,6 +71,37 @@ func TestBlockOutlastsACrash(t *testing.T) {
 	wantClientsRoute(t, rejected)
 }
 
+// The kernel puts a rule without a priority before the first one, as it does with those of wg-quick.
+func TestBlockPutsNoLaterRuleBeforeTheSteering(t *testing.T) {
+	for name, block := range map[string]func(*testing.T, *Interface){
+		"boot": func(t *testing.T, d *Interface) {
+			must(t, d.Close())
+			_, err := PutBlocks(testFallback, bothBlocks)
+			must(t, err)
+		},
+		"stop": func(t *testing.T, d *Interface) {
+			must(t, d.Block(bothBlocks))
+			must(t, d.Close())
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			block(t, openSteering(t))
+			wantClientsRoute(t, rejected)
+			ipCommand(t, "rule add not fwmark 51820 lookup 52", "rule add lookup main suppress_prefixlength 0")
+
+			d := openTestTUN(t, Config{Addresses: nettest.Prefixes("10.99.0.1/24", "fd99::1/64"), Fallback: testFallback})
+			must(t, d.Steer(adopted4, sources4, false))
+			must(t, d.Steer(adopted6, sources6, false))
+			must(t, d.Block(bothBlocks))
+			wantClientsRoute(t, d.Name())
+
+			// The block must now stay ahead of the VPN's rules.
+			must(t, d.Close())
+			wantClientsRoute(t, rejected)
+		})
+	}
+}
+
 func TestBlockIsRestored(t *testing.T) {
 	for _, damage := range []string{"rule flush pref 116", "route flush proto 115 table all"} {
 		t.Run(damage, func(t *testing.T) {

@@ -52,7 +52,11 @@ const (
 	actionJump                    // The rule makes them skip the rules that steer.
 	actionLand                    // The rule does nothing, but the kernel can jump only to a rule that exists.
 	actionExit                    // The rule sends them to one of the host's own tables.
+	actionPark                    // The rule is that of a block whose server is not steered (block.go).
 )
+
+// parkedPriority leaves room behind the rules that steer for ten rules without a priority.
+const parkedPriority = iprule.Priority + 12
 
 // kernelActions has the kernel's action and the priority for each ruleAction.
 var kernelActions = [...]struct {
@@ -63,6 +67,7 @@ var kernelActions = [...]struct {
 	actionJump:  {unix.FR_ACT_GOTO, iprule.Priority - 1},
 	actionLand:  {unix.FR_ACT_NOP, iprule.Priority + 1},
 	actionExit:  {unix.FR_ACT_TO_TBL, iprule.Priority - 1},
+	actionPark:  {unix.FR_ACT_TO_TBL, parkedPriority},
 }
 
 const (
@@ -133,6 +138,9 @@ func parseSteeringRule(m []byte) (r steeringRule, ok bool) {
 			break
 		}
 	}
+	if rulePriority(m) == parkedPriority {
+		r.action = actionPark
+	}
 	r.findsSource = uint32Of(m[8:])&unix.FIB_RULE_FIND_SADDR != 0
 
 	var group uint32
@@ -195,12 +203,22 @@ func (s *routeSocket) removeRule(r steeringRule) error {
 }
 
 // steeringRules returns the rules that lead to the steering table of any interface.
-func (s *routeSocket) steeringRules() (rules []steeringRule, err error) {
+func (s *routeSocket) steeringRules() ([]steeringRule, error) {
+	rules, _, err := s.surveyRules()
+	return rules, err
+}
+
+// surveyRules is like steeringRules, and also reports whether another rule lies between the priority of the rules that
+// steer and parkedPriority.
+func (s *routeSocket) surveyRules() (rules []steeringRule, hasRuleBetween bool, err error) {
 	for range listAttempts {
 		rules = rules[:0]
+		hasRuleBetween = false
 		err = s.request(unix.RTM_GETRULE, unix.NLM_F_DUMP, make([]byte, sizeofRuleHeader), func(m []byte) {
 			if r, ok := parseSteeringRule(m); ok {
 				rules = append(rules, r)
+			} else if priority := rulePriority(m); iprule.Priority < priority && priority <= parkedPriority {
+				hasRuleBetween = true
 			}
 		})
 		if !errors.Is(err, netlink.ErrDumpInterrupted) {
@@ -208,7 +226,17 @@ func (s *routeSocket) steeringRules() (rules []steeringRule, err error) {
 		}
 	}
 	if err != nil && !errors.Is(err, unix.EOPNOTSUPP) { // A kernel may lack policy routing.
-		return nil, fmt.Errorf("listing the host's rules: %w", err)
+		return nil, false, fmt.Errorf("listing the host's rules: %w", err)
 	}
-	return rules, nil
+	return rules, hasRuleBetween, nil
+}
+
+// rulePriority returns the priority of any program's encoded rule.
+func rulePriority(m []byte) uint32 {
+	for kind, value := range attributes(m[min(len(m), sizeofRuleHeader):]) {
+		if kind == unix.FRA_PRIORITY {
+			return uint32Of(value)
+		}
+	}
+	return 0
 }

@@ -41,7 +41,8 @@ func openSteering(t *testing.T) *Interface {
 func steeringRuleCount(t *testing.T) int {
 	out, err := exec.Command("sh", "-c", "ip rule; ip -6 rule").Output()
 	must(t, err)
-	return strings.Count(string(out), "116:") + strings.Count(string(out), "115:") + strings.Count(string(out), "117:")
+	return strings.Count(string(out), "116:") + strings.Count(string(out), "115:") + strings.Count(string(out), "117:") +
+		strings.Count(string(out), "128:")
 }
 
 func wantRoutes(t *testing.T, routes map[string]string) {
