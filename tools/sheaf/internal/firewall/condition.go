@@ -127,6 +127,9 @@ func (p *Packet) matchesValue(f field, value string) match {
 	case flagsField:
 		return p.matchesFlags(value)
 	case addressTypeField:
+		if p.mayBeMasqueraded && len(p.To) == 0 {
+			return partly
+		}
 		return matchIf((value == "local" && p.Hook == Input) || (value == "unicast" && p.Hook != Input))
 	case castField:
 		return matchIf(value == "host" || value == "unicast")

@@ -17,6 +17,21 @@ type Packet struct {
 
 	isReply   bool // isReply is true for the server's answer, whose source port is in Ports.
 	isInvalid bool // isInvalid is true if connection tracking cannot place the packet.
+	// mayBeMasqueraded is true if NAT may replace the client's address by the host's own.
+	mayBeMasqueraded bool
+}
+
+// seenAt returns the packet as the chains of a hook can see it. A chain may come before or after NAT, so
+// the client's address is unknown in the hooks that translate it.
+func (p Packet) seenAt(hook Hook) Packet {
+	switch {
+	case !p.mayBeMasqueraded:
+	case hook == Postrouting && !p.isReply:
+		p.From = nil
+	case hook == Prerouting && p.isReply:
+		p.To = nil
+	}
+	return p
 }
 
 // reply returns the answer to the packet.
