@@ -171,6 +171,8 @@ func TestInspectDirect(t *testing.T) {
 		{device4.Addr(), "rule add pref 220 fwmark 7 lookup 220;route del default", "", true},
 		{device6.Addr(), "-6 rule add pref 220 fwmark 7 lookup 220", "vpn", true},
 		{netip.MustParseAddr("10.99.0.1"), "rule add pref 220 fwmark 7 lookup 220", "", true},
+		{netip.MustParseAddr("10.99.0.1"), "rule add pref 220 uidrange 1000-1000 lookup 220", "", true},
+		{device4.Addr(), "rule add pref 220 uidrange 1000-1000 lookup 220", "vpn", false},
 		// These marks cannot change the device's route.
 		{device6.Addr(), "rule add pref 220 fwmark 7 lookup 220", "vpn", false},
 		{device4.Addr(), "rule add pref 220 fwmark 7 lookup 221", "vpn", false},

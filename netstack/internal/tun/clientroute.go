@@ -12,7 +12,8 @@ import (
 
 // InspectDirect describes the route that [Interface.DialDirectFor] would take for a client. The result uplink names
 // the interface to which the host would forward the client's own packets. It is empty if they have no route, or the
-// client is a program on this host. The result isHidden is set if a firewall mark could give them another route.
+// client is a program on this host. The result isHidden is set if a firewall mark or a program's user could give
+// them another route.
 func (t *Interface) InspectDirect(client netip.Addr, server netip.AddrPort) (uplink string, isHidden bool) {
 	t.routing.Lock()
 	defer t.routing.Unlock()
@@ -20,15 +21,19 @@ func (t *Interface) InspectDirect(client netip.Addr, server netip.AddrPort) (upl
 		return "", true
 	}
 
-	marks, err := t.routingMarks(server.Addr())
+	selectors, err := t.hiddenSelectors(server.Addr())
 	f, flowErr := t.flowOfClient(client, server)
 	if err != nil || flowErr != nil {
-		return "", err != nil || len(marks) > 0
+		return "", err != nil || len(selectors) > 0
 	}
 
 	unmarked, unmarkedErr := t.kernel.lookUp(server.Addr(), f)
-	isHidden = slices.ContainsFunc(marks, func(mark uint32) bool {
-		f.mark = mark
+	isHidden = slices.ContainsFunc(selectors, func(s flow) bool {
+		if s.user != 0 && f.in != 0 { // Forwarded packets have no user.
+			return false
+		}
+		f.mark = s.mark
+		f.user = s.user
 		marked, err := t.kernel.lookUp(server.Addr(), f)
 		return err != nil || unmarkedErr != nil || marked.link != unmarked.link || marked.nextHop() != unmarked.nextHop()
 	})
@@ -60,10 +65,10 @@ func (t *Interface) flowOfClient(client netip.Addr, server netip.AddrPort) (flow
 	return unsteeredFlow(client, back.link, server), err
 }
 
-// routingMarks returns the firewall marks for which another program's rule gives the packets of an address's IP version
-// a table of their own, or discards them. The marks of wg-quick and Tailscale do not count, because they only spare
-// the VPN's own packets.
-func (t *Interface) routingMarks(a netip.Addr) (marks []uint32, err error) {
+// hiddenSelectors returns the firewall marks and the users for which another program's rule gives the packets of an
+// address's IP version a table of their own, or discards them. The marks of wg-quick and Tailscale do not count, because
+// they only spare the VPN's own packets.
+func (t *Interface) hiddenSelectors(a netip.Addr) (selectors []flow, err error) {
 	rules, err := t.handle.RuleList(family(a))
 	isUsual := func(r netlink.Rule) bool { return r.Table == unix.RT_TABLE_MAIN || r.Table == unix.RT_TABLE_DEFAULT }
 	for _, r := range rules {
@@ -71,10 +76,20 @@ func (t *Interface) routingMarks(a netip.Addr) (marks []uint32, err error) {
 		onlySpares := r.Table <= 0 && slices.ContainsFunc(rules, func(other netlink.Rule) bool {
 			return other.Mark == r.Mark && isUsual(other)
 		})
-		if r.Mark != 0 && !r.Invert && !isUsual(r) && !onlySpares && !isSteeringRule(r) {
-			marks = append(marks, r.Mark)
+		if r.Invert || isUsual(r) || isSteeringRule(r) || isPinRule(r) {
+			continue
+		}
+
+		var s flow
+		if !onlySpares {
+			s.mark = r.Mark
+		}
+		if r.UIDRange != nil {
+			s.user = r.UIDRange.End
+		}
+		if s != (flow{}) && !slices.Contains(selectors, s) {
+			selectors = append(selectors, s)
 		}
 	}
-	slices.Sort(marks)
-	return slices.Compact(marks), err
+	return selectors, err
 }
