@@ -115,14 +115,15 @@ func (c *conn) screen(now time.Duration, link conditions) {
 		return
 	}
 
-	// A client of NATS begins its handshake only after the server's first line. [serverEnd.Send] checks it then.
+	// The hub would take an unused leg that ends any sooner for a probe.
+	isOverdue := c.race.direct.isOpen() && now >= c.race.direct.ended+raceTime+raceTrips*link.rtt
+	// A client of NATS begins its handshake only after the server's first line.
 	waitsForServer := len(c.held) == 0 && c.race.direct.state == attemptAnswered
-	if waitsForServer && c.server.knownTraffic()&TrafficTLS != 0 {
+	isLate := waitsForServer || (len(c.held) == 0 && isOverdue)
+	if isLate && c.server.knownTraffic()&TrafficTLS != 0 { // [serverEnd.Send] checks the first bytes when they come.
 		return
 	}
 
-	// The hub would take an unused leg that ends any sooner for a probe.
-	isOverdue := c.race.direct.isOpen() && now >= c.race.direct.ended+raceTime+raceTrips*link.rtt
 	if c.kind() == TrafficUnencrypted || waitsForServer || isOverdue {
 		c.confine(now)
 		return

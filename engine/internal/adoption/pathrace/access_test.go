@@ -171,3 +171,19 @@ func TestLimitedPathToAServerThatSpeaksFirst(t *testing.T) {
 		w.dial(tlsOnly, "").want("reset", raceEnd)
 	})
 }
+
+// A modem's socket may open long before the device begins its handshake.
+func TestLateHelloToAKnownTLSServer(t *testing.T) {
+	for _, test := range []struct{ name, first, log string }{{"TLS", hello, "D D:hello"}, {"unencrypted", login, "D"}} {
+		t.Run(test.name, func(t *testing.T) {
+			runLimitedWorld(t, func(w *world) {
+				w.Presume(TrafficTLS, 0)
+				w.cutTunnel()
+				c := w.dial(tlsOnly, "")
+				time.Sleep(2 * raceEnd)
+				_ = c.Send([]byte(test.first))
+				w.wantLog(test.log)
+			})
+		})
+	}
+}
