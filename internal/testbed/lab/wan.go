@@ -78,8 +78,9 @@ type BrokerRoute struct {
 // direct path to the broker.
 func (l *Lab) AddBypass() []BrokerRoute {
 	l.bypass.Do(func() {
+		// The rule names the broker's subnet, because the gateway overrides a wider one.
 		l.Clients().Router.IP(fmt.Sprintf("route add default via %s table 100", l.Broker().WAN4),
-			fmt.Sprintf("rule add from %s table 100", BypassHost))
+			fmt.Sprintf("rule add from %s to %s table 100", BypassHost, l.Broker().Net4))
 		l.Broker().Router.IP(fmt.Sprintf("route add %s via %s", BypassHost, l.Clients().WAN4))
 	})
 	return []BrokerRoute{{l.BrokerAddress(), l.Clients().Host4}, {l.BrokerAddress(), BypassHost}}
