@@ -10,7 +10,7 @@ import (
 	"sheaf/internal/testbed/lab"
 )
 
-// When a gateway exits, only its unreachable routes remain on the host. sheaf down removes those.
+// When a gateway exits, only its unreachable routes and the rules that pin them remain on the host. sheaf down removes those.
 func TestNothingLeftBehind(t *testing.T) {
 	lab.Parallel(t)
 	l := lab.New(t, 2)
@@ -20,7 +20,9 @@ func TestNothingLeftBehind(t *testing.T) {
 		var b strings.Builder
 		for _, args := range []string{"-br link", "-br addr", "route show table all", "-6 route show table all", "rule", "-6 rule"} {
 			for line := range strings.Lines(g.Site.Router.Run("ip", strings.Fields(args)...)) {
-				if refused || !strings.HasPrefix(line, "unreachable ") || !strings.Contains(line, " proto 115 ") {
+				isPin := strings.Contains(line, " lookup main suppress_prefixlength 0 ") // It leads to an unreachable route.
+				refuses := (isPin || strings.HasPrefix(line, "unreachable ")) && strings.Contains(line, " proto 115")
+				if refused || !refuses {
 					b.WriteString(line)
 				}
 			}
