@@ -157,8 +157,8 @@ func TestChecksCatchBreaks(t *testing.T) {
 		{"api", "engine/api.go", "func NewClient(path string)", "func NewClient(path string, _ ...int)", "engine.NewClient: changed"},
 		{"fields", "engine/status/gateway.go", `json:"untaken"`, `json:"rejected"`, "untaken"},
 		{"fields", "engine/status/gateway.go", `json:"unsplit"`, `json:"unsplit,omitempty"`, "unsplit is always present"},
-		{"fields", "engine/config/config.go", `toml:"ping_wait"`, `toml:"ping_delay"`, "ping_wait"},
-		{"commands", "tools/sheaf/main.go", "bugreport.New(), ", "", "sheaf bugreport"},
+		{"fields", "engine/config/config.go", `toml:"repeat"`, `toml:"resend"`, "toml:repeat"},
+		{"commands", "tools/sheaf/internal/cmd/bugreport/bugreport.go", `"bugreport`, `"report`, "sheaf bugreport"},
 		{"commands", "tools/sheaf/internal/cli/config.go", `"config", "c"`, `"config", "f"`, "sheaf up -c"},
 		{"config", "engine/config/lane.go", "n >= 1 &&", "n >= 4 &&", "older.toml"},
 		{"outputs", "tools/replay/carrier.go", `json:"bytes_wire"`, `json:"bytes_wire,string"`, "replay.bytes_wire"},
@@ -168,6 +168,8 @@ func TestChecksCatchBreaks(t *testing.T) {
 		{"outputs", "engine/internal/admin/server.go", "GET /readyz", "GET /ready", "/readyz"},
 		{"files", "engine/internal/billing/monthfile/record.go", `json:"current"`, `json:"now"`, "upgrade: month"},
 		{"files", "engine/internal/billing/monthfile/record.go", `json:"savings,`, `json:"saved,`, "rollback: savings"},
+		// The gateway would otherwise recover the totals from the peers' bills.
+		{"files", "engine/internal/billing/sheet.go", `json:"counts"`, `json:"months"`, "rollback: month"},
 		{"traffic", "tunnel/internal/identity/tls.go", `"sheaf/1"`, `"sheaf/2"`, "quic"},
 	}
 	source, dir, replace := released.Checkout(t), t.TempDir(), map[string]string{}
