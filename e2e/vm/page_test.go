@@ -207,6 +207,7 @@ func (l *pageLab) checkRestart() {
 // compareFanOuts measures the figures of docs/development/benchmarks.md.
 func (l *pageLab) compareFanOuts() {
 	l.site.Sysctl("net.ipv4.ip_forward=1")
+	l.hub.Sysctl("net.ipv4.ip_forward=1") // The path without the tunnel crosses the uplink, for which init has not enabled it.
 	l.hub.IP("route add 10.9.0.0/16 via 192.0.2.1")
 	l.hub.Run("nft", "table ip plain { chain in { type nat hook prerouting priority -100; ip daddr 192.0.2.2 tcp dport 1883 dnat to 10.2.0.10; }; }")
 	for n, g := range l.guests {
@@ -255,8 +256,8 @@ func (l *pageLab) checkIsolation() {
 	restartWith("host")
 	g.sh("ping -c 1 -W 60 192.168.1.1")
 	l.site.Sh("ping -c 1 -w 60 " + address)
-	// A ping fails if either direction is closed, so the packets that come from the guests are counted too.
-	l.site.Run("nft", "table ip seen { chain early { type filter hook forward priority -10; ip saddr 10.1.7.0/24 counter; }; }")
+	// A ping fails if either direction is closed, so the requests and replies that come from the guests are counted too.
+	l.site.Run("nft", "table ip seen { chain early { type filter hook forward priority -10; ip saddr 10.1.7.0/24 icmp type { echo-request, echo-reply } counter; }; }")
 	for outside, h := range outsiders {
 		g.sh("! ping -c 1 -W 1 " + outside)
 		h.Sh("! ping -c 1 -W 1 " + address)
