@@ -116,7 +116,7 @@ func flatten(values map[string]string, path string, v reflect.Value) {
 		flatten(values, path, v.Index(0))
 	case v.Kind() == reflect.Slice:
 		for i, element := range v.Seq2() {
-			flatten(values, fmt.Sprintf("%s[%d]", path, i), element)
+			flatten(values, fmt.Sprintf("%s[%d]", path, i.Int()), element)
 		}
 	case v.Kind() == reflect.Struct && isTable(v.Type()):
 		for field, value := range v.Fields() {

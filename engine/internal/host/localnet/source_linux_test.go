@@ -178,7 +178,7 @@ func TestFailedProbeIsRepeatedRarely(t *testing.T) {
 
 		time.Sleep(blockedTime - 1)
 		before := p.sourceFor(loopback)
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		if after := p.sourceFor(loopback); before.IsValid() || !after.IsValid() {
 			t.Errorf("the source is %v just before the next probe, and then %v; want none, and then one", before, after)
 		}
