@@ -29,7 +29,7 @@ func (w *world) cutTunnel() { w.change(func() { w.link.Down = true }) }
 func (w *world) wantShortProbe() {
 	w.t.Helper()
 	w.wantLog("D")
-	if _, err := w.lastLeg.other.TryRead(nil); err != io.EOF {
+	if _, err := w.latestLeg().other.TryRead(nil); err != io.EOF {
 		w.t.Errorf("the server reads %v from the probe, want its close before the hub would count it", err)
 	}
 }

@@ -27,7 +27,7 @@ func TestChosenLegIsAttachedToItsClient(t *testing.T) {
 				w.turnAway(1, ways.Site.Limit)
 			}
 			c := w.dial(1, login).want(path, 2*rtt)
-			if w.lastLeg.attached != c.other {
+			if w.latestLeg().attached != c.other {
 				t.Errorf("the leg on the path %s does not follow its client", path)
 			}
 		})
@@ -38,7 +38,7 @@ func TestServersResetFollowsTheBytesForTheClient(t *testing.T) {
 	runWorld(t, func(w *world) {
 		c := w.dial(1, login).want("T", 2*rtt)
 		c.lose(100)
-		w.lastLeg.other.Reset()
+		w.latestLeg().other.Reset()
 		time.Sleep(10*sec - ms)
 		c.wantOpen()
 		c.lose(-100)

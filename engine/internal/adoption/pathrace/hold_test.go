@@ -16,7 +16,7 @@ func (w *world) leaveUpload(path string, after time.Duration) (*client, *pipeEnd
 	_ = c.Send([]byte(publish))
 	synctest.Wait()
 	w.change(func() { w.thinkTime = 0 })
-	leg := w.lastLeg
+	leg := w.latestLeg()
 	leg.other.lose(100)
 	return c, leg
 }

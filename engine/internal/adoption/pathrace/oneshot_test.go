@@ -70,7 +70,7 @@ func (w *world) sendDecrypted(isAdmitted bool) (isInTunnel bool) {
 	if c.next() != "T" {
 		return false
 	}
-	watcher := w.lastLeg.watcher
+	watcher := w.latestLeg().watcher
 	watcher.Decrypt()
 	var hasMessage atomic.Bool
 	time.AfterFunc(rtt, func() {
@@ -118,7 +118,7 @@ func TestResetWaitsForTheReplyOnlyBriefly(t *testing.T) {
 		runWorld(t, func(w *world) {
 			w.change(func() { w.tunnel = c.how })
 			w.sendOnce(c.first, func(device *client) {
-				leg := w.lastLeg
+				leg := w.latestLeg()
 				device.Reset()
 				began := w.clock()
 				for time.Sleep(ms / 2); !leg.isReset(); {

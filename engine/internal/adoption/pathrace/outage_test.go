@@ -30,7 +30,7 @@ func TestProbePrecedesTheResetsAfterARace(t *testing.T) {
 		w.wantLog("T T:login D D:login")
 		time.Sleep(due - ms - w.clock())
 		w.wantLog("D")
-		if _, err := w.lastLeg.other.TryRead(nil); err != io.EOF {
+		if _, err := w.latestLeg().other.TryRead(nil); err != io.EOF {
 			t.Errorf("before the resets, the server reads %v from the probe, want its close", err)
 		}
 		old.wantOpen()

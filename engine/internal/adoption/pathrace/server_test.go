@@ -499,9 +499,7 @@ func TestFragmentOfAGreetingIsNotRepeated(t *testing.T) {
 			w.change(func() { w.tunnel = ignores })
 			c := w.dial(1, hello[:length])
 			time.Sleep(sec)
-			w.mu.Lock()
-			leg := w.lastLeg
-			w.mu.Unlock()
+			leg := w.latestLeg()
 			leg.other.Reset()
 			if got := c.next(); got != want {
 				t.Errorf("after %d bytes, the client has got %q, want %q", length, got, want)

@@ -101,9 +101,7 @@ func TestResetOfADeviceWaitsForItsLeg(t *testing.T) {
 		w.change(func() { w.link.Down = false })
 		c.Reset()
 		time.Sleep(time.Hour)
-		w.mu.Lock()
-		leg := w.lastLeg
-		w.mu.Unlock()
+		leg := w.latestLeg()
 		if leg.isReset() {
 			t.Fatal("the leg is reset before it has delivered the bytes")
 		}

@@ -250,6 +250,12 @@ func (w *world) currentLink() Link {
 	return w.link
 }
 
+func (w *world) latestLeg() *pipeEnd {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.lastLeg
+}
+
 func (w *world) stepServer() {
 	for w.ctx.Err() == nil {
 		needsPing, deadline := w.Step()
