@@ -20,10 +20,10 @@ type flow struct {
 	hasTopics  bool        // hasTopics is set once a message of the flow has had a topic.
 	isServer   bool        // isServer is set if the flow's first packet has shown that a server sends it.
 	crc        uint32      // crc covers all of the flow's packets, including pending ones; see wire.Digest.
-	index      int         // index is the position in flows.all.
 	used       time.Duration
 	frame      uint64      // frame is the number of the last frame with a packet of the flow, or 0.
 	group      groupNumber // group is the flow's last group in that frame.
+	index      int32       // index is the position in flows.all.
 	timing     schedule.Flow
 	domain     codec.Domain // domain is the isolation domain of the last segment.
 }
@@ -44,7 +44,7 @@ type flows struct {
 func (t *flows) get(now time.Duration, key *parsers.FlowKey) *flow {
 	f := t.byKey[*key]
 	if f == nil {
-		f = &flow{index: len(t.all)}
+		f = &flow{index: int32(len(t.all))}
 		f.Key = *key
 		t.byKey[*key] = f
 		t.all = append(t.all, f)

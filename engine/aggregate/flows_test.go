@@ -49,7 +49,7 @@ func keyOf(t *testing.T, s segment) parsers.FlowKey {
 // consistent reports whether the map and the list hold the same flows.
 func (t *flows) consistent() bool {
 	for i, f := range t.all {
-		if f.index != i || t.byKey[f.Key] != f {
+		if int(f.index) != i || t.byKey[f.Key] != f {
 			return false
 		}
 	}

@@ -17,7 +17,7 @@ type Memory struct {
 const (
 	zstdReaderBytes = 512 << 10
 	zstdWriterBytes = 2 << 20
-	flowBytes       = 464 // This includes its entries in flows.
+	flowBytes       = 432 // This includes its entries in flows.
 	scannerBytes    = 128
 	eventBytes      = 256
 )
