@@ -96,6 +96,7 @@ func (c *command) findRemainingSteps(ctx context.Context, host *hostsetup.Host, 
 	}
 	tunnel := c.tunnelPrefixes()
 	members := c.members()
+	g.Config = c.gateway.ConfigPath()
 	g.Tunnel = c.cfg.TUN.Name
 	g.Protocols = c.cfg.Bindings()
 	g.Remote = c.sitePrefixes(tunnel)
