@@ -155,6 +155,27 @@ func appendTranslated(dst []byte, m *prefixmap.Map, packets [][]byte) []byte {
 	return dst
 }
 
+// A ruling says whether a peer may send a packet, or which of its settings forbids that.
+type ruling uint8
+
+const (
+	packetPermitted ruling = iota
+	sourceNotAllowed
+	destinationOutOfReach
+)
+
+// judge applies a peer's permissions to a packet. It decides for single packets and for super-segments alike, so every
+// rule belongs here.
+func (in *inbound) judge(now time.Duration, p *peers.Peer, h *ip.Header) ruling {
+	switch {
+	case !in.sourceAllowed(p, h, h.Src()):
+		return sourceNotAllowed
+	case !in.destinationAllowed(now, p, h, h.Dst()):
+		return destinationOutOfReach
+	}
+	return packetPermitted
+}
+
 // filter returns the permitted packets in order, reusing the slice. It counts the others and logs
 // the first of them.
 func (in *inbound) filter(now time.Duration, p *peers.Peer, packets [][]byte) [][]byte {
@@ -162,17 +183,16 @@ func (in *inbound) filter(now time.Duration, p *peers.Peer, packets [][]byte) []
 	keep := packets[:0]
 	for i, b := range packets {
 		_ = h.Parse(b) // Only the addresses have to be valid.
-		src, dst := h.Src(), h.Dst()
 
 		var message, setting string
 		var result monitor.Result
-		switch {
-		case !in.sourceAllowed(p, &h, src):
+		switch in.judge(now, p, &h) {
+		case sourceNotAllowed:
 			p.Refused.Source.Add(1)
 			result = monitor.NotAllowed
 			message = "packet refused: source is outside the peer's allowed subnets"
 			setting = "allowed"
-		case !in.destinationAllowed(now, p, &h, dst):
+		case destinationOutOfReach:
 			if p.Adopted.HasGivenBack(&h) { // The client repeats its SYN on the direct path.
 				p.CountRefused(now, b)
 				continue
@@ -182,7 +202,7 @@ func (in *inbound) filter(now time.Duration, p *peers.Peer, packets [][]byte) []
 			in.rejecter.reject(now, p, &h)
 			message = "packet refused: destination is outside the peer's reach"
 			setting = "reach"
-		default:
+		case packetPermitted:
 			keep = append(keep, b)
 			in.noteAccepted(now, p, &h, supersegment.Single(b))
 			continue
@@ -190,6 +210,7 @@ func (in *inbound) filter(now time.Duration, p *peers.Peer, packets [][]byte) []
 
 		p.CountRefused(now, b)
 		if isFirstRefusal := len(keep) == i; isFirstRefusal {
+			src, dst := h.Src(), h.Dst()
 			p.Attempts.Dropped(now, tunnel.Received, &h, result)
 			p.Symptoms.Refused(now, RefusedPacket{Key: setting, From: src, To: dst})
 			_, port := h.Ports()

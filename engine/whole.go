@@ -94,8 +94,7 @@ func (in *inbound) deliverWhole(p *peers.Peer, class tunnel.Class, whole superse
 	p.PrefixMap.Load().Inbound(whole.Bytes())
 	var h ip.Header
 	_ = h.Parse(whole.Bytes()) // A super-segment has valid headers.
-	isPermitted := in.sourceAllowed(p, &h, h.Src()) && in.destinationAllowed(now, p, &h, h.Dst())
-	if !isPermitted {
+	if in.judge(now, p, &h) != packetPermitted {
 		withSegments(whole, func(segments [][]byte) { in.write(now, p, in.detour.divert(now, p, in.filter(now, p, segments))) })
 		return
 	}
