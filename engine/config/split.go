@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"sheaf/internal/core/split/hold"
-	"sheaf/internal/core/split/keepalive"
+	"sheaf/engine/config/splittimes"
+	"sheaf/engine/config/topicfilter"
 )
 
 // ReflectorPort is the TCP port on which the slim build listens at its TUN interface, to end its clients' connections.
@@ -46,21 +46,20 @@ func (s *Strings) UnmarshalTOML(b []byte) (err error) {
 	return nil
 }
 
-const (
-	defaultHeartbeat = keepalive.DefaultHeartbeat
-	// maxUrgent bounds the filters, because each message is compared with all of them.
-	maxUrgent = 256
-)
+// maxUrgent bounds the filters, because each message is compared with all of them.
+const maxUrgent = 256
 
 // SplitWindows returns the effective window and confirm_window. The configuration must have a
 // [split] table.
 func (c *Config) SplitWindows() (window, confirmWindow time.Duration) {
-	window = c.Split.Window.or(min(c.Times().Window, hold.MaxWindow))
-	return window, c.Split.ConfirmWindow.or(min(window, hold.DefaultConfirmWindow))
+	window = c.Split.Window.or(min(c.Times().Window, splittimes.MaxWindow))
+	return window, c.Split.ConfirmWindow.or(min(window, splittimes.DefaultConfirmWindow))
 }
 
 // SplitHeartbeat returns the effective heartbeat. The configuration must have a [split] table.
-func (c *Config) SplitHeartbeat() time.Duration { return c.Split.Heartbeat.or(defaultHeartbeat) }
+func (c *Config) SplitHeartbeat() time.Duration {
+	return c.Split.Heartbeat.or(splittimes.DefaultHeartbeat)
+}
 
 // SplitServers parses the server key.
 //
@@ -85,9 +84,9 @@ func (c *Config) checkSplit() error {
 		return nil
 	}
 	switch heartbeat := c.SplitHeartbeat(); {
-	case s.Window.Duration > hold.MaxWindow:
+	case s.Window.Duration > splittimes.MaxWindow:
 		return fmt.Errorf("[split]: window = %q: expected at most 15m", s.Window.Duration)
-	case s.ConfirmWindow.Duration > hold.MaxWindow:
+	case s.ConfirmWindow.Duration > splittimes.MaxWindow:
 		return fmt.Errorf("[split]: confirm_window = %q: expected at most 15m", s.ConfirmWindow.Duration)
 	case heartbeat < time.Second || heartbeat%time.Second != 0:
 		return fmt.Errorf("[split]: heartbeat = %q: expected whole seconds, from 1s to 1h", heartbeat)
@@ -99,7 +98,7 @@ func (c *Config) checkSplit() error {
 		return fmt.Errorf("[split]: urgent lists %d filters: expected at most %d; use wildcards",
 			len(s.Urgent), maxUrgent)
 	}
-	if _, err := hold.ParseFilters(s.Urgent); err != nil {
+	if _, err := topicfilter.Parse(s.Urgent); err != nil {
 		return fmt.Errorf("[split]: urgent = %w", err)
 	}
 	_, err := SplitServers(s)

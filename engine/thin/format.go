@@ -9,9 +9,6 @@ import (
 )
 
 const (
-	// Overhead is the number of bytes that a datagram adds to its payload: IPv4 20, UDP 8, flags 1,
-	// counter 1 and tag 16.
-	Overhead = 46
 	// MaxPayload is the largest payload whose datagram fits every path that QUIC supports (RFC 9000
 	// section 14).
 	MaxPayload = 1200 - 18

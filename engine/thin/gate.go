@@ -1,13 +1,17 @@
 package thin
 
-import "time"
+import (
+	"time"
+
+	"sheaf/internal/base/linksize"
+)
 
 const (
 	// fullPacket is how many bytes datagrams may use per round trip on average. RFC 8085 section
 	// 3.1.3 allows one datagram without congestion control. Like QUIC, the gate counts bytes. If
 	// it counted packets, 100 idle clients behind a satellite would move to the stream, which
 	// sends twice as many.
-	fullPacket = Overhead + MaxPayload
+	fullPacket = linksize.ThinOverhead + MaxPayload
 	// burstTrips is how many round trips' allowance may be sent at once (RFC 5681 section 3.1).
 	burstTrips = 3
 	// After a loss that repeats do not repair, all frames use the congestion-controlled stream for minPause. The pause

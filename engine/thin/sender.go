@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"sheaf/internal/base/linksize"
 	"sheaf/internal/base/recordtype"
 )
 
@@ -49,7 +50,7 @@ type sent struct {
 	mayWake bool
 }
 
-func (d Datagram) size() int { return Overhead + len(d.Payload) }
+func (d Datagram) size() int { return linksize.ThinOverhead + len(d.Payload) }
 
 // Write adds a frame, which is borrowed for the call, to out. If asks is set, the frame requests an
 // acknowledgement, so that its loss is detected even if no frame follows. Write reports whether the peer

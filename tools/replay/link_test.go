@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"sheaf/engine/thin"
+	"sheaf/internal/base/linksize"
 	"sheaf/tunnel"
 )
 
@@ -104,7 +105,7 @@ func TestRivalsHaveTheSameLink(t *testing.T) {
 	cfg.Link.RTT = time.Millisecond
 	p := replayFile(t, filepath.Join("..", "..", "testdata", "telemetry-40.pcap.gz"), cfg)
 	for _, v := range p.Compare[1:4] {
-		if v.CarrierPackets != p.CarrierPackets || v.BytesWire != v.Bytes+thin.Overhead*v.CarrierPackets {
+		if v.CarrierPackets != p.CarrierPackets || v.BytesWire != v.Bytes+linksize.ThinOverhead*v.CarrierPackets {
 			t.Errorf("%+v beside %+v", v, p.Counts)
 		}
 	}

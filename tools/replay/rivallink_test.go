@@ -4,12 +4,13 @@ import (
 	"testing"
 
 	"sheaf/engine/thin"
+	"sheaf/internal/base/linksize"
 )
 
 func TestRivalUsesADatagramWhileItFits(t *testing.T) {
 	const streamOverhead = 60
 	for size, want := range map[int]Carried{
-		thin.MaxPayload:     {CarrierPackets: 1, BytesWire: thin.MaxPayload + thin.Overhead},
+		thin.MaxPayload:     {CarrierPackets: 1, BytesWire: thin.MaxPayload + linksize.ThinOverhead},
 		thin.MaxPayload + 1: {CarrierPackets: 2, BytesWire: thin.MaxPayload + 1 + 2*streamOverhead},
 	} {
 		l := newRivalLink(&Config{Link: usualLink()})

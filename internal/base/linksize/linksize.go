@@ -7,6 +7,10 @@ const (
 	// (RFC 9000 section 14). It passes through IPv6 tunnels and other VPNs.
 	UDPPayload = 1200
 
+	// ThinOverhead is the number of bytes that a thin datagram adds to its payload: IPv4 20, UDP 8, flags 1,
+	// counter 1 and tag 16.
+	ThinOverhead = 46
+
 	// TCPSegment is the MSS of the tunnel's TCP connections. It fits a path MTU of 1,200 over IPv6, which
 	// is too small for QUIC. The kernel detects MTU black holes only if tcp_mtu_probing is on, and
 	// full-size segments would save just 1 % of a bulk transfer.

@@ -5,7 +5,6 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
-	"sheaf/engine/thin"
 	"sheaf/internal/base/linksize"
 	"sheaf/tunnel"
 )
@@ -60,4 +59,4 @@ func TransportOf(c tunnel.Carrier) Transport {
 }
 
 // Datagram returns the size of a thin datagram with so much payload.
-func Datagram(payload int) int { return thin.Overhead + payload }
+func Datagram(payload int) int { return linksize.ThinOverhead + payload }

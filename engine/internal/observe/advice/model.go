@@ -3,10 +3,10 @@ package advice
 import (
 	"time"
 
+	"sheaf/engine/config/splittimes"
 	"sheaf/engine/thin"
 	"sheaf/internal/base/linksize"
 	"sheaf/internal/core/estimate"
-	"sheaf/internal/core/split/keepalive"
 	"sheaf/internal/core/split/stream"
 	"sheaf/tunnel"
 )
@@ -17,7 +17,7 @@ const framing = 5
 // packets describes the packets in which the link carries small frames.
 func (l *Link) packets() estimate.Transport {
 	if l.Thin {
-		return estimate.Transport{Overhead: thin.Overhead, Ack: estimate.Datagram(framing), AckDelay: thin.Hold}
+		return estimate.Transport{Overhead: linksize.ThinOverhead, Ack: estimate.Datagram(framing), AckDelay: thin.Hold}
 	}
 	return l.Stream
 }
@@ -57,7 +57,7 @@ func (c *confirmations) add(now time.Duration, d tunnel.Direction, r request) (c
 		c.answerBy[d] = 0
 		change--
 	}
-	overdue := r.sparse || stream.HeartbeatIsNear(now-c.askedAt, keepalive.DefaultHeartbeat)
+	overdue := r.sparse || stream.HeartbeatIsNear(now-c.askedAt, splittimes.DefaultHeartbeat)
 	asks := r.always || r.kind.Asks(answers, r.kind == stream.OneWay && overdue)
 	if asks && now >= c.answerBy[1-d] {
 		c.answerBy[1-d] = now + r.hold

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/engine/config/splittimes"
 	"sheaf/internal/core/split/keepalive"
 )
 
@@ -159,6 +160,6 @@ func TestListenerMissesTheHeartbeat(t *testing.T) {
 	forEachIdleWorld(t, func(t *testing.T, w *idleWorld, listener keepalive.Host) {
 		w.isDown = true
 		w.write(listener, w.message[listener])
-		w.wantKeepalivesToEnd(listener, keepalive.DefaultHeartbeat*3/2)
+		w.wantKeepalivesToEnd(listener, splittimes.DefaultHeartbeat*3/2)
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/engine/config/topicfilter"
 	"sheaf/internal/core/split/keepalive"
 	"sheaf/internal/core/split/stream"
 	"sheaf/parsers/builtin"
@@ -41,7 +42,7 @@ type client struct {
 }
 
 func newClient(t testing.TB, port uint16) *client {
-	filters, err := ParseFilters([]string{"alarm/#", "alarm.>"})
+	filters, err := topicfilter.Parse([]string{"alarm/#", "alarm.>"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -140,43 +141,6 @@ func TestRolesNameRealMessages(t *testing.T) {
 			if !slices.Contains(registry.Protocol(id).MessageNames, name) {
 				t.Errorf("%s has no message %s", protocol, name)
 			}
-		}
-	}
-}
-
-func TestFilters(t *testing.T) {
-	for text, topics := range map[string][2]string{ // The first topics match, and the others do not.
-		"alarm/#":       {"alarm alarm/ alarm/a/b.c", "alarms a/alarm"},
-		"a/+/c":         {"a/b/c a//c a/b.x/c", "a/c a/b/c/d"},
-		"#":             {"a a/b a.b", ""},
-		"alarm":         {"alarm", "alarm/a alarm.a alar"},
-		"alarm.>":       {"alarm.a alarm.a.b", "alarm alarms.a"},
-		"a.*.c":         {"a.b.c", "a.c a.b.b.c"},
-		"spBv1.0/+/#":   {"spBv1.0/g/NDEATH/n", "spBv1/0"},
-		"a.#.c.#.d":     {"a.c.d a.c.c.x.d.d", "a.d a.c.d.e"},
-		"*a*b":          {"ab x.a/b.b", "ba aba"},
-		"a/b.*":         {"a/b.* a/b.c", "a/b b.c"},
-		"a/b.x>":        {"a/b.x>", "a/b.xy"},
-		"sensor.temp.#": {"sensor.temp sensor.temp.a.b", "sensor"},
-	} {
-		f, err := parseFilter(text)
-		if err != nil {
-			t.Fatalf("parsing the filter %q: %v", text, err)
-		}
-		for i, list := range topics {
-			for topic := range strings.FieldsSeq(list) {
-				if f.Match([]byte(topic)) != (i == 0) {
-					t.Errorf("%s and %s", text, topic)
-				}
-			}
-		}
-	}
-	for text, want := range map[string]string{
-		"": "expected a topic", "a/#/b": "last level", "alarm#": "whole level", "alarm/*": "uses +", "a.>.b": "last level",
-		"al*.>": "whole level", "a/*/b.*": "uses +",
-	} {
-		if _, err := ParseFilters([]string{text}); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("parsing the filter %q gives %v, want an error with %q", text, err, want)
 		}
 	}
 }

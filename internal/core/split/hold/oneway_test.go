@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/engine/config/topicfilter"
 	"sheaf/internal/core/split/stream"
 	"sheaf/parsers/builtin"
 )
@@ -63,7 +64,7 @@ func TestMessagesThatNothingAnswers(t *testing.T) {
 		c := test.login.start(t, window)
 		settings := Settings{Window: time.Minute, ConfirmWindow: window, Burst: prompt.Wait}
 		if test.hasAlarms {
-			settings.Urgent, _ = ParseFilters([]string{"alarm.#"})
+			settings.Urgent, _ = topicfilter.Parse([]string{"alarm.#"})
 		}
 		c.flow.SetPolicy(NewPolicy(settings, builtin.Registry()))
 		c.now += test.silence

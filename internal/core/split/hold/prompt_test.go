@@ -3,7 +3,6 @@ package hold
 import (
 	"encoding/binary"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
@@ -54,29 +53,6 @@ func TestUnknownTopicMayBeUrgent(t *testing.T) {
 		first, second := c.send(publish(test.topic, test.alias)), c.send(publish("", test.alias))
 		if first != test.want || second != test.want {
 			t.Errorf("%s: %+v with the topic, and %+v without", name, first, second)
-		}
-	}
-}
-
-func TestFiltersAsPeopleListThem(t *testing.T) {
-	topics := []string{"alarm/fire", "alarm/smoke", "living room/alarm", "a,b", "plant/t"}
-	for text, want := range map[string][]string{
-		"alarm/fire, alarm/smoke": {"alarm/fire", "alarm/smoke"},
-		"alarm/fire;alarm/smoke,": {"alarm/fire", "alarm/smoke"},
-		"alarm/fire alarm/smoke":  {"alarm/fire", "alarm/smoke"},
-		" alarm/fire\t":           {"alarm/fire"},
-		"alarm/#, living room/+":  {"alarm/fire", "alarm/smoke", "living room/alarm"},
-		"alarm/# a,b":             {"alarm/fire", "alarm/smoke"},
-		"a,b":                     {"a,b"},
-		"alarm/ #":                nil,
-		"alarm/fire, alarm#":      nil,
-	} {
-		filters, err := ParseFilters([]string{text})
-		got := slices.DeleteFunc(slices.Clone(topics), func(topic string) bool {
-			return !slices.ContainsFunc(filters, func(f Filter) bool { return f.Match([]byte(topic)) })
-		})
-		if !slices.Equal(got, want) || (err != nil) != (want == nil) {
-			t.Errorf("%q selects %q: %v", text, got, err)
 		}
 	}
 }

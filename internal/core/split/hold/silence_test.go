@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/engine/config/splittimes"
 	"sheaf/internal/core/split/stream"
 	"sheaf/parsers/builtin"
 )
@@ -55,25 +56,25 @@ func TestWaitAfterASilence(t *testing.T) {
 		window, rtt, silence, want time.Duration
 	}{
 		{"a heartbeat without windows", amqpLogin(60), amqpHeartbeat, 0, 0, 30 * sec, 4 * sec},
-		{"a frequent heartbeat", amqpLogin(60), amqpHeartbeat, MaxWindow, 0, 2 * sec, 500 * ms},
+		{"a frequent heartbeat", amqpLogin(60), amqpHeartbeat, splittimes.MaxWindow, 0, 2 * sec, 500 * ms},
 		{"one heartbeat a period", amqpLogin(10), amqpHeartbeat, 0, 0, 10 * sec, 1250 * ms},
 		{"a late heartbeat", amqpLogin(60), amqpHeartbeat, 0, 250 * ms, 86 * sec, sec},
 		{"a very short period", amqpLogin(2), amqpHeartbeat, 0, 0, sec, prompt.Wait},
 		{"a ping without windows", webSocketLogin(60), wsPing, 0, 0, 60 * sec, prompt.Wait},
 		{"a ping", webSocketLogin(60), wsPing, sec, 0, 60 * sec, sec},
-		{"a ping with a long window", webSocketLogin(60), wsPing, MaxWindow, 600 * ms, 60 * sec, 1550 * ms},
-		{"a ping on a slow link", webSocketLogin(60), wsPing, MaxWindow, 2 * sec, 60 * sec, prompt.Wait},
-		{"a short keepalive", webSocketLogin(5), wsPing, MaxWindow, 0, 5 * sec, 500 * ms},
-		{"WebSocket's own ping", webSocketLogin(60), "\x89\x80\x00\x00\x00\x00", MaxWindow, 0, 30 * sec, prompt.Wait},
-		{"a message in WebSocket", webSocketLogin(60), wsPublish, MaxWindow, 0, 10 * sec, 50 * sec},
-		{"a message instead of a ping", webSocketLogin(60), wsPublish, MaxWindow, 0, 60 * sec, 15 * sec},
-		{"a message without a keepalive", webSocketLogin(0), wsPublish, MaxWindow, 0, 60 * sec, MaxWindow},
-		{"an AMQP message", amqpLogin(60), amqpPublish, MaxWindow, 0, 10 * sec, 20 * sec},
-		{"a STOMP message", stomp, "SEND\ndestination:a\n\nx\x00", MaxWindow, 0, 17 * sec, sec},
-		{"STOMP", stomp, "\n", MaxWindow, 0, 10 * sec, prompt.Wait},
-		{"AMQP 1.0", login{port: 5672, sent: "AMQP\x00\x01\x00\x00"}, "\x00\x00\x00\x08\x02\x00\x00\x00", MaxWindow, 0, 30 * sec, prompt.Wait},
-		{"NATS", login{port: 4222, sent: "PING\r\n"}, "PING\r\n", MaxWindow, 0, 30 * sec, prompt.Wait},
-		{"Redis", login{port: 6379}, "*1\r\n$4\r\nPING\r\n", MaxWindow, 0, 30 * sec, prompt.Wait},
+		{"a ping with a long window", webSocketLogin(60), wsPing, splittimes.MaxWindow, 600 * ms, 60 * sec, 1550 * ms},
+		{"a ping on a slow link", webSocketLogin(60), wsPing, splittimes.MaxWindow, 2 * sec, 60 * sec, prompt.Wait},
+		{"a short keepalive", webSocketLogin(5), wsPing, splittimes.MaxWindow, 0, 5 * sec, 500 * ms},
+		{"WebSocket's own ping", webSocketLogin(60), "\x89\x80\x00\x00\x00\x00", splittimes.MaxWindow, 0, 30 * sec, prompt.Wait},
+		{"a message in WebSocket", webSocketLogin(60), wsPublish, splittimes.MaxWindow, 0, 10 * sec, 50 * sec},
+		{"a message instead of a ping", webSocketLogin(60), wsPublish, splittimes.MaxWindow, 0, 60 * sec, 15 * sec},
+		{"a message without a keepalive", webSocketLogin(0), wsPublish, splittimes.MaxWindow, 0, 60 * sec, splittimes.MaxWindow},
+		{"an AMQP message", amqpLogin(60), amqpPublish, splittimes.MaxWindow, 0, 10 * sec, 20 * sec},
+		{"a STOMP message", stomp, "SEND\ndestination:a\n\nx\x00", splittimes.MaxWindow, 0, 17 * sec, sec},
+		{"STOMP", stomp, "\n", splittimes.MaxWindow, 0, 10 * sec, prompt.Wait},
+		{"AMQP 1.0", login{port: 5672, sent: "AMQP\x00\x01\x00\x00"}, "\x00\x00\x00\x08\x02\x00\x00\x00", splittimes.MaxWindow, 0, 30 * sec, prompt.Wait},
+		{"NATS", login{port: 4222, sent: "PING\r\n"}, "PING\r\n", splittimes.MaxWindow, 0, 30 * sec, prompt.Wait},
+		{"Redis", login{port: 6379}, "*1\r\n$4\r\nPING\r\n", splittimes.MaxWindow, 0, 30 * sec, prompt.Wait},
 	} {
 		c := test.login.start(t, test.window)
 		c.now += test.silence

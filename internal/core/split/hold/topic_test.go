@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"sheaf/engine/config/topicfilter"
 	"sheaf/internal/core/split/stream"
 )
 
@@ -136,7 +137,7 @@ func TestUrgentTopicsOfEachProtocol(t *testing.T) {
 			viaKafka(7, 1, "alarms"), viaKafka(12, 1, "alarms"), viaKafka(13, 1, "sixteen-byte-id."), viaKafka(7, 2, "levels"), viaKafka(12, 2, "levels"),
 		}, []published{viaKafka(7, 1, "levels"), viaKafka(12, 1, "levels"), viaKafka(12, 1, strings.Repeat("x", 200))}},
 	} {
-		filters, err := ParseFilters([]string{test.filter})
+		filters, err := topicfilter.Parse([]string{test.filter})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -158,17 +159,7 @@ func TestUnknownTopicWaitsWithoutFilters(t *testing.T) {
 	}
 }
 
-func TestMatchersDoNotAllocate(t *testing.T) {
-	filter, _ := parseFilter("alarm.>")
-	topic := []byte(`/topic/a\c\cb%2Fc%zz, /queue/d`)
-	for protocol, match := range matchers {
-		if n := testing.AllocsPerRun(10, func() { match(&filter, topic) }); n > 0 {
-			t.Errorf("%s: %v allocations", protocol, n)
-		}
-	}
-}
-
-func deliveryOf(t *testing.T, m published, filters []Filter) stream.Delivery {
+func deliveryOf(t *testing.T, m published, filters []topicfilter.Filter) stream.Delivery {
 	c := newClient(t, m.port)
 	settings := c.flow.policy.settings
 	settings.Urgent = filters
@@ -177,27 +168,4 @@ func deliveryOf(t *testing.T, m published, filters []Filter) stream.Delivery {
 		c.send(m.login)
 	}
 	return c.send(m.message)
-}
-
-func FuzzFilter(f *testing.F) {
-	f.Add("a.#.*.#.c", "a.b.c.c")
-	f.Add("/topic/a*?", "/topic/abc")
-	f.Add("a.>", `/topic/a\c\cb%2F, a%2\`)
-	f.Fuzz(func(t *testing.T, text, topic string) {
-		filters, _ := ParseFilters([]string{text})
-		for i := range filters {
-			filter := &filters[i]
-			for protocol, match := range matchers {
-				if !match(filter, []byte(topic)) && filter.Match([]byte(topic)) {
-					t.Errorf("%q selects %q, except in %s", filter.text, topic, protocol)
-				}
-			}
-			if matchPath(filter, []byte(topic)) && !matchDestination(filter, []byte(topic)) {
-				t.Errorf("%q does not select %q as it was sent", filter.text, topic)
-			}
-			if !filter.Match([]byte(filter.text)) {
-				t.Errorf("%q does not select its own text", filter.text)
-			}
-		}
-	})
 }

@@ -2,9 +2,6 @@ package keepalive
 
 import "time"
 
-// DefaultHeartbeat is the gateways' heartbeat unless they are configured otherwise.
-const DefaultHeartbeat = time.Minute
-
 // A HeartbeatDemand counts the connections to one peer whose pings stay local, and derives the heartbeat from
 // them. The zero value is ready for use.
 type HeartbeatDemand struct {

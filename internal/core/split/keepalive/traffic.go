@@ -1,10 +1,14 @@
 package keepalive
 
-import "time"
+import (
+	"time"
+
+	"sheaf/engine/config/splittimes"
+)
 
 // Arrivals count as regular if they are from minGap to maxGap apart. Closer ones belong to one burst. Rarer
 // ones would be overdue no sooner than the heartbeat.
-const minGap, maxGap = time.Second, DefaultHeartbeat * 2 / 3
+const minGap, maxGap = time.Second, splittimes.DefaultHeartbeat * 2 / 3
 
 // A Doubt says why the heartbeat is too weak as evidence that a connection works.
 type Doubt uint8
@@ -60,7 +64,7 @@ func (t *Traffic) Arrived(now time.Duration) {
 // and the peer was last heard at heardAt and has acknowledged acked bytes.
 func (t *Traffic) Doubt(now, interval, heardAt time.Duration, acked int64) Doubt {
 	if interval == 0 {
-		interval = DefaultHeartbeat // Such a client may still ping to check its connection.
+		interval = splittimes.DefaultHeartbeat // Such a client may still ping to check its connection.
 	}
 	// With the usual keepalive of a minute, the heartbeat then makes most probes unnecessary.
 	timeout := interval * 3 / 4

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"sheaf/internal/core/split/hold"
+	"sheaf/engine/config/topicfilter"
 	"sheaf/parsers"
 	"sheaf/tools/internal/framedesc"
 	"sheaf/tools/replay"
@@ -19,7 +19,7 @@ import (
 // A topicFilter holds the values of --topic. If there are none, it selects everything.
 type topicFilter struct {
 	texts   []string
-	filters []hold.Filter
+	filters []topicfilter.Filter
 }
 
 // newTopicFilter accepts every text but the empty one, because one that is no valid filter may still be a topic.
@@ -29,7 +29,7 @@ func newTopicFilter(texts []string) (topicFilter, error) {
 		if text == "" {
 			return t, errors.New(`"": expected a topic or a filter, such as "plant/#"`)
 		}
-		if filters, err := hold.ParseFilters([]string{text}); err == nil {
+		if filters, err := topicfilter.Parse([]string{text}); err == nil {
 			t.filters = append(t.filters, filters...)
 		}
 	}
@@ -63,7 +63,7 @@ func (t topicFilter) selects(m framedesc.Message) bool {
 }
 
 func (t topicFilter) matches(protocol, topic string) bool {
-	return slices.ContainsFunc(t.filters, func(f hold.Filter) bool { return f.MatchIn(protocol, []byte(topic)) })
+	return slices.ContainsFunc(t.filters, func(f topicfilter.Filter) bool { return f.MatchIn(protocol, []byte(topic)) })
 }
 
 // names reports whether one of the values is the topic, which may have been escaped and shortened.

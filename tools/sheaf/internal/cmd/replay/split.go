@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"sheaf/engine/config"
-	"sheaf/internal/core/split/hold"
+	"sheaf/engine/config/splittimes"
 	"sheaf/tools/replay"
 	"sheaf/tools/sheaf/internal/base/display"
 )
@@ -32,7 +32,7 @@ func (o *options) splitConfig() (*replay.SplitConfig, error) {
 	cfg := new(replay.SplitConfig)
 	for _, w := range splitWindows {
 		if w == 0 {
-			w = min(o.window, hold.DefaultConfirmWindow) // An empty table adds no delay to the gateway's own.
+			w = min(o.window, splittimes.DefaultConfirmWindow) // An empty table adds no delay to the gateway's own.
 		}
 		cfg.Windows = append(cfg.Windows, replay.SplitWindows{Window: w, ConfirmWindow: w})
 	}

@@ -1,4 +1,6 @@
-package hold
+// Package topicfilter parses the filters of the key urgent, and matches them against topics as each protocol's brokers
+// would. It has no goroutine, clock or I/O, and matching does not allocate.
+package topicfilter
 
 import (
 	"bytes"
@@ -21,11 +23,11 @@ type Filter struct {
 	levels    []string
 }
 
-// ParseFilters parses a list of filters. An error begins with the quoted text that is wrong.
+// Parse parses a list of filters. An error begins with the quoted text that is wrong.
 //
 // One text may list several filters, separated by commas, semicolons or spaces. A topic may contain
 // those characters too, so the result has every valid reading. One too many only sends a message early.
-func ParseFilters(texts []string) ([]Filter, error) {
+func Parse(texts []string) ([]Filter, error) {
 	var filters []Filter
 	for _, text := range texts {
 		whole, err := parseFilter(text)
