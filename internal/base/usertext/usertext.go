@@ -4,28 +4,35 @@ package usertext
 
 import (
 	"bytes"
-	"encoding/binary"
+	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"unicode"
-	"unicode/utf16"
+
+	xunicode "golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 
 	"sheaf/internal/base/boundedfile"
+	"sheaf/internal/base/lazyregexp"
 )
 
 // BOM is the byte-order mark in UTF-8.
 const BOM = "\ufeff"
 
+// decoder converts UTF-16 that has a byte-order mark, and removes the mark of UTF-8. All other bytes stay as they are.
+func decoder() transform.Transformer { return xunicode.BOMOverride(transform.Nop) }
+
+// NewReader returns a reader of r's text. It converts UTF-16 that has a byte-order mark to UTF-8, and removes the
+// mark from the start of the text.
+func NewReader(r io.Reader) io.Reader { return transform.NewReader(r, decoder()) }
+
 // Decode returns the contents of a text file as UTF-8. It converts UTF-16 that has a byte-order
 // mark, which Windows PowerShell writes. It removes the mark from the start of every line, since
 // files may have been concatenated. Line numbers do not change. The result may alias b.
 func Decode(b []byte) []byte {
-	if order := utf16Order(b); order != nil && len(b)%2 == 0 {
-		units := make([]uint16, len(b)/2)
-		for i := range units {
-			units[i] = order.Uint16(b[2*i:])
-		}
-		b = []byte(string(utf16.Decode(units)))
+	if IsUTF16(b) { // Other text is not copied, so that a caller can erase a secret.
+		b, _, _ = transform.Bytes(decoder(), b) // The decoder replaces what it cannot decode.
 	}
 	if bytes.Contains(b, []byte("\n"+BOM)) {
 		b = bytes.ReplaceAll(b, []byte("\n"+BOM), []byte("\n"))
@@ -40,14 +47,20 @@ func ReadFile(path string, limit int64) ([]byte, error) {
 }
 
 // IsUTF16 reports whether b starts with the byte-order mark of UTF-16.
-func IsUTF16(b []byte) bool { return utf16Order(b) != nil }
+func IsUTF16(b []byte) bool {
+	return bytes.HasPrefix(b, []byte("\xff\xfe")) || bytes.HasPrefix(b, []byte("\xfe\xff"))
+}
 
-func utf16Order(b []byte) binary.ByteOrder {
-	switch {
-	case bytes.HasPrefix(b, []byte{0xff, 0xfe}):
-		return binary.LittleEndian
-	case bytes.HasPrefix(b, []byte{0xfe, 0xff}):
-		return binary.BigEndian
+var errUnmarked = errors.New("this looks like UTF-16 without a byte-order mark; save the file as UTF-8")
+
+// wideASCII matches a first line that begins or ends with ASCII characters of two bytes each.
+var wideASCII = lazyregexp.New(`^\x00?([\t-~]\x00){3}|^.*[\r-~]\x00\n\x00`)
+
+// CheckMark returns an error if decoded text seems to be UTF-16 that lacks its byte-order mark.
+func CheckMark(text []byte) error {
+	const examined = 4 << 10
+	if head := text[:min(len(text), examined)]; bytes.IndexByte(head, 0) >= 0 && wideASCII().Match(head) {
+		return errUnmarked
 	}
 	return nil
 }

@@ -2,12 +2,14 @@ package msglog
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+	"unicode/utf16"
 )
 
 // describe reads a log and returns its messages as "milliseconds since the first, topic, payload",
@@ -45,10 +47,17 @@ const (
 	noTopic     = "no topic was found..."
 	asBodies    = " | the lines were read as time and payload | " + noTopic
 	wholeRecord = " | the whole record was read as the payload..."
+	unmarked    = "error: line 1: this looks like UTF-16 without a byte-order mark..."
 	// shapeSample is how many records the decoder examines to find the first message.
 	shapeSample = 8
 	cellA       = `"{""v"":1,""w"":2}"`
 )
+
+// wide encodes a text as UTF-16.
+func wide(order binary.ByteOrder, text string) string {
+	b, _ := binary.Append(nil, order, utf16.Encode([]rune(text)))
+	return string(b)
+}
 
 var formats = []struct{ name, text, want string }{
 	{"array", "[" + jsonA + "," + jsonB + "]", two},
@@ -65,14 +74,22 @@ var formats = []struct{ name, text, want string }{
 	{"quote in topic", `{"t":1e9,"qos":1,"topic":"a"b\","hex":"78"}`, `0 a"b\ x`},
 	{"%J", `{"tst":1e9,"topic":"a","payloadlen":5,"payload":1.5}` + "\n\n" + `{"tst":1000000000.5,"topic":"a","payloadlen":3,"payload":"x"}`,
 		`0 a 1.5 | 500 a "x" | the recorder dropped payloads that were not JSON, and left blank lines for 1;... | the recorder reformatted...`},
-	{"code page 850", `{"tst":1e9,"topic":"a","payloadlen":2,"payload":"├Â"}`, "0 a ö | UTF-8 text had been garbled..."},
+	{"code page 850", `{"tst":1e9,"topic":"a","payloadlen":2,"payload":"├Â"}`, `0 a ├Â | some payloads are longer than "payloadlen" says...`},
+	{"JSON in a code page", `{"t":1e9,"topic":"a/` + "\xf2\xee\xea" + `","payloadlen":8,"payload":"\"` + "\xe4" + `\ud834\udd1e\\n"}`,
+		"0 a/\xf2\xee\xea \"\xe4𝄞\\n | some topics or client names are not UTF-8..."},
 
 	{"CSV", "time,topic,payload\r\n1767600000,a/b," + cellA + "\r\n,,\r\n1767600001.5,a/c,x y\r\n", two},
 	{"unquoted JSON", "time,topic,payload\n1767600000,a/b,{\"v\":1,\"w\":2}\n1767600001.5,a/c,x y", two},
 	{"German", "sep=;\nNachricht;Thema;Datum;Uhrzeit\n" + cellA + ";a/b;31.01.2026;23:59:59,0\nx y;a/c;01.02.2026;00:00:00,5", two},
 	{"title", "My log\n\nMQTT Topic\tTime (ms)\tMessage Payload\tNote\na/b\t0\t" + cellA + "\na/c\t1500\tx y\tok", two + " | the lines above the header in line 3..."},
-	{"UTF-16 without a mark", strings.Join(strings.Split("t,topic,hex\n1e9,a,78", ""), "\x00") + "\x00", "0 a x"},
-	{"Windows-1252", "t,topic,payload\n1e9,K\xf6ln,\"1\n2\"", "0 Köln 1\n2 | text that is not UTF-8..."},
+	{"UTF-16", wide(binary.LittleEndian, "\ufefft,topic,payload\r\n1e9,plant/ток,ток"), "0 plant/ток ток"},
+	{"UTF-16, big-endian", wide(binary.BigEndian, "\ufeff"+`{"t":1e9,"topic":"plant/ток","payload":"ток"}`), "0 plant/ток ток"},
+	{"UTF-16 without a mark", wide(binary.LittleEndian, "t,topic,hex\n1e9,a,78"), unmarked},
+	{"UTF-16 without a mark, big-endian", wide(binary.BigEndian, jsonA), unmarked},
+	{"UTF-16 without a mark, below a title", wide(binary.LittleEndian, "Журнал\r\nt,topic,hex\r\n1e9,a,78"), unmarked},
+	{"Windows-1252", "t,topic,payload\n1e9,K\xf6ln,\"1\n2\"", "0 K\xf6ln 1\n2 | some topics or client names are not UTF-8..."},
+	{"Windows-1251", "t,topic,payload\n1e9,a,\xf2\xee\xea", "0 a \xf2\xee\xea"},
+	{"code page without a header", "1767600000;a/K\xf6ln;1", "0 a/K\xf6ln 1 | the lines were... | some topics..."},
 	{"MQTTX CSV", "client_id,connection_name,topic,payload,qos,retain,direction,createAt,response_topic\n" +
 		"c,n,old,1,0,true,received,2026-01-05 09:00:00:100,\nc,n,a,1,0,true,publish,2026-01-05 09:00:00:200,r", "0 a 1"},
 
@@ -246,7 +263,7 @@ func TestSampleFiles(t *testing.T) {
 		{"sheet.csv", 0, 20, 0, first},
 		{"nats-sub.log", 10, 20, 0, "0 plant.pump-1." + first + " | 100 "},
 		{"mqttx-export.json", 0, 20, 0, first},
-		{"ps-utf16-cp437-j.jsonl", 0, 20, 0, first},
+		{"ps-utf16-cp437-j.jsonl", 0, 20, 0, "PowerShell's > changes text"},
 	} {
 		text, err := os.ReadFile(filepath.Join("testdata", c.file))
 		if err != nil {

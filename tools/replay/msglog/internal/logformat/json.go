@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"sheaf/internal/base/lazyregexp"
 	"sheaf/internal/base/usertext"
@@ -361,9 +362,7 @@ func (j *jsonFormat) decode(f *fields) (*fields, error) {
 		switch v := &f.values[r]; {
 		case !v.present:
 		case v.text[0] == '"':
-			var s string
-			json.Unmarshal([]byte(j.toUTF8(v.text)), &s) // The value is a valid string.
-			v.text = s
+			v.text = unquoteJSON(v.text)
 		case v.text == "null":
 			v.text = ""
 			v.present = r == rolePayload
@@ -375,6 +374,20 @@ func (j *jsonFormat) decode(f *fields) (*fields, error) {
 		j.decodePayload(f, payload)
 	}
 	return f, nil
+}
+
+var jsonEscapes = lazyregexp.New(`(\\u....|\\.)+`)
+
+// unquoteJSON returns the text of a valid JSON string. It keeps the bytes that are not UTF-8, each of which
+// encoding/json would replace with the same three bytes.
+func unquoteJSON(quoted string) (text string) {
+	if utf8.ValidString(quoted) {
+		json.Unmarshal([]byte(quoted), &text)
+		return text
+	}
+	return jsonEscapes().ReplaceAllStringFunc(quoted[1:len(quoted)-1], func(escapes string) string {
+		return unquoteJSON(`"` + escapes + `"`)
+	})
 }
 
 // decodePayload handles the payloads that are not simply the text of a JSON string.
@@ -413,11 +426,8 @@ func (j *jsonFormat) decodePayload(f *fields, raw string) {
 	}
 	j.embedded = j.embedded || stated
 	if stated && length != len(v.text) {
-		v.text = j.restore(v.text)
-		if length != len(v.text) {
-			f.values[roleLength] = value{}
-			j.reformatted++
-		}
+		f.values[roleLength] = value{}
+		j.reformatted++
 	}
 }
 

@@ -185,8 +185,9 @@ func (l *linesFormat) split(line string) (at, topic, payload string, ok bool) {
 		topic = unquote(strings.TrimSpace(topic))
 		payload = unquote(strings.TrimLeft(payload, " "))
 	}
-	return at, topic, payload, ok && topic != "" && utf8.ValidString(topic) &&
-		!strings.ContainsFunc(topic, unicode.IsControl)
+	// Only a time shows that a line with other bytes than UTF-8 is text in a code page, and not binary data.
+	isText := (l.time != timeAbsent || utf8.ValidString(topic)) && !strings.ContainsFunc(topic, unicode.IsControl)
+	return at, topic, payload, ok && topic != "" && isText
 }
 
 // cutTime cuts off the longest time at the start of a line. The time may contain the separator.

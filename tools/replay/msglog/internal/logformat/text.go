@@ -7,10 +7,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"unicode/utf8"
 
-	"golang.org/x/text/encoding/charmap"
-	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 
 	"sheaf/internal/base/lazyregexp"
@@ -19,36 +16,25 @@ import (
 
 var errTooLong = fmt.Errorf("longer than %d MiB", MaxRecord>>20)
 
-// A text reads a log as UTF-8 with line feeds, and counts its lines.
+// A text reads a log with line feeds, and counts its lines. Bytes that are not UTF-8 stay as they are, because a file
+// does not name its code page.
 type text struct {
 	in    *bufio.Reader
 	line  int // line is the number of the line that the next byte belongs to.
 	start int // start is the first line of the current record.
-	utf16 bool
 	notes notes
 	names Names
 }
 
 func newText(r io.Reader) *text {
-	t := &text{in: bufio.NewReaderSize(&stickyReader{r: r}, SampleSize), line: 1}
-	wrap := func(tr transform.Transformer) {
-		t.in = bufio.NewReaderSize(&stickyReader{r: transform.NewReader(t.in, tr)}, SampleSize)
-	}
-	switch head, _ := t.in.Peek(4); {
-	case bytes.HasPrefix(head, []byte(usertext.BOM)):
-		t.in.Discard(len(usertext.BOM))
-	case usertext.IsUTF16(head), len(head) == 4 && head[0] != 0 && head[1] == 0 && head[2] != 0 && head[3] == 0:
-		t.utf16 = true
-		wrap(unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewDecoder())
-	case len(head) == 4 && head[0] == 0 && head[1] != 0 && head[2] == 0 && head[3] != 0:
-		t.utf16 = true
-		wrap(unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM).NewDecoder())
-	}
+	t := &text{in: buffered(usertext.NewReader(r)), line: 1}
 	if sample := t.sample(); !bytes.Contains(sample, []byte("\n")) && bytes.Contains(sample, []byte("\r")) {
-		wrap(carriageReturns{})
+		t.in = buffered(transform.NewReader(t.in, carriageReturns{}))
 	}
 	return t
 }
+
+func buffered(r io.Reader) *bufio.Reader { return bufio.NewReaderSize(&stickyReader{r: r}, SampleSize) }
 
 // A stickyReader repeats its first error, which bufio.Reader.Peek would otherwise consume.
 type stickyReader struct {
@@ -146,34 +132,4 @@ func (t *text) startRecord() (string, error) {
 			return line, err
 		}
 	}
-}
-
-// toUTF8 converts text that is not UTF-8 from the encoding that Western spreadsheets use.
-func (t *text) toUTF8(s string) string {
-	if utf8.ValidString(s) {
-		return s
-	}
-	t.notes.add("text that is not UTF-8 was read as Windows-1252")
-	s, _ = charmap.Windows1252.NewDecoder().String(s) // Every byte has a mapping.
-	return s
-}
-
-// codePages lists the usual encodings of a Windows console.
-var codePages = []*charmap.Charmap{
-	charmap.CodePage437, charmap.CodePage850, charmap.Windows1252, charmap.CodePage852, charmap.CodePage866,
-}
-
-// restore undoes the redirection of Windows PowerShell, which decodes a program's UTF-8 with
-// the console's code page. Other text is very unlikely to be UTF-8 in such a code page.
-func (t *text) restore(s string) string {
-	if utf8.RuneCountInString(s) == len(s) {
-		return s
-	}
-	for _, page := range codePages {
-		if original, err := page.NewEncoder().String(s); err == nil && utf8.ValidString(original) {
-			t.notes.add("UTF-8 text had been garbled by a Windows code page, as PowerShell's > does, and was restored")
-			return original
-		}
-	}
-	return s
 }

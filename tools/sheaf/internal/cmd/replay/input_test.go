@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -48,4 +49,21 @@ func TestMessageLogs(t *testing.T) {
 			t.Errorf("%s: got %+v, want exit code %d and %q", c.name, got, c.code, c.want)
 		}
 	}
+}
+
+// The sites' names differ only in bytes that are not UTF-8.
+func TestCodePageKeepsTheMonth(t *testing.T) {
+	table := func(sites ...string) string {
+		log := "time;client;topic;qos;payload\r\n"
+		for i := range 60 {
+			log += fmt.Sprintf("%d;pump %s;plant/%[2]s/state;1;%[2]s %d\r\n", 1790000000+5*i, sites[i%2], i)
+		}
+		return log
+	}
+	clean := verdictOf(t, table("tok", "gaz"), "--sites", "topic:2")
+	legacy := verdictOf(t, table("\xf2\xee\xea", "\xe3\xe0\xe7"), "--sites", "topic:2")
+	if len(legacy.Sites) != 2 || legacy.Without != clean.Without {
+		t.Errorf("got %d sites and %d bytes without sheaf, want 2 and %d", len(legacy.Sites), legacy.Without, clean.Without)
+	}
+	wantNear(t, "the month with sheaf", legacy.With, clean.With, 0.02)
 }
