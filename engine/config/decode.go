@@ -14,6 +14,7 @@ import (
 	"github.com/pelletier/go-toml/v2/unstable"
 
 	"sheaf/internal/base/quantity"
+	"sheaf/internal/base/tomlsize"
 	"sheaf/internal/base/usertext"
 )
 
@@ -25,6 +26,13 @@ const maxTables = 250_000
 func decode(b []byte, v any) (*document, error) {
 	b = usertext.Decode(b)
 	doc := &document{outline: outline{line: 1, typ: reflect.TypeOf(v).Elem()}}
+	if err := usertext.CheckMark(b); err != nil {
+		return doc, atLine(1, err)
+	}
+	if err := tomlsize.Check(b); err != nil {
+		return doc, err
+	}
+
 	w := walker{doc: doc, line: 1}
 	w.Reset(b)
 	for table := &doc.outline; w.NextExpression(); {

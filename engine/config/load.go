@@ -12,6 +12,7 @@ import (
 
 	"sheaf/internal/base/boundedfile"
 	"sheaf/internal/base/system"
+	"sheaf/internal/base/tomlsize"
 	"sheaf/internal/base/usertext"
 )
 
@@ -56,7 +57,7 @@ func ReadControlPath(path string) (string, error) {
 		Control string
 		Key     any
 	}
-	if toml.Unmarshal(usertext.Decode(b), &only) != nil {
+	if text := usertext.Decode(b); tomlsize.Check(text) != nil || toml.Unmarshal(text, &only) != nil {
 		_, err := decode(b, new(Config)) // This explains the mistake better.
 		return "", fmt.Errorf("%s: %w: %w", path, ErrConfig, err)
 	}

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"sheaf/internal/base/boundedfile"
+	"sheaf/internal/base/tomlsize"
 	"sheaf/tunnel"
 )
 
@@ -59,6 +60,22 @@ func TestTableLimit(t *testing.T) {
 	for n, ok := range map[int]bool{maxTables: true, maxTables + 1: false} {
 		if _, err := decode(bytes.Repeat([]byte("[[forward]]\n"), n), new(Config)); (err == nil) != ok {
 			t.Errorf("%d tables: %v", n, err)
+		}
+	}
+}
+
+func TestUnreadableTextIsRefusedBeforeParsing(t *testing.T) {
+	for want, text := range map[string]string{
+		"line 1: this key has more than 1000000 items":             "protocols = [" + strings.Repeat(`"a",`, tomlsize.MaxInValue) + `"a"]`,
+		"line 1: this looks like UTF-16 without a byte-order mark": strings.Join(strings.Split(good(t), ""), "\x00") + "\x00",
+	} {
+		path := writeFile(t, text)
+		_, loading := Load(path)
+		_, locating := ReadControlPath(path)
+		for _, err := range []error{loading, locating} {
+			if !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), want) {
+				t.Errorf("got %v, want %s", err, want)
+			}
 		}
 	}
 }

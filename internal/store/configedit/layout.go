@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/pelletier/go-toml/v2/unstable"
+
+	"sheaf/internal/base/tomlsize"
 )
 
 // A span is a range of bytes in a text.
@@ -40,6 +42,10 @@ type layout struct {
 
 func parseLayout(text string) (*layout, error) {
 	l := &layout{text: text, lengths: map[string]int{}}
+	if err := tomlsize.Check([]byte(text)); err != nil {
+		return l, err
+	}
+
 	p := unstable.Parser{KeepComments: true}
 	p.Reset([]byte(text))
 	var header *entry

@@ -8,6 +8,7 @@ import (
 	"github.com/pelletier/go-toml/v2"
 
 	"sheaf/engine/config"
+	"sheaf/internal/base/tomlsize"
 	"sheaf/internal/base/usertext"
 )
 
@@ -40,7 +41,7 @@ func Candidates(file string) (all []string) {
 // KeyOf returns the path of a configuration file's key, or "" for any other file.
 func KeyOf(file string) string {
 	var only struct{ Key string }
-	if toml.Unmarshal([]byte(Text(file)), &only) != nil {
+	if text := []byte(Text(file)); tomlsize.Check(text) != nil || toml.Unmarshal(text, &only) != nil {
 		return ""
 	}
 	if only.Key == "" || filepath.IsAbs(only.Key) {
