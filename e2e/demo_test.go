@@ -107,7 +107,7 @@ func (h demoHost) testRoundTrip() {
 }
 
 func (h demoHost) testPage() {
-	for _, in := range pagesInstructions(h.t, demoSection, "README.md#Try a tunnel on one machine") {
+	for _, in := range pagesInstructions(h.t, demoSection) {
 		h.want(asDemoUser+in.text, 0, "with sheaf:")
 	}
 }

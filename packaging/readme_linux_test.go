@@ -95,7 +95,8 @@ func TestReadmeSurvivesReboot(t *testing.T) {
 	onHub, onSite, _ := strings.Cut(section(t, "README.md", "Bring up a tunnel interface"), "# on the site")
 	token := regexp.MustCompile(`sheaf1_\w+`).FindString(hub.followAsRoot(t, install+onHub))
 	hub.run(t, "systemctl is-active sheaf")
-	site.followAsRoot(t, install+strings.ReplaceAll(onSite, "TOKEN", token))
+	site.run(t, "echo "+token+" >/run/token")
+	site.followAsRoot(t, install+strings.Replace(onSite, "sheaf join", "sheaf join </run/token", 1))
 	site.run(t, "systemctl is-active sheaf")
 	device.await(t, carries)
 

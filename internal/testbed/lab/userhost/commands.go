@@ -88,6 +88,8 @@ func (h *Host) Follow(text string) string {
 var (
 	enrols       = regexp.MustCompile(`sheaf (init |invite |join |peer add-subnet |set reach\+=)`)
 	printedToken = regexp.MustCompile(`sheaf1_\w+`)
+	// asksForToken matches a join that reads its token from the standard input.
+	asksForToken = regexp.MustCompile(`^(sudo )?sheaf join( --yes)?$`)
 	// forDevices matches the CA file, hosts line and dnsmasq line of join --tls, which are not commands.
 	forDevices  = regexp.MustCompile(`^(/.*\.crt|[0-9a-f]+[.:]\S+ \S+|(address|local|server)=/.*)$`)
 	printedStep = regexp.MustCompile(`(?m)^    (\S.*)$`)
@@ -98,6 +100,9 @@ var (
 // Enrol runs init, invite or join, and pastes the commands that it prints as a user would. The
 // caller starts the gateway.
 func (h *Host) Enrol(line string) string {
+	if asksForToken.MatchString(line) {
+		line = "echo TOKEN | " + line
+	}
 	out := h.Sh(strings.ReplaceAll(line, "TOKEN", h.Peer.Token))
 	if h.Lab.T.Failed() {
 		h.Lab.T.FailNow()
