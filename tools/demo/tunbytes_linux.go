@@ -45,6 +45,8 @@ func (b tunBytes) comparison() string {
 	switch {
 	case b.without < minRatioBytes:
 		return "too little traffic to compare (the saving grows with similar messages)"
+	case quotient(max(b.with, b.without), min(b.with, b.without)) < 1.05: // The factor would be rounded to 1.0.
+		return "the same"
 	case b.with > b.without:
 		return fmt.Sprintf("%.1fx more", quotient(b.with, b.without))
 	}

@@ -12,6 +12,7 @@ func TestComparison(t *testing.T) {
 		{without: 0, with: 50_000}:                        "too little traffic",
 		{without: minRatioBytes - 1, with: 100}:           "too little traffic",
 		{without: minRatioBytes, with: minRatioBytes / 4}: "4.0x less",
+		{without: 104_000, with: 100_000}:                 "the same",
 		{without: minRatioBytes, with: minRatioBytes * 2}: "2.0x more",
 	} {
 		if got := b.comparison(); !strings.HasPrefix(got, want) {

@@ -66,12 +66,15 @@ func SummaryRatio(plain, link uint64) string {
 	return Ratio(float64(plain), float64(link))
 }
 
-// Ratio compares a bytes without sheaf to b bytes with sheaf, as in "3.5x less".
+// minFactor is the smallest factor that is not rounded to 1.0.
+const minFactor = 1.05
+
+// Ratio compares a bytes without sheaf to b bytes with sheaf, as in "3.5x less". A factor of 1.0 is "the same".
 func Ratio(a, b float64) string {
 	switch {
 	case a <= 0 || b <= 0:
 		return "-"
-	case math.Abs(a/b-1) < 0.005:
+	case max(a/b, b/a) < minFactor:
 		return "the same"
 	case a >= b:
 		return factor(a/b) + " less"

@@ -22,6 +22,7 @@ func TestAmounts(t *testing.T) {
 		{Count(1, "file"), "1 file"}, {Count(2, "file"), "2 files"},
 		{Size(0), "0 B"}, {Size(999.4), "999 B"}, {Size(999.5), "1.0 kB"}, {Size(1e6), "1.0 MB"}, {Size(999_949), "999.9 kB"}, {Size(999_950), "1.0 MB"}, {Size(5e15), "5000.0 TB"},
 		{Average(1, 0), "-"}, {Average(1, 3), "0.33 B"}, {Average(9.996, 1), "10.0 B"}, {Average(5000, 1), "5.0 kB"},
+		{Ratio(1049, 1000), "the same"}, {Ratio(1000, 1049), "the same"}, {Ratio(105, 100), "1.1x less"}, {Ratio(100, 105), "1.1x more"},
 		{Ratio(0, 1), "-"}, {Ratio(1, 0), "-"}, {Ratio(100, 100.2), "the same"}, {Ratio(380, 10), "38x less"}, {Ratio(15, 10), "1.5x less"}, {Ratio(10, 33), "3.3x more"},
 		{Escape("a\x00\x1b[2J\u202eö\xff\x7f"), `a\x00\x1b[2J\u202eö\xff\u007f`},
 		{Shorten("plant/4/alarms", 14), "plant/4/alarms"}, {Shorten("plant/4/alarms", 9), "plan…arms"}, {Shorten("ööööö", 3), "ö…ö"},

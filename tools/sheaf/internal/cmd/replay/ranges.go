@@ -39,8 +39,8 @@ func pricedRange(r replay.Range, tariff bill.Tariff) string {
 // ratioRange compares the ends of a range with the bytes without sheaf, as in "3.5 to 1.4x less".
 func ratioRange(without, first, second uint64) string {
 	text := display.Ratio(float64(without), float64(first))
-	if second != first {
-		text += " to " + display.Ratio(float64(without), float64(second))
+	if other := display.Ratio(float64(without), float64(second)); other != text {
+		text += " to " + other
 	}
 	if strings.HasSuffix(text, "x less") {
 		return strings.Replace(text, "x less to ", " to ", 1)
