@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"sheaf/internal/base/certfile"
+	"sheaf/internal/base/usertext"
 )
 
 // interval is how often Watch checks the files. It is short so that a renewed
@@ -152,7 +153,7 @@ func (c *Credentials) notify(err error) {
 func (c *Credentials) expired(now time.Time) error {
 	snap := c.loaded.Load()
 	if now.After(snap.until) {
-		return fmt.Errorf("%s expired on %s", c.cfg.Certificate, snap.until.UTC().Format(time.DateTime))
+		return fmt.Errorf("%s expired on %s", c.cfg.Certificate, usertext.Time(snap.until.UTC()))
 	}
 	if by := snap.lists.outdated(now); by != "" {
 		return fmt.Errorf("%s has no current revocation list from %s: its clients are refused", c.cfg.CRL, by)

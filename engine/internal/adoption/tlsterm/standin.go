@@ -16,6 +16,7 @@ import (
 	"sheaf/engine/credentials"
 	"sheaf/engine/status"
 	"sheaf/internal/base/brokercert"
+	"sheaf/internal/base/usertext"
 	"sheaf/netstack"
 )
 
@@ -239,7 +240,7 @@ func (s *StandIn) encryptedBecause() error {
 	switch last := s.profiles.lastObstacle(); {
 	case s.pair != nil && time.Now().After(s.pair.Leaf.NotAfter):
 		return fmt.Errorf("connections stay encrypted, because the hub's certificate expired on %s",
-			s.pair.Leaf.NotAfter.UTC().Format(time.DateTime))
+			usertext.Time(s.pair.Leaf.NotAfter.UTC()))
 	case time.Since(last.at) >= faultTime:
 		return nil
 	case last.unknownLeaf() != nil:

@@ -4,10 +4,10 @@ import (
 	"errors"
 	"io/fs"
 	"slices"
-	"time"
 
 	"sheaf/engine"
 	"sheaf/internal/base/advice"
+	"sheaf/internal/base/usertext"
 	"sheaf/internal/store/siteidentity"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/identities"
@@ -49,7 +49,7 @@ func (d *doctor) checkIdentityExpiry(rows []identities.Row) {
 	now := d.host.now()
 	fix := fixf(`replace it with "%s"`, advice.Here("sheaf identity renew"))
 	for i, r := range rows {
-		switch left, date := r.Expires.Sub(now), r.Expires.UTC().Format(time.DateTime); {
+		switch left, date := r.Expires.Sub(now), usertext.Time(r.Expires.UTC()); {
 		case left <= 0:
 			d.fail(subjectIdentities, fix, "certificate %s of %s expired on %s", r.ID, r.Site, date)
 		case left < expiryWarning:

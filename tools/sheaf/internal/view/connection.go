@@ -5,31 +5,20 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/internal/statustext"
 	"sheaf/tools/sheaf/internal/base/display"
 )
 
 // timeOf returns the gateway's time when it took the snapshot.
 func timeOf(s *engine.Status) time.Time { return s.Since.Add(s.Uptime) }
 
-// downReason explains why a peer is not up.
-func downReason(p *engine.PeerStatus) string {
-	switch {
-	case p.Standby():
-		return "another hub of its group is in use"
-	case p.Error != "":
-		return display.OneLine(p.Error)
-	case p.Endpoint == "":
-		return "waiting for the peer to connect"
-	}
-	return "no answer yet"
-}
-
-// Outage is like downReason, and adds the time of the next attempt if one is scheduled.
+// Outage explains why a peer is not up, and adds the time of the next attempt if one is scheduled.
 func Outage(s *engine.Status, p *engine.PeerStatus) string {
+	reason := display.Escape(statustext.DownReason(p))
 	if p.NextAttempt.IsZero() {
-		return downReason(p)
+		return reason
 	}
-	return downReason(p) + "; next attempt " + nextAttempt(s, p)
+	return reason + "; next attempt " + nextAttempt(s, p)
 }
 
 // nextAttempt formats when the gateway will next try to reach a peer.
@@ -38,7 +27,7 @@ func nextAttempt(s *engine.Status, p *engine.PeerStatus) string {
 	if wait <= 0 {
 		return "now"
 	}
-	return fmt.Sprintf("in %s, at %s", display.Duration(wait), p.NextAttempt.Format(time.TimeOnly))
+	return fmt.Sprintf("in %s, at %s", display.Duration(wait), p.NextAttempt.Format(time.TimeOnly+" MST"))
 }
 
 // LinkQuality formats a measured round-trip time and loss fraction.

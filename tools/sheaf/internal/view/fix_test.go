@@ -7,6 +7,7 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
+	"sheaf/internal/statustext"
 )
 
 func TestFixHasItsCommandOnce(t *testing.T) {
@@ -17,7 +18,7 @@ func TestFixHasItsCommandOnce(t *testing.T) {
 			Fix: `run "sheaf reload" now`, Command: line, Commands: &[]status.Command{{Line: line}},
 		},
 	} {
-		if got := (advice.Shell{Config: "a"}).Text(FixOf(v)); got != want {
+		if got := (advice.Shell{Config: "a"}).Text(statustext.Fix(v)); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

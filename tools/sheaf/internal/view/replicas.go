@@ -1,10 +1,6 @@
 package view
 
-import (
-	"fmt"
-
-	"sheaf/engine"
-)
+import "sheaf/engine"
 
 const stateDown = "down"
 
@@ -19,9 +15,4 @@ func StateAtHub(state string, otherReplicas int) string {
 // MayBeElsewhere reports whether a peer may be connected to another replica of the hub.
 func MayBeElsewhere(s *engine.Status, p *engine.PeerStatus) bool {
 	return s.OtherReplicas > 0 && p.Endpoint == "" && p.Condition() == stateDown
-}
-
-// ReplicaScope says what the figures of a hub with other replicas cover.
-func ReplicaScope(otherReplicas int) string {
-	return fmt.Sprintf("this hub is one of %d replicas, and sees only its own sites and traffic", otherReplicas+1)
 }

@@ -58,7 +58,7 @@ func TestSummaryExcludesSetupFromRatio(t *testing.T) {
 
 func TestSummaryOfDownPeer(t *testing.T) {
 	p := sampleStatus(0).Peers[1]
-	clitest.WantWords(t, summary(p), "reason no answer next attempt in 30 s, at 07:08:37")
+	clitest.WantWords(t, summary(p), "reason no answer next attempt in 30 s, at 07:08:37 UTC")
 	p.State = "refused"
 	clitest.WantWords(t, summary(p), "state down for 2 h 2 min (refused)")
 	p.NextAttempt = p.NextAttempt.Add(-time.Minute)

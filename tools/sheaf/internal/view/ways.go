@@ -7,6 +7,7 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
+	"sheaf/internal/statustext"
 	"sheaf/internal/waycount"
 	"sheaf/tools/sheaf/internal/base/display"
 )
@@ -23,13 +24,9 @@ func writeWays(w io.Writer, peers []engine.PeerStatus, shell advice.Shell) {
 	all = waycount.Sum(all)
 	label := "devices"
 	for _, c := range all[:min(len(all), maxWays)] {
-		text := fmt.Sprint(display.Number(uint64(c.Devices)), " ", waycount.Phrase(c.Way))
-		if c.Why != "" {
-			text += ", because " + c.Why
-		}
-		writeField(w, label, text)
-		if c.Cure != "" {
-			writeField(w, "", "  to save more: "+shell.Text(advice.FromStatus(c.Cure, c.Commands)))
+		writeField(w, label, display.Number(uint64(c.Devices))+" "+statustext.Way(c))
+		if cure := statustext.Cure(c); !cure.IsEmpty() {
+			writeField(w, "", "  "+shell.Text(cure))
 		}
 		label = ""
 	}

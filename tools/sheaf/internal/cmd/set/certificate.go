@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"sheaf/internal/base/brokercert"
+	"sheaf/internal/base/usertext"
 	"sheaf/internal/store/setkeys"
 	"sheaf/netstack"
 	"sheaf/tools/sheaf/internal/base/display"
@@ -120,7 +121,7 @@ func (c *command) readCertificate(a *adoptee) (err error) {
 		return fmt.Errorf("--certificate and --key: %w", err)
 	}
 	if until := a.pair.Leaf.NotAfter; time.Now().After(until) {
-		return fmt.Errorf("%s expired on %s; renew it first", a.table.Certificate, until.UTC().Format(time.DateTime))
+		return fmt.Errorf("%s expired on %s; renew it first", a.table.Certificate, usertext.Time(until.UTC()))
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 
 	"sheaf/internal/base/brokercert"
 	"sheaf/internal/base/clientcert"
+	"sheaf/internal/base/usertext"
 	"sheaf/internal/store/setkeys"
 	"sheaf/tools/sheaf/internal/brokercheck"
 )
@@ -46,10 +47,10 @@ func checkClientCA(files brokercert.Files, ca *brokercert.Pair) error {
 	}
 	switch now := time.Now(); {
 	case now.After(ca.Leaf.NotAfter):
-		return fmt.Errorf("%s expired on %s", files.Certificate, ca.Leaf.NotAfter.UTC().Format(time.DateTime))
+		return fmt.Errorf("%s expired on %s", files.Certificate, usertext.Time(ca.Leaf.NotAfter.UTC()))
 	case now.Before(ca.Leaf.NotBefore):
 		return fmt.Errorf("%s is not valid before %s; check this host's clock",
-			files.Certificate, ca.Leaf.NotBefore.UTC().Format(time.DateTime))
+			files.Certificate, usertext.Time(ca.Leaf.NotBefore.UTC()))
 	}
 	return nil
 }

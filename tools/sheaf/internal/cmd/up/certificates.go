@@ -9,6 +9,7 @@ import (
 
 	"sheaf/internal/base/brokercert"
 	"sheaf/internal/base/durable"
+	"sheaf/internal/base/usertext"
 	"sheaf/internal/store/setkeys"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/cli"
@@ -72,7 +73,7 @@ func (c *certificateCopier) update(ctx context.Context) error {
 		}
 		if changed && err == nil {
 			fmt.Fprintf(c.stdout, "copied %s, which is valid until %s\n",
-				display.Escape(files.Certificate), pair.Leaf.NotAfter.UTC().Format(time.DateTime))
+				display.Escape(files.Certificate), usertext.Time(pair.Leaf.NotAfter.UTC()))
 		}
 	}
 	return nil
