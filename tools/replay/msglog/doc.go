@@ -11,7 +11,7 @@
 //   - Each client publishes over one MQTT 3.1.1 connection. There are no subscribers.
 //   - A client never disconnects, but stops its pings 30 days after its last message.
 //   - QoS 2 is treated as QoS 1.
-//   - A message can be up to 16 MiB long, and a log can have up to 65,536 clients. A log of more than
+//   - A message can be up to 16 MiB long, and a log can have up to 1,048,576 clients. A log of more than
 //     128 MiB must be roughly in order of time.
 //   - Comment lines, a title and records about the recording are skipped. A JSON log that is cut off
 //     yields its complete messages. Any other invalid message is an error that names its line.

@@ -109,7 +109,7 @@ func TestBounds(t *testing.T) {
 				b.WriteString(from(fmt.Sprint(i)))
 			}
 			return b.String() + from("0")
-		}, "line 65537: more than 65536 clients"},
+		}, "line 1048577: more than 1048576 clients"},
 	} {
 		if _, err := readAll(NewReader(strings.NewReader(c.log(c.limit)), 1)); err != nil {
 			t.Errorf("at the limit: %v", err)

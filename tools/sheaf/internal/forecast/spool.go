@@ -42,13 +42,10 @@ func newSpool() *spool { return &spool{sites: make(map[string]*queue), limit: sp
 // add appends a record, which is borrowed for the call, to a site.
 func (s *spool) add(site string, at time.Duration, record []byte) error {
 	q := s.sites[site]
-	switch {
-	case q != nil:
-	case len(site) > maxSiteName:
-		return fmt.Errorf("the name of the site %.40q has more than %d bytes", site, maxSiteName)
-	case len(s.sites) == maxSites:
-		return fmt.Errorf("there are more than %d sites; check that %q is one", maxSites, site)
-	default:
+	if q == nil {
+		if err := checkNewSite(site, len(s.sites)); err != nil {
+			return err
+		}
 		q = new(queue)
 		s.sites[strings.Clone(site)] = q
 	}

@@ -19,6 +19,7 @@ type input struct {
 	capture *pcap.Reader   // capture is nil for a message log.
 	log     *msglog.Reader // log is nil for a capture.
 	records int
+	limits  *limits
 	times   *timegap.Timeline // times closes the wrong gaps. It is nil while the times are surveyed.
 	// isSparse is set for a log whose pings are too many to replay.
 	isSparse bool
@@ -43,29 +44,38 @@ func (r *runner) newInput(file io.Reader) (*input, error) {
 			len(r.opts.fields) > 0 || msglog.IsLog(sample) {
 			log := msglog.NewReader(content, r.opts.rate)
 			log.SetFields(r.fields)
-			return &input{log: log}, nil
+			return &input{log: log, limits: r.newLimits()}, nil
 		}
 	}
 	capture, err := pcap.NewReader(content)
 	if err != nil {
 		return nil, err
 	}
-	return &input{source: capture, capture: capture}, nil
+	return &input{source: capture, capture: capture, limits: r.newLimits()}, nil
 }
 
 // synthesise makes the log's packets the source, and passes each of its messages to observe.
 func (in *input) synthesise(keepalive time.Duration, observe func(msglog.Message)) {
 	packets := msglog.NewSynthesiser(func() (msglog.Message, error) {
-		m, err := in.log.Next()
+		m, err := in.nextMessage()
 		if err == nil {
-			messages, _ := in.log.Counts()
-			m.Time = in.times.At(int(messages), m.Time)
 			observe(m)
 		}
 		return m, err
 	})
 	packets.Keepalive = keepalive
 	in.source = packets
+}
+
+// nextMessage returns the log's next message, with its corrected time.
+func (in *input) nextMessage() (msglog.Message, error) {
+	m, err := in.log.Next()
+	if err != nil {
+		return m, err
+	}
+	messages, _ := in.log.Counts()
+	m.Time = in.times.At(int(messages), m.Time)
+	return m, in.limits.checkMessage(m)
 }
 
 // Next implements replay.Source.
@@ -80,6 +90,7 @@ func (in *input) Next() (pcap.Packet, error) {
 	}
 	if in.times != nil && in.capture != nil && p.Skip == pcap.SkipNone {
 		p.Time = in.times.At(in.records, p.Time)
+		return p, in.limits.checkTime(p.Time)
 	}
 	return p, nil
 }

@@ -85,7 +85,10 @@ func TestWhichLogsAreSparse(t *testing.T) {
 		{10_001, 10_001 * sparsePingsPerMessage * 2 * time.Second, 2 * time.Second},
 	} {
 		log := msglog.NewReader(strings.NewReader(strings.Repeat("a 1\n", c.messages)), 1)
-		(&input{log: log}).survey(new(timegap.Survey), func() {})
+		for range c.messages {
+			_, err := log.Next()
+			clitest.Must(t, err)
+		}
 		for _, more := range []time.Duration{0, time.Second} {
 			var times timegap.Survey
 			times.Add(1, time.Unix(0, 0))

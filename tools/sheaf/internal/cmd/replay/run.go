@@ -203,7 +203,10 @@ func (r *runner) replayFile(name string) (res result, err error) {
 	in, err = r.newInput(read)
 	isSparse := false
 	if err == nil && r.canSurvey(in, isRegular) {
-		in.survey(&times, func() { bar.at(reading, in.progress(read.offset), size) })
+		progress := func() { bar.at(reading, in.progress(read.offset), size) }
+		if err := in.survey(&times, r.opts.gaps, progress); err != nil {
+			return res, err
+		}
 		isSparse = r.opts.isSparse(in.log, &times)
 	}
 	read = &countingReader{r: whole}

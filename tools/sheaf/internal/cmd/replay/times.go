@@ -30,26 +30,40 @@ func preview(file io.Reader) (start, whole io.Reader, isRegular bool) {
 	return io.TeeReader(io.LimitReader(pipe, maxPreview), kept), io.MultiReader(kept, pipe), false
 }
 
-// canSurvey reports whether the times of an input are read in advance. A Player shows the frames of a piped capture
-// as they come, whereas a log must be read for sorting anyway.
+// canSurvey reports whether an input is read in advance. A Player shows the frames of a pipe as they come, unless a
+// log must be read for sorting anyway.
 func (r *runner) canSurvey(in *input, isRegular bool) bool {
-	if in.log != nil {
-		return r.opts.rate == 0
-	}
-	return isRegular || !r.framesOnly
+	isSorted := in.log != nil && r.opts.rate == 0
+	return isRegular || isSorted || !r.framesOnly
 }
 
-// survey reads the times of the input, and calls progress after each. The replay reports any error later.
-func (in *input) survey(times *timegap.Survey, progress func()) {
-	for in.log != nil {
+// survey reads the times of the input, and calls progress after each. It returns an error if the input exceeds its
+// limits. The replay reports any other error later.
+func (in *input) survey(times *timegap.Survey, gaps timegap.Policy, progress func()) error {
+	if in.log == nil {
+		in.surveyCapture(times, progress)
+	} else if err := in.surveyLog(times, progress); err != nil {
+		return err
+	}
+	return in.limits.checkSurvey(times.Timeline(gaps).Finding())
+}
+
+func (in *input) surveyLog(times *timegap.Survey, progress func()) error {
+	for {
 		m, err := in.log.Next()
 		if err != nil {
-			return
+			return nil
+		}
+		if err := in.limits.census.Add(m); err != nil {
+			return err
 		}
 		messages, _ := in.log.Counts()
 		times.Add(int(messages), m.Time)
 		progress()
 	}
+}
+
+func (in *input) surveyCapture(times *timegap.Survey, progress func()) {
 	for {
 		p, err := in.Next()
 		if err != nil {
