@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	port     = 18830
-	gateway  = 65532
-	stranger = 65533
+	port      = 18830
+	gateway   = 65532
+	otherUser = 65533
 )
 
 func must(t *testing.T, err error) {
@@ -80,18 +80,18 @@ func wantReserved(t *testing.T, want bool) {
 func TestOnlyTheUserAndRootCanServe(t *testing.T) {
 	enterNamespace(t)
 	wantReserved(t, false)
-	must(t, Reserve(port, stranger))
+	must(t, Reserve(port, otherUser))
 	must(t, Reserve(port, gateway))
 	wantReserved(t, true)
 	wantServes(t, gateway, port, true)
 	wantServes(t, 0, port, true)
-	wantServes(t, stranger, port, false)
-	wantServes(t, stranger, port+1, true)
+	wantServes(t, otherUser, port, false)
+	wantServes(t, otherUser, port+1, true)
 
 	must(t, Release(port))
 	must(t, Release(port))
 	wantReserved(t, false)
-	wantServes(t, stranger, port, true)
+	wantServes(t, otherUser, port, true)
 }
 
 func TestReservationThatBlocksItsUserIsReleased(t *testing.T) {
@@ -101,7 +101,7 @@ func TestReservationThatBlocksItsUserIsReleased(t *testing.T) {
 	must(t, Verify(port))
 	wantReserved(t, true)
 
-	must(t, Reserve(port, stranger))
+	must(t, Reserve(port, otherUser))
 	if err := Verify(port); err == nil {
 		t.Error("Verify has passed a reservation that blocks the listener")
 	}
