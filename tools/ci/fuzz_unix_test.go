@@ -13,16 +13,26 @@ func TestFuzzReportsWhatItTried(t *testing.T) {
 	const (
 		// The second function is text in a string, and no fuzz target.
 		source = "package m\n\nfunc FuzzParse(f *testing.F) {}\n\nconst text = `\nfunc FuzzQuoted() {}\n`\n"
-		// fakeGo stands in for the go command. Its test prints $OUTPUT, and exits with $STATUS.
-		fakeGo = "#!/bin/sh\n[ \"$1\" = test ] || exit 0\nprintf %s \"$OUTPUT\"\nexit \"$STATUS\"\n"
+		// fakeGo stands in for the go command. Its test prints $OUTPUT, and exits with $STATUS. For 130 executions, it prints $COUNTED.
+		fakeGo = `#!/bin/sh
+case $* in
+test*' -fuzztime 130x '*) printf %s "$COUNTED" ;;
+test*) printf %s "$OUTPUT"; exit "$STATUS" ;;
+esac
+`
 
 		seeds     = "fuzz: elapsed: 3s, gathering baseline coverage: 9/30 completed\n"
 		allSeeds  = "fuzz: elapsed: 3s, gathering baseline coverage: 30/30 completed, now fuzzing with 1 workers\n"
 		fuzzed    = allSeeds + "fuzz: elapsed: 3s, execs: 48 (16/sec), new interesting: 0 (total: 30)\n"
 		deadline  = "    context deadline exceeded\n"
 		finding   = "    Failing input written to testdata/fuzz/FuzzParse/1\n"
-		notFuzzed = ". FuzzParse: NOT FUZZED, because no new input was tried in 3s\n"
+		notFuzzed = ". FuzzParse: NOT FUZZED, because no new input was tried in "
+
+		afterCount = ". FuzzParse: 130 executions, nothing found\n"
 	)
+	after := func(executions string) string {
+		return allSeeds + "fuzz: elapsed: 3s, execs: " + executions + " (10/sec)\n"
+	}
 	script, err := filepath.Abs("fuzz.sh")
 	if err != nil {
 		t.Fatal(err)
@@ -35,19 +45,23 @@ func TestFuzzReportsWhatItTried(t *testing.T) {
 	}
 
 	for _, c := range []struct {
-		name, output, status string
-		want                 string
-		wantFailure          bool
+		name, limit, output, status string
+		counted                     string // counted is the output for a count of the 30 known inputs and 100 new ones.
+		want                        string
+		wantFailure                 bool
 	}{
-		{"new inputs", fuzzed, "0", ". FuzzParse: 48 executions, nothing found\n", false},
-		{"only seeds", seeds, "0", notFuzzed, false},
-		{"every seed", allSeeds + "fuzz: elapsed: 3s, execs: 30 (10/sec)\n", "0", notFuzzed, false},
-		{"one new input", allSeeds + "fuzz: elapsed: 3s, execs: 31 (10/sec)\n", "0", ". FuzzParse: 31 executions, nothing found\n", false},
-		{"deadline in a seed", seeds + deadline, "1", notFuzzed, false},
-		{"deadline in a new input", fuzzed + deadline, "1", ". FuzzParse: 48 executions, nothing found when the time ended in the middle of an input\n", false},
-		{"finding", deadline + finding, "1", ". FuzzParse FAILED\n" + deadline + finding, true},
+		{"new inputs", "3s", fuzzed, "0", "", ". FuzzParse: 48 executions, nothing found\n", false},
+		{"one new input", "3s", after("31"), "0", "", ". FuzzParse: 31 executions, nothing found\n", false},
+		{"time for some seeds", "3s", seeds, "0", after("130"), afterCount, false},
+		{"time for every seed", "3s", after("30"), "0", after("130"), afterCount, false},
+		{"deadline in a seed", "3s", seeds + deadline, "1", after("130"), afterCount, false},
+		{"nothing new in a count either", "3s", seeds, "0", seeds, notFuzzed + "130x\n", true},
+		{"count of only the seeds", "30x", after("30"), "0", after("130"), notFuzzed + "30x\n", true},
+		{"skipped", "3s", "--- SKIP: FuzzParse\n", "0", "", notFuzzed + "100x\n", true},
+		{"deadline in a new input", "3s", fuzzed + deadline, "1", "", ". FuzzParse: 48 executions, nothing found when the time ended in the middle of an input\n", false},
+		{"finding", "3s", deadline + finding, "1", "", ". FuzzParse FAILED\n" + deadline + finding, true},
 	} {
-		cmd := exec.Command("env", "GO="+goCommand, "FUZZTIME=3s", "OUTPUT="+c.output, "STATUS="+c.status, script)
+		cmd := exec.Command("env", "GO="+goCommand, "FUZZTIME="+c.limit, "OUTPUT="+c.output, "STATUS="+c.status, "COUNTED="+c.counted, script)
 		cmd.Dir = dir
 		out, err := cmd.Output()
 		if string(out) != c.want {
