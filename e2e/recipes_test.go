@@ -18,7 +18,7 @@ import (
 type mosquittoRelease string
 
 // forEachMosquitto runs a test with Debian's mosquitto and with a newer one. That is the one which
-// make lab has installed, unless E2E_MOSQUITTO names another directory with sbin/mosquitto.
+// make e2e has installed, unless E2E_MOSQUITTO names another directory with sbin/mosquitto.
 func forEachMosquitto(t *testing.T, test func(*testing.T, mosquittoRelease)) {
 	lab.ParallelUnlimited(t)
 	t.Run("debian", func(t *testing.T) { test(t, "") })
@@ -32,7 +32,7 @@ func newerMosquitto(t *testing.T) mosquittoRelease {
 		_, err = os.Stat(dir + "/sbin/mosquitto")
 	}
 	if err != nil {
-		t.Skipf("needs micromamba and make newer-mosquitto, or E2E_MOSQUITTO: %v", err)
+		t.Skipf("needs E2E_MOSQUITTO, or micromamba on the PATH of make e2e: %v", err)
 	}
 	return mosquittoRelease(dir)
 }

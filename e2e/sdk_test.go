@@ -57,7 +57,7 @@ func TestProviderSDKs(t *testing.T) {
 		t.Fatalf("the SDKs need Node.js 26, which nodejs.org and conda-forge have: %v", err)
 	}
 	if _, err := os.Stat(lab.RepositoryPath(sdkDir + "/node_modules")); err != nil {
-		t.Fatalf("the SDKs are not installed; run make sdks: %v", err)
+		t.Fatalf("the SDKs are not installed; run tools/ci/prepare.sh sdks: %v", err)
 	}
 	l.Cloud = deployment.StartProvider(l.Hub.LAN)
 	centre := l.Cloud.Application().Connect("centre", nil)

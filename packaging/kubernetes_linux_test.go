@@ -26,7 +26,7 @@ func startControlPlane(t *testing.T) shell {
 	t.Setenv("PATH", tools+":"+os.Getenv("PATH"))
 	for _, program := range []string{"etcd", "kube-apiserver", "kube-controller-manager", "kubectl"} {
 		if _, err := exec.LookPath(program); err != nil {
-			t.Skipf("needs %s, which make kubernetes-tools installs", program)
+			t.Skipf("needs %s, which make test-packages installs if micromamba is on the PATH", program)
 		}
 	}
 	dir, token := t.TempDir(), rand.Text()

@@ -18,7 +18,7 @@ import (
 	"sheaf/parsers/builtin"
 )
 
-var rewriteLeaks = flag.Bool("update-leaks", false, "write the table of TestLeak to docs/data; then run make figures")
+var rewriteLeaks = flag.Bool("update-leaks", false, "write the table of TestLeak to docs/data; then run make generate WHAT=figures")
 
 // The clients 10.1.1.1 and 10.1.1.33.
 const victim, attacker = 256 + 1, 256 + 33

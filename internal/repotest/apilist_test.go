@@ -30,12 +30,12 @@ func TestPublicAPIIsListed(t *testing.T) {
 	for name := range strings.FieldsSeq(read(t, apiFile)) {
 		listed[name] = true
 		if !list.names[name] {
-			t.Errorf("%s has left the API: restore it or, if the changelog names the break, run: make api", name)
+			t.Errorf("%s has left the API: restore it or, if the changelog names the break, run: make generate WHAT=api", name)
 		}
 	}
 	for _, name := range names {
 		if !listed[name] {
-			t.Errorf("%s is new in the API: make it private or internal or, if users need it, run: make api", name)
+			t.Errorf("%s is new in the API: make it private or internal or, if users need it, run: make generate WHAT=api", name)
 		}
 	}
 }

@@ -24,7 +24,7 @@ func TestDocsFigures(t *testing.T) {
 		if err != nil {
 			t.Error(err)
 		} else if diff := cmp.Diff(filled, read(t, path)); diff != "" {
-			t.Errorf("%s is stale; run make figures (-data +page):\n%s", path, diff)
+			t.Errorf("%s is stale; run make generate WHAT=figures (-data +page):\n%s", path, diff)
 		}
 	}
 }

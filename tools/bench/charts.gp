@@ -1,4 +1,4 @@
-# Draws the charts of docs/benchmarks.md from the files in docs/data. make figures runs it in the
+# Draws the charts of docs/benchmarks.md from the files in docs/data. make generate WHAT=figures runs it in the
 # root of the repository.
 set datafile separator comma
 set datafile columnheaders

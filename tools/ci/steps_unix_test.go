@@ -12,10 +12,13 @@ import (
 	_ "sheaf/internal/testbed/testenv"
 )
 
-// makefile has the targets of the tests. Each notes in bin/ran that it has run.
+// makefile has the steps of the tests. Each notes in bin/ran that it has run, and whether only for the pages.
 const makefile = `
-quick slow left:
-	@echo $@ >>bin/ran
+check: $(STEP)
+quick slow left vet-slim simulate-fixed test-packages:
+	@echo $@$(if $(PAGES_ONLY),:pages) >>bin/ran
+e2e-rest:
+	@echo $@$(if $(PAGES_ONLY),:pages) >>bin/ran; ! grep -qs wrong README.md
 fails:
 	@echo $@ >>bin/ran; false
 blind:
@@ -71,7 +74,7 @@ func (c checkout) shell(line string) {
 	}
 }
 
-// steps runs a command line, and returns the targets that have run and whether it has succeeded.
+// steps runs a command line, and returns the steps that have run and whether it has succeeded.
 func (c checkout) steps(line string) (ran string, succeeded bool) {
 	c.t.Helper()
 	write(c.t, c.dir, "bin/ran", "")
@@ -85,20 +88,20 @@ func (c checkout) steps(line string) (ran string, succeeded bool) {
 }
 
 func TestStepsRunInOrder(t *testing.T) {
-	ran, succeeded := newCheckout(t).steps(`"$STEPS" -f 'quick fails' slow left`)
-	if want := "quick fails left slow"; ran != want || succeeded {
+	ran, succeeded := newCheckout(t).steps(`"$STEPS" 'fails slow' 'quick left'`)
+	if want := "quick left fails slow"; ran != want || succeeded {
 		t.Errorf("ran %q with success %v, want %q and a failure", ran, succeeded, want)
 	}
 }
 
 func TestStepsResume(t *testing.T) {
 	const (
-		resume = `"$STEPS" -r -f quick slow left`
+		resume = `"$STEPS" -r slow 'quick left'`
 		all    = "quick left slow"
 	)
 	for _, c := range []struct {
 		name, first, second string
-		want                string // want lists the targets that the second command runs.
+		want                string // want lists the steps that the second command runs.
 		fails               bool
 	}{
 		{name: "same files", first: resume, second: resume},
@@ -107,7 +110,7 @@ func TestStepsResume(t *testing.T) {
 		{name: "interrupted", first: `"$STEPS" -r quick`, second: resume, want: "left slow"},
 		{name: "failed", first: resume + " fails", second: resume + " fails", want: "fails", fails: true},
 		{name: "not run", first: resume + " blind", second: resume + " blind", want: "blind"},
-		{name: "without -r", first: resume, second: `"$STEPS" -f quick slow left`, want: all},
+		{name: "without -r", first: resume, second: `"$STEPS" slow 'quick left'`, want: all},
 		{name: "other files", first: resume, second: "echo 2 >source; git commit -qam second; " + resume, want: all},
 		{name: "changed file", first: resume, second: "echo 2 >source; " + resume, want: all},
 		{name: "new file", first: resume, second: "touch new; " + resume, want: all},
@@ -120,12 +123,50 @@ func TestStepsResume(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			repo := newCheckout(t)
 			if ran, _ := repo.steps(c.first); ran == "" {
-				t.Fatal("the first command ran no target")
+				t.Fatal("the first command ran no step")
 			}
 			ran, succeeded := repo.steps(c.second)
 			if ran != c.want || succeeded == c.fails {
 				t.Errorf("the second command ran %q with success %v, want %q and %v", ran, succeeded, c.want, !c.fails)
 			}
 		})
+	}
+}
+
+func TestChangeRepeatsTheStepsThatDependOnIt(t *testing.T) {
+	const (
+		resume = `"$STEPS" -r 'quick vet-slim simulate-fixed e2e-rest test-packages'`
+		all    = "quick vet-slim simulate-fixed e2e-rest test-packages"
+		pages  = "quick e2e-rest:pages test-packages:pages"
+	)
+	repo := newCheckout(t)
+	if ran, _ := repo.steps(resume); ran != all {
+		t.Fatalf("the first command ran %q, want %q", ran, all)
+	}
+
+	// Each change follows the one before it. inputs.sh does not know the step quick, which therefore always repeats.
+	for _, c := range []struct {
+		file, text, want string
+		fails            bool
+	}{
+		{file: "docs/data/figures.csv", want: pages},
+		{file: "README.md", text: "wrong", want: pages, fails: true},
+		{file: "README.md", text: "wrong", want: "e2e-rest:pages", fails: true},
+		{file: "README.md", text: "right", want: pages},
+		{file: "README.md", text: "right"},
+		{file: "lib/SPEC.md", want: all},
+		{file: "lib/docs/notes.txt", want: all},
+		{file: "lib/lib.go", want: all},
+		{file: "lib/lib_test.go", want: "quick vet-slim test-packages"},
+		{file: "e2e/tls/tls_test.go", want: "quick vet-slim e2e-rest"},
+		{file: "packaging/build.sh", want: "quick vet-slim e2e-rest test-packages"},
+		{file: "tools/simulate/world_test.go", want: "quick vet-slim simulate-fixed"},
+	} {
+		repo.shell("mkdir -p " + filepath.Dir(c.file))
+		write(t, repo.dir, c.file, c.text)
+		ran, succeeded := repo.steps("git add .; git commit -q --allow-empty -m change; " + resume)
+		if ran != c.want || succeeded == c.fails {
+			t.Errorf("after writing %q to %s, ran %q with success %v, want %q and %v", c.text, c.file, ran, succeeded, c.want, !c.fails)
+		}
 	}
 }

@@ -19,7 +19,7 @@ const hangGuard = time.Minute
 
 func requireOptIn(t *testing.T) {
 	if os.Getenv("COMPAT") == "" {
-		t.Skip("builds the last release; run: make compat")
+		t.Skip("builds the last release; run: make check STEP=compat")
 	}
 }
 

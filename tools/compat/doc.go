@@ -1,5 +1,5 @@
 // Package compat checks that the working tree is compatible with the last release: it talks to that release, and can be
-// rolled back to it. The package consists of tests, which "make compat" runs. They need the git history but not root.
+// rolled back to it. The package consists of tests, which "make check STEP=compat" runs. They need the git history but not root.
 //
 // The release is built from its commit. These checks compare what the two builds offer:
 //

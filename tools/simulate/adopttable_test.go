@@ -194,7 +194,7 @@ func (s *simulator) runCell(t *testing.T, c tableCell) string {
 	return strings.TrimSpace(fmt.Sprint(c, " ", result))
 }
 
-// Each cell runs for about five minutes, which include a trial of the cheaper way. `make ways-record` stores the results.
+// Each cell runs for about five minutes, which include a trial of the cheaper way. `make generate WHAT=ways` stores the results.
 func TestTableOfWays(t *testing.T) {
 	stored, err := os.ReadFile(tableFile)
 	must(err)

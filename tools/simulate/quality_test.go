@@ -32,7 +32,7 @@ const qualitySeeds = 250
 //  4. qualitytable compares each figure of each class, scenario by scenario, with the test of qualityrank.
 func TestQuality(t *testing.T) {
 	if !*checksQuality && !*recordsQuality {
-		t.Skip("compares hundreds of scenarios with the last release: make quality")
+		t.Skip("compares hundreds of scenarios with the last release: make check STEP=quality")
 	}
 	if exact {
 		t.Fatal("the stored figures are those of the stock runtime")

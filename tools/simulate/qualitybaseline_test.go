@@ -95,7 +95,7 @@ func readBaseline(path string) (b baseline, err error) {
 	decoder.DisallowUnknownFields()
 	err = decoder.Decode(&b)
 	if b.Format != baselineFormat {
-		return b, fmt.Errorf("it has format %d instead of %d: run `make quality-record` on the release's code", b.Format, baselineFormat)
+		return b, fmt.Errorf("it has format %d instead of %d: run `make generate WHAT=quality` on the release's code", b.Format, baselineFormat)
 	}
 	return b, err
 }

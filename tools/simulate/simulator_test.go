@@ -114,7 +114,7 @@ func (s *simulator) check(t *testing.T, p *plan) outcome {
 // skipIfShort leaves a long test to CI.
 func skipIfShort(t *testing.T) {
 	if testing.Short() {
-		t.Skip("too slow for -short: make simulate-exact")
+		t.Skip("too slow for -short: make check STEP=simulate-exact")
 	}
 }
 

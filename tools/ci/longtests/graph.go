@@ -15,6 +15,11 @@ import (
 // and stands for all methods with that name in the package and in those that it imports.
 type symbol struct{ pkg, name string }
 
+// manual stands for the pages. A declaration refers to it if one of its strings matches manualText.
+var manual = symbol{name: "the manual"}
+
+var manualText = regexp.MustCompile(`\bdocs\b|share/doc|\.md\b|README|make install`)
+
 // A graph holds the references within a module, by their targets.
 type graph struct {
 	referrers map[symbol][]symbol
@@ -85,6 +90,10 @@ func (g graph) addReferences(from symbol, decl ast.Node, imports map[string]stri
 	add := func(to symbol) { g.referrers[to] = append(g.referrers[to], from) }
 	ast.Inspect(decl, func(node ast.Node) bool {
 		switch n := node.(type) {
+		case *ast.BasicLit:
+			if manualText.MatchString(n.Value) {
+				add(manual)
+			}
 		case *ast.Ident:
 			add(symbol{from.pkg, n.Name})
 		case *ast.SelectorExpr:

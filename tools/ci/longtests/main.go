@@ -1,4 +1,4 @@
-// Longtests lists the tests that -short changes, so that `make test-long` repeats no other test of `make test`.
+// Longtests lists the tests that -short changes, so that the step test-long repeats no other test of `make test`.
 // It runs in the module's root, and prints the arguments of go test for each package that has such tests:
 //
 //	./pcap -run=^(TestCaptures|TestRoundTrip)$
@@ -6,9 +6,13 @@
 // A test is listed if it refers to [testing.Short] or to a property check, which draws fewer cases with -short,
 // either itself or through other declarations of the module. References are resolved by name, without types.
 // A namesake can therefore add a test to the list.
+//
+// With -pages, it lists the tests that may read the manual instead, so that `make check-all` repeats only those after a
+// change to a page. Such a test reaches a string that names a page or its folder, or that installs the pages.
 package main
 
 import (
+	"flag"
 	"fmt"
 	"io"
 	"io/fs"
@@ -27,19 +31,26 @@ var shortReaders = []symbol{{"testing", "Short"}, {"pgregory.net/rapid", "Check"
 var testName = regexp.MustCompile(`^(Test|Fuzz|Example)($|[^a-z])`)
 
 func main() {
-	if err := run(os.Stdout, os.DirFS(".")); err != nil {
+	pages := flag.Bool("pages", false, "list the tests that may read the manual")
+	flag.Parse()
+	targets := shortReaders
+	if *pages {
+		targets = []symbol{manual}
+	}
+	if err := run(os.Stdout, os.DirFS("."), targets); err != nil {
 		fmt.Fprintln(os.Stderr, "longtests:", err)
 		os.Exit(1)
 	}
 }
 
-func run(out io.Writer, root fs.FS) error {
+// run prints the tests that refer to one of the targets.
+func run(out io.Writer, root fs.FS, targets []symbol) error {
 	g, err := parseModule(root)
 	if err != nil {
 		return err
 	}
 	patterns := map[string][]string{}
-	for s := range g.dependents(shortReaders) {
+	for s := range g.dependents(targets) {
 		switch {
 		case s.name == "TestMain":
 			patterns[s.pkg] = append(patterns[s.pkg], ".*")

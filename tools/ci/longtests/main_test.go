@@ -32,11 +32,30 @@ func BenchmarkDirect() { testing.Short() }`)},
 	}
 	const want = "./a -run=^(FuzzImported|TestDirect|TestMethod|TestProperty|TestVariable)$\n./c -run=^(.*)$\n"
 	var out strings.Builder
-	if err := run(&out, root); err != nil || out.String() != want {
+	if err := run(&out, root, shortReaders); err != nil || out.String() != want {
 		t.Errorf("the run ends with %v and prints\n%s\nwant\n%s", err, &out, want)
 	}
 	root["b/broken_test.go"] = root["b/testdata/broken_test.go"]
-	if err := run(&out, root); err == nil {
+	if err := run(&out, root, shortReaders); err == nil {
 		t.Error("a file that cannot be parsed was ignored")
+	}
+}
+
+func TestOnlyTestsThatReachTheManualAreListed(t *testing.T) {
+	root := fstest.MapFS{
+		"a/a_test.go": {Data: []byte(`package a
+const page = "guide.md"
+func follow() { read(page) }
+func TestConstant() { follow() }
+func TestFolder() { walk("..", "docs") }
+func TestInstalled() { list("/usr/share/doc/sheaf") }
+func TestInstalling() { run("sudo make install") }
+// TestComment follows the README.
+func TestComment() { read("sum.md5", "docsis") }`)},
+	}
+	const want = "./a -run=^(TestConstant|TestFolder|TestInstalled|TestInstalling)$\n"
+	var out strings.Builder
+	if err := run(&out, root, []symbol{manual}); err != nil || out.String() != want {
+		t.Errorf("the run ends with %v and prints\n%s\nwant\n%s", err, &out, want)
 	}
 }

@@ -97,7 +97,7 @@ func TestApply(t *testing.T) {
 	}
 }
 
-// TestListFits checks that each mutant still matches the code. "make mutants"
+// TestListFits checks that each mutant still matches the code. "make check STEP=mutants"
 // checks that the tests catch it.
 func TestListFits(t *testing.T) {
 	const top = "../../.."

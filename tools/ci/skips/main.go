@@ -1,4 +1,4 @@
-// Skips prints one line for each reason why tests were skipped. The Makefile has gotestsum run it after the tests,
+// Skips prints one line for each reason why tests were skipped. The checks have gotestsum run it after the tests,
 // because gotestsum's own summary takes three lines for each of several hundred skipped tests.
 //
 //	Skipped for 2 reasons:

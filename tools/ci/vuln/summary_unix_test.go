@@ -21,13 +21,13 @@ func TestSummarySaysNotRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	for name, text := range map[string]string{"said": said.String(), "Makefile": "vuln:\n\t@cat said\ngood:\n\t@true\nbad:\n\t@cat said; false\n"} {
+	for name, text := range map[string]string{"said": said.String(), "Makefile": "check: $(STEP)\nvuln:\n\t@cat said\ngood:\n\t@true\nbad:\n\t@cat said; false\n"} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 	script, _ := filepath.Abs("../steps.sh")
-	for targets, want := range map[string]string{"vuln good": `not run +\d+ s  make vuln\nok +\d+ s  make good\n$`, "bad": `FAILED +\d+ s  make bad\n$`} {
+	for targets, want := range map[string]string{"vuln good": `not run +\d+ s  make check STEP=vuln\nok +\d+ s  make check STEP=good\n$`, "bad": `FAILED +\d+ s  make check STEP=bad\n$`} {
 		cmd := exec.Command(script, targets)
 		cmd.Dir = dir
 		out, err := cmd.CombinedOutput()

@@ -166,7 +166,7 @@ func appendEncoded(b []byte, r reading) []byte {
 	return fmt.Appendf(b, "rate=%d,id=%s,sum=%x", r.sequence/5, strconv.FormatUint(r.time*uint64(r.level), 36), hash(r.noise, r.level))
 }
 
-// The vectors pin the wire format. `make test-cross` checks them on other CPUs.
+// The vectors pin the wire format. `make check STEP=test-cross` checks them on other CPUs.
 func TestGoldenVectors(t *testing.T) {
 	const path = "testdata/vectors.txt"
 	var got []byte

@@ -1,7 +1,7 @@
 //go:build !slim
 
 // Framepicture draws the README's picture of one frame. It reads the output of "sheaf inspect --json --frame N" from
-// standard input, and writes SVG. "make picture" runs it.
+// standard input, and writes SVG. "make generate WHAT=picture" runs it.
 //
 // The frame must hold one message for several flows. All text stands on filled boxes, so that the picture can be
 // read on a page of any colour.
