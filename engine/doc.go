@@ -37,8 +37,42 @@
 // it returns within ten minutes of calm. A closed connection leaves about 1 KiB of compression state, within
 // memory.peer, until a new one reuses it.
 //
+// A hub that is short of memory frees the tables of its largest sites by beginning new epochs, so data in flight is
+// sent again. It spares a site that holds up to 320 KiB, and a peer that it has dialed itself. A site whose tables must
+// be freed again within six hours gets smaller ones, which return to their full size once there is room, and on trial
+// at most once a week. A hub that is too small frees tables less and less often. While its sites keep refilling them,
+// it admits no site that it has not served since its start. If it has admitted more sites than fit with the smallest
+// tables, as it can after a restart, it keeps ending their epochs.
+//
+// # CPU time
+//
+// On a slow CPU, a message of more than about 2 kB can bypass the statistical model although there is time to spare.
+// That happens if another connection has carried a small message in the last five minutes, because small messages
+// would wait for the model. The metered profile accepts that wait for the first 8 kB of each message, for up to 4 % of
+// the time.
+//
+// # Stopping
+//
+// A gateway that stops first delivers the data of split mode. It skips that if the tunnel was already disconnected or
+// the peer has stopped, and waits up to 10 s for a tunnel that disconnects later. It gives up if nothing crosses for
+// 5 s, or for longer on a slow link. A site whose uplink is dead while its downlink still brings data waits the whole
+// 30 s, because that looks like a slow link with a long queue.
+//
+// The gateway then closes each connection. It resets one instead if that still has a backlog, if the peer has not
+// answered, or if it carries TLS or has not sent yet and so might. A TLS connection ends with a FIN only after the other
+// host's close or a gateway's close_notify, because libmosquitto never reconnects after a bare FIN.
+//
+// A stopping hub takes no new connections in split mode. It disconnects a site as soon as that site's messages are
+// delivered, if the hub has replicas or the site has taken its list of hubs. If no other hub is running, that also ends
+// the site's traffic in packet mode. Any other site stays connected until all sites' messages are delivered.
+//
 // # Limitations
 //
 // While the gateway has no file descriptors, it cannot answer status requests, reload, or open new [terminate]
 // connections. A slim gateway then leaves new devices in packet mode.
+//
+// Under gVisor's sandbox, the gateway polls the host's addresses every 2 s, and knows no routes. With the tls and plain
+// transports, only TCP's own timeouts notice a dead peer, and the bytes on the link are estimated. The owner of a Unix
+// socket sees an empty connection when the gateway tests whether that socket is stale. A forward does not reserve its
+// Unix socket until its server has first answered.
 package engine

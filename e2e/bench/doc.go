@@ -8,7 +8,9 @@
 // Counting begins when all clients are connected. It therefore excludes handshakes, but includes the
 // time in which sheaf learns the traffic. CPU time and memory are summed over both ends of the
 // tunnel. Brokers use their defaults, including Nagle's algorithm in mosquitto. Clients, brokers
-// and gateways share the cores of one machine.
+// and gateways share the cores of one machine. The sender of a paced download uses CUBIC, and sizes its
+// bursts by its rate alone, as it does on a distant link. A transfer's throughput varies by half between
+// rounds on a virtual machine, so compare tunnels by their CPU time per byte, in one run.
 //
 // # Workloads and scenarios
 //
@@ -27,6 +29,13 @@
 // from keepalives.
 //
 //	make bench-sites SITES="-sites.names 'plc|idle30' -sites.duration 20m"
+//
+// Three minutes are scaled to a month, so one more packet of 60 bytes adds almost 1 MB. Paho's Python
+// library pings more often than the Go library that runs here, which costs more without split mode.
+// For the other protocols, MQTT's keepalive becomes AMQP's heartbeat timeout and the ping interval of
+// nats.go, whose default of two minutes would cost less. Idle WebSocket devices are counted for five
+// minutes, which include one ping from mosquitto to each. The connection in which a device proves the
+// key of its client certificate precedes the counted time.
 //
 // # Links
 //
@@ -47,6 +56,22 @@
 // make bench-fleet measures one hub with many sites, and replicas of a hub behind a load balancer.
 //
 //	make bench-fleet FLEET="-previous /usr/bin/sheaf -fleet.sites 100 -fleet.peers 1000"
+//
+// The hub has one core to itself, unless that leaves less than a core for every 2,500 sites, or they use
+// TLS. The CPU time of a message includes its PUBACK and the TCP ACKs. A restart counts from the end of
+// the old process until the last site and device have connected. Resident memory includes about 28 MB of
+// the program's file, and the memory per device includes that of the sites and the hub itself.
+//
+// The part aged switches off a tenth of the metered sites, ages the others, and then lets the tenth return
+// and ages it too. A young fleet's bytes per reading range from 105 to 126 between runs. Run the part crowd
+// alone, because its handshakes fill both cores for about six minutes.
+//
+// The part replicas fails if a replica has more than 1.25 times its share of the sites, or if an acknowledged
+// message is lost. For the rate of joins, 100 further sites enrol with one token, eight at a time. The move
+// of all sites overloads two cores, so some fall back to TLS, and are down for a moment when they return to
+// QUIC. The benchmark therefore counts the sites that a replica has heard from in the last 30 s, while the
+// data file counts those that are up at one moment. The part joins measures the CPU time that one join adds
+// to five replicas with 10,000 offline sites.
 //
 // The limited hub has 5 GiB, and may use only 25 % of its core. The large one has 6 GiB, and its sites take
 // more than half of the two cores while their devices reconnect. With so few messages, much of the hub's CPU

@@ -169,7 +169,7 @@
 //
 //   - SAFETY: Bytes were lost or changed, a connection ended wrongly, or a gateway did not stop cleanly. Fix the
 //     product, and keep the scenario. An exception needs a sentence in "Limits of split mode" or "Limits of adoption"
-//     in docs/reference/guarantees.md that a user can act on, or in the limitations of a package to which they link. It
+//     in docs/reference/guarantees.md that a user can act on, or in the limitations of the package that causes it. It
 //     must permit only that.
 //   - RECOVERY: A client was not served within 15 minutes of the last fault, or a host was left waiting. Find the state
 //     in which the gateway is stuck, fix it, and keep the scenario. Do not raise the deadline.

@@ -51,7 +51,16 @@ type pinPlanner struct {
 }
 
 // planPins returns the rules that a host should have, in the order in which they must be added. tunnels has the
-// indexes of the gateways' interfaces.
+// indexes of the gateways' interfaces. These packets still follow the host's own rules:
+//
+//   - Those for which another table has a route that is at least as specific as the peer's subnet, or for which a rule
+//     names such a destination.
+//   - The tunnel's own packets, and those of a socket that is bound to an interface for which a rule exists.
+//   - Those that the host sends from an uplink's IPv4 address, if a peer's supernet contains that address.
+//   - Those that a rule delivers to a transparent proxy, or discards. A rule that discards packets does not count if it
+//     selects a mark, or if it follows a rule that a pin overrides, as a VPN's kill switch does.
+//   - Those for public addresses that only a peer's default route covers.
+//   - All packets on a host with VRFs, and those for the smallest subnets beyond maxPinRules.
 func planPins(routes []route, rules []netlink.Rule, tunnels map[int]bool) (planned []netlink.Rule) {
 	for _, af := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
 		p := pinPlanner{family: af}

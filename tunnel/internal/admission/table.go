@@ -6,6 +6,16 @@
 // so an attacker cannot lock others out by occupying its slots (as in RFC 4987
 // section 3.4). A handshake moves to a more trusted pool when its ClientHello
 // carries a peer's [Token].
+//
+// # Limitations
+//
+//   - Whoever knows a peer's fingerprint, or has observed its handshake, has its token, which grants only a slot.
+//     Such handshakes use CPU time without a rate limit. They compete with that peer for slots, unless the peer
+//     connects from a known address and the attacker does not.
+//   - Anyone with a token can ask the listener whether that key is still configured, at most 200 times a second in
+//     total. Probes from unknown addresses get at most 1,000 one-byte replies a second.
+//   - A QUIC handshake whose first message is never completed cannot be evicted before it times out. When too many
+//     have piled up, new QUIC handshakes from that address, or in that pool, are refused.
 package admission
 
 import (
