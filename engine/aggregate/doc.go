@@ -24,7 +24,7 @@
 //	bounds.go     decides when a frame is full
 //	literals.go   compresses the bytes that no model covers
 //	account.go    attributes each frame's size, for stats.go
-//	expander.go   decodes frames
+//	expander.go   decodes frames; shortcut.go spares simulations that work
 //
 // The package has no goroutine, clock, log or I/O. Time is an argument, and the same packets at the same times
 // give the same frames.

@@ -30,7 +30,8 @@ type Expander struct {
 
 	literalCost float64 // literalCost is the size of the current frame's literals after and before compression.
 
-	trace *frametrace.Frame // trace is nil unless the Observer is a traceObserver.
+	trace    *frametrace.Frame // trace is nil unless the Observer is a traceObserver.
+	shortcut *shortcut         // shortcut is nil without SkipDecoding.
 }
 
 // Expand decodes the frame at the start of b, and returns its packets and its length n. The packets are borrowed
@@ -63,6 +64,10 @@ func (x *Expander) Expand(b []byte) (packets [][]byte, n int, err error) {
 }
 
 func (x *Expander) expand(f wire.Frame) error {
+	if x.shortcut != nil {
+		return x.skip(f)
+	}
+
 	r, err := x.rebuild(f)
 	if err != nil {
 		return err
@@ -106,6 +111,12 @@ func (x *Expander) accept(r codec.Rebuilt, digest wire.Digest) error {
 		start = end
 	}
 
+	x.informMerger()
+	return nil
+}
+
+// informMerger updates the state of the other direction after a frame.
+func (x *Expander) informMerger() {
 	x.merger.learn(x.decoder)
 	if x.merger.cfg.Interactive {
 		x.merger.hear(x.packets)
@@ -113,7 +124,6 @@ func (x *Expander) accept(r codec.Rebuilt, digest wire.Digest) error {
 	if t := x.merger.cfg.TLS; t != nil {
 		t.Acknowledged(x.decoder.Acked())
 	}
-	return nil
 }
 
 // Streams calls yield with each TCP flow received from the peer and the sequence number after its last byte, in

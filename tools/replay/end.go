@@ -36,6 +36,9 @@ func (r *Replay) newEnds(class tunnel.Class) (ends [2]*end, err error) {
 		ends[d] = &end{class: class, dir: Direction(d), codec: codec, core: lanecore.New(r.cfg.core(codec, class))}
 	}
 	ends[Up].peer, ends[Down].peer = ends[Down], ends[Up]
+	if r.cfg.SkipDecoding {
+		aggregate.SkipDecoding(ends[Up].codec, ends[Down].codec)
+	}
 	return ends, nil
 }
 

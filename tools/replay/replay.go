@@ -30,9 +30,12 @@ type Config struct {
 	Broker Endpoint
 	// Names maps addresses to the names of guests, which the Report then lists.
 	Names map[netip.Addr]string
+	// SkipDecoding halves the CPU time for a caller that needs only the bytes on the link, which stay the same. The Report
+	// then says nothing about whether the frames would rebuild the packets. The trials of Survey and Split always skip it.
+	SkipDecoding bool
 	// Compare adds the Rivals to the Report.
 	Compare bool
-	// Survey adds a Survey to the Report. That takes eight or nine times the time and memory.
+	// Survey adds a Survey to the Report. That takes about five times the time and memory.
 	Survey bool
 	// Split, if not nil, asks for a prediction of split mode in the Report.
 	Split *SplitConfig

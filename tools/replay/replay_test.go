@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -11,6 +12,8 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"sheaf/engine/aggregate"
+	"sheaf/engine/keylog"
+	"sheaf/engine/wire"
 	"sheaf/parsers/builtin"
 	"sheaf/pcap"
 	"sheaf/pcap/pcaptest"
@@ -117,15 +120,65 @@ func TestSumsAgree(t *testing.T) {
 	}
 }
 
+// diffReports describes how two reports differ, apart from the time spent.
+func diffReports(a, b *Report) string {
+	return cmp.Diff(a, b, cmpopts.IgnoreFields(Report{}, "EncodeNs", "DecodeNs"), cmpopts.IgnoreUnexported(Row{}),
+		cmpopts.EquateApprox(1e-9, 0))
+}
+
 // TestDeterministic checks that two replays differ only in the time spent.
 func TestDeterministic(t *testing.T) {
 	name := filepath.Join("..", "..", "testdata", "odd.pcap")
 	cfg := config(time.Millisecond)
 	cfg.Compare = true
 	a, b := replayFile(t, name, cfg), replayFile(t, name, cfg)
-	if diff := cmp.Diff(a, b, cmpopts.IgnoreFields(Report{}, "EncodeNs", "DecodeNs"), cmpopts.IgnoreUnexported(Row{}),
-		cmpopts.EquateApprox(1e-9, 0)); diff != "" {
+	if diff := diffReports(a, b); diff != "" {
 		t.Errorf("two replays differ:\n%s", diff)
+	}
+}
+
+// reportAndPackets replays a capture with its embedded session keys, and also returns the packets that came out.
+func reportAndPackets(t *testing.T, name string, cfg Config) (p *Report, rebuilt []string) {
+	t.Helper()
+	store := keylog.NewStore(0)
+	defer store.Close()
+	if lines := pcaptest.Load(t, name).KeyLog; len(lines) > 0 {
+		store.Add(lines)
+		cfg.Secrets = store
+	}
+	cfg.Rebuilt = func(_ time.Time, packet []byte) error {
+		rebuilt = append(rebuilt, string(packet))
+		return nil
+	}
+	return replayFile(t, name, cfg), rebuilt
+}
+
+func TestSkipDecodingChangesNothing(t *testing.T) {
+	for name, flows := range map[string]uint32{
+		"odd.pcap":                  0,
+		"fanout-20-qos1-ws.pcap.gz": 0,
+		"mixed-20.pcap.gz":          8, // Flows evict each other.
+		reconnectsWithKeys:          4,
+		"recorded/mqtt-mtls13-telemetry-20-qos1.pcapng.gz": 0,
+		"recorded/mqtt-tls13-keyupdate-6-qos1.pcapng.gz":   0,
+	} {
+		path := filepath.Join("..", "..", "testdata", name)
+		cfg := splitConfig()
+		cfg.Split = nil
+		if flows > 0 {
+			cfg.Lane.Limits = wire.DefaultLimits
+			cfg.Lane.Limits.Flows = flows
+		}
+		want, wantPackets := reportAndPackets(t, path, cfg)
+		cfg.SkipDecoding = true
+		got, gotPackets := reportAndPackets(t, path, cfg)
+
+		if diff := diffReports(want, got); diff != "" || want.Identical == 0 {
+			t.Errorf("%s: the report of %d packets changes without decoding:\n%s", name, want.Identical, diff)
+		}
+		if !slices.Equal(gotPackets, wantPackets) {
+			t.Errorf("%s: the packets come out in another order without decoding", name)
+		}
 	}
 }
 

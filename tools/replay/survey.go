@@ -43,6 +43,7 @@ type survey struct {
 func newSurvey(cfg Config) (*survey, error) {
 	s := &survey{timeline: Timeline{Step: minStep}}
 	chosen := cfg.window()
+	cfg.SkipDecoding = true
 	cfg.Survey = false
 	cfg.Compare = false
 	cfg.Split = nil
@@ -100,7 +101,7 @@ func (s *survey) try(step func(*Replay) error) error {
 	return nil
 }
 
-// report adds the Survey to r's report p. A packet that changed in a trial becomes the report's Fault.
+// report adds the Survey to r's report p.
 func (s *survey) report(r *Replay, p *Report) {
 	p.Survey = &Survey{Devices: s.devices.report(p.BytesWire, r.cfg.Names), Timeline: s.timeline}
 	for _, t := range append([]*Replay{r}, s.trials...) {
@@ -110,9 +111,6 @@ func (s *survey) report(r *Replay, p *Report) {
 			MeanWait:    (up.Waited + down.Waited) / time.Duration(max(up.Packets+down.Packets, 1)),
 			LongestWait: max(up.Longest, down.Longest),
 		})
-		if t != r && t.Worst != "" && p.Exact() {
-			p.Fault = fmt.Sprintf("with a window of %v: %s", t.cfg.window(), t.Worst)
-		}
 	}
 	slices.SortFunc(p.Survey.Windows, func(a, b WindowReport) int { return cmp.Compare(a.Window, b.Window) })
 }

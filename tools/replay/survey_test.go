@@ -95,10 +95,6 @@ func TestSilenceCounts(t *testing.T) {
 			t.Errorf("step %d of %v: %+v", i, line.Step, s)
 		}
 	}
-	r.survey.trials[0].note("packet 1 up was lost")
-	if r.Report("", nil).Exact() {
-		t.Error("a difference with another window is not told")
-	}
 }
 
 func TestTimelineIsBounded(t *testing.T) {

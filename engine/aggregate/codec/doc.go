@@ -44,6 +44,7 @@
 //	choose.go     the Encoder's heuristics, with similar.go, pairs.go, choosemixed.go,
 //	              noise.go, gain.go, secrecy.go, cpubudget.go and timeslice.go
 //	header.go     parsing and rebuilding of headers
+//	summary.go    a frame's effects on the peer, for simulations that skip the decoding
 //	trace.go      the record of a frame's parts and their costs, for "sheaf inspect"
 //
 // # CPU time

@@ -86,6 +86,7 @@ func (o *options) forecastConfig() (forecast.Config, error) {
 		return forecast.Config{}, err
 	}
 	link := replay.Config{Lane: all.Lane, Link: all.Link, Overhead: all.Overhead, Broker: all.Broker}
+	link.SkipDecoding = true // The main replay checks every packet.
 	if site.gateway.Split != nil {
 		gateway := *site.gateway
 		gateway.Window.Duration = site.window
