@@ -2,6 +2,7 @@ package msglog
 
 import (
 	"container/list"
+	"iter"
 	"math"
 	"math/rand/v2"
 	"net/netip"
@@ -160,6 +161,17 @@ func (s *Synthesiser) Connect(at time.Time, client string) {
 	s.flush(c, &c.broker)
 	c.activeAt = s.now
 	s.restartKeepalive(c)
+}
+
+// Clients yields the address and the name of each client that has connected, in no particular order.
+func (s *Synthesiser) Clients() iter.Seq2[netip.Addr, string] {
+	return func(yield func(netip.Addr, string) bool) {
+		for name, c := range s.conns {
+			if !yield(c.client.addr, name) {
+				return
+			}
+		}
+	}
 }
 
 func (s *Synthesiser) newEndpoint(addr [4]byte, port uint16, peer *host) endpoint {

@@ -4,6 +4,7 @@ package replay
 
 import (
 	"bytes"
+	"crypto/sha512"
 	"fmt"
 	"html"
 	"os"
@@ -74,8 +75,8 @@ func TestHTMLShowsTheAnswerFirst(t *testing.T) {
 		if !strings.Contains(page, packetSection) || strings.Contains(visible, packetSection) == c.isFolded {
 			t.Errorf("%s: want packet mode to be folded: %v", c.name, c.isFolded)
 		}
-		if strings.Contains(page, "By topic") != c.hasTopics {
-			t.Errorf("%s: want a section of topics: %v", c.name, c.hasTopics)
+		if strings.Contains(visible, "By topic") != c.hasTopics {
+			t.Errorf("%s: want a visible section of topics: %v", c.name, c.hasTopics)
 		}
 	}
 }
@@ -286,4 +287,41 @@ func TestStoppedReplayProjectsNoMonth(t *testing.T) {
 			t.Errorf("%s: got a month of %s, want none", name, month)
 		}
 	}
+}
+
+// A status that repeats has the most bytes without sheaf, but a short random key has the most with it.
+func TestTopicsAndDevicesAreRankedByCost(t *testing.T) {
+	var log strings.Builder
+	for i := range 60 {
+		fmt.Fprintf(&log, `{"t":%d,"client":"pump","topic":"a/status","payload":"%s"}`+"\n", 1790000000+2*i, strings.Repeat("idle ", 200))
+		fmt.Fprintf(&log, `{"t":%d,"client":"<lock>","topic":"a/key","hex":"%x"}`+"\n", 1790000001+2*i, sha512.Sum512([]byte{byte(i)}))
+	}
+	page, _ := replayHTML(t, "--events", "1", clitest.TempFile(t, "site.log", []byte(log.String())))
+	clitest.WantWords(t, page, "a/key mqtt PUBLISH, up 60", "projected month <lock> ")
+	for _, text := range []string{page, replayText(t, log.String(), "--events", "1")} {
+		if !strings.Contains(text, "a/key") || strings.Contains(text, "a/status") {
+			t.Errorf("want only the topic a/key in: %s", text)
+		}
+	}
+}
+
+func TestHTMLNamesTheClientsOfALog(t *testing.T) {
+	log := sensorLog(1, 5, 1) + sensorLog(2, 5, 1) + `{"t":1790000002,"topic":"a","payload":""}`
+	page, _ := replayHTML(t, clitest.TempFile(t, "site.log", []byte(log)))
+	clitest.WantWords(t, page, "plant-1-a", "plant-2-a", "(no client name)")
+	if strings.Contains(page, "10.100.") {
+		t.Errorf("want no made-up address in: %s", page)
+	}
+}
+
+func TestHTMLHasEachShareOfTheBudget(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "report.html")
+	text := replayText(t, sensorLog(1, 10, 1), "--budget", "100 MB", "--html", path)
+	share := regexp.MustCompile(`\d+% of the budget of [\d.]+ MB`)
+	got := share.FindAllString(clitest.ReadText(t, path), -1)
+	verdict, _, _ := strings.Cut(text, "Assumed:")
+	if want := share.FindAllString(verdict, -1); len(want) != 3 || !slices.Equal(got, want) {
+		t.Errorf("got the shares %q, want the three of the text report: %q", got, want)
+	}
+	clitest.WantWords(t, budgetShare(replay.Range{Low: 259, High: 1500}, 1000), "25 to 150% of the budget")
 }

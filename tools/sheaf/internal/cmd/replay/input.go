@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"maps"
 	"time"
 
 	"sheaf/pcap"
@@ -15,9 +16,10 @@ import (
 
 // An input supplies the packets of a capture or a message log.
 type input struct {
-	source  replay.Source  // For a message log, synthesise sets it.
-	capture *pcap.Reader   // capture is nil for a message log.
-	log     *msglog.Reader // log is nil for a capture.
+	source  replay.Source       // For a message log, synthesise sets it.
+	capture *pcap.Reader        // capture is nil for a message log.
+	log     *msglog.Reader      // log is nil for a capture.
+	packets *msglog.Synthesiser // packets is the source of a log.
 	records int
 	limits  *limits
 	times   *timegap.Timeline // times closes the wrong gaps. It is nil while the times are surveyed.
@@ -56,15 +58,15 @@ func (r *runner) newInput(file io.Reader) (*input, error) {
 
 // synthesise makes the log's packets the source, and passes each of its messages to observe.
 func (in *input) synthesise(keepalive time.Duration, observe func(msglog.Message)) {
-	packets := msglog.NewSynthesiser(func() (msglog.Message, error) {
+	in.packets = msglog.NewSynthesiser(func() (msglog.Message, error) {
 		m, err := in.nextMessage()
 		if err == nil {
 			observe(m)
 		}
 		return m, err
 	})
-	packets.Keepalive = keepalive
-	in.source = packets
+	in.packets.Keepalive = keepalive
+	in.source = in.packets
 }
 
 // nextMessage returns the log's next message, with its corrected time.
@@ -93,6 +95,14 @@ func (in *input) Next() (pcap.Packet, error) {
 		return p, in.limits.checkTime(p.Time)
 	}
 	return p, nil
+}
+
+// nameDevices gives the devices of a log the names of their clients.
+func (in *input) nameDevices(devices []replay.DeviceReport) {
+	names := maps.Collect(in.packets.Clients())
+	for i := range devices {
+		devices[i].Name = names[devices[i].Address]
+	}
 }
 
 // Batch lets the replay of this input try the windows of split mode in parallel.

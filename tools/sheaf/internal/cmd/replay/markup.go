@@ -103,6 +103,7 @@ func (d *document) page(res result, o *options) {
 		d.add("</section>\n")
 	}
 	if res.BytesIn > 0 {
+		d.comparison(res, new(topicsOf(res, o)))
 		d.packetMode(res, o)
 	}
 	settings := fmt.Sprintf("window %v, ack_wait %v, ping_wait %v", o.window, o.ackWait, o.pingWait)
@@ -184,6 +185,9 @@ func (d *document) bills(res result, o *options) {
 	for _, b := range bars {
 		d.add("<div><dt>%p</dt><dd><b>%s</b> ", b.Title, sizeRange(b.Bytes))
 		d.addIf(tariff.Currency != "", "<span>%s</span> ", moneyRange(b.Bytes, tariff))
+		if tariff.Budget > 0 {
+			b.Note += "; " + budgetShare(b.Bytes, uint64(tariff.Budget))
+		}
 		d.add(`<small>%s</small><svg class="%s" aria-hidden="true">`, b.Note, b.Class)
 		d.addIf(b.Bytes.High > b.Bytes.Low, `<rect class="range" width="%s%" height="100%"/>`, width(b.Bytes.High))
 		d.add(`<rect width="%s%" height="100%"/></svg></dd></div>`+"\n", width(b.Bytes.Low))
@@ -203,8 +207,8 @@ func (d *document) beginFold(summary string) { d.add("<details><summary>%s</summ
 
 func (d *document) endFold() { d.add("</details>\n") }
 
-// packetMode appends the sections about packet mode. They are folded if the verdict is for another mode, unless
-// --compare has asked for one of them.
+// packetMode appends the other sections about packet mode. They are folded if the verdict is for another mode,
+// unless --compare has asked for one of them.
 func (d *document) packetMode(res result, o *options) {
 	isOtherMode := res.hasVerdict() && (res.Verdict.IsSplit || res.Verdict.hasRange())
 	if isOtherMode && !o.compare {

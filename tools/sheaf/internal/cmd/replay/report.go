@@ -212,7 +212,14 @@ func isAllDecrypted(p *replay.Report) bool {
 // topicHint accompanies the tables of topics.
 const topicHint = "To see why a topic costs what it does, run: sheaf inspect --topic TOPIC FILE"
 
-// writeTopics writes the topics with the most bytes, and sums the rest in one row.
+// byCost returns a copy of the rows in which those with the most bytes with sheaf come first.
+func byCost(rows []replay.Row) []replay.Row {
+	return slices.SortedStableFunc(slices.Values(rows), func(a, b replay.Row) int {
+		return cmp.Compare(b.BytesWire, a.BytesWire)
+	})
+}
+
+// writeTopics writes the topics that cost most with sheaf, and sums the rest in one row.
 func writeTopics(w io.Writer, p *replay.Report, limit int) {
 	var rest replay.Row
 	more := 0
@@ -220,8 +227,9 @@ func writeTopics(w io.Writer, p *replay.Report, limit int) {
 	t := display.NewTable("by topic", "protocol", "message", "topic", "\tmessages",
 		"\twithout sheaf", "\twith sheaf", "\tper message", "\tratio")
 	t.SetKeys(0, 3)
-	for i := range p.Rows {
-		switch r := &p.Rows[i]; {
+	rows := byCost(p.Rows)
+	for i := range rows {
+		switch r := &rows[i]; {
 		case r.Rest:
 			uncounted = true
 			rest.Add(r)

@@ -29,7 +29,7 @@ func TestGoldenTable(t *testing.T) {
 	}
 	p.Rows = []replay.Row{
 		{Direction: replay.Down, Protocol: "mqtt", Name: "PUBLISH", Event: "plant/4/alarms", Messages: 60000, BytesIn: 11_000_000, BytesWire: 45_000},
-		{Direction: replay.Down, Protocol: "mqtt", Name: "PUBLISH", Event: "plant/4/\x1b[31m\xff/" + strings.Repeat("long", 20) + "/end", Messages: 3, BytesIn: 3000, BytesWire: 90},
+		{Direction: replay.Down, Protocol: "mqtt", Name: "PUBLISH", Event: "plant/4/\x1b[31m\xff/" + strings.Repeat("long", 20) + "/end", Messages: 3, BytesIn: 3000, BytesWire: 900},
 		{Direction: replay.Up, Protocol: "mqtt", Name: "PINGREQ", Messages: 20, BytesIn: 1080, BytesWire: 1300},
 		{Direction: replay.Up, Protocol: "opaque", Messages: 70_000, BytesIn: 9_000_000, BytesWire: 8_000_000},
 		{Direction: replay.Up, Protocol: "tls", Name: "application_data", Messages: 9000, BytesIn: 900_000, BytesWire: 890_000},
