@@ -72,6 +72,7 @@ var formats = []struct{ name, text, want string }{
 	{"nats dump", `{"time":1e9,"Subject":"a.b","Data":"eA=="}` + "\x00", `0 a.b x | "data" was read as base64...`},
 	{"stated encoding", `{"t":1e9,"topic":"a","payload":"eA==","payload_encoding":"base64"}`, "0 a x"},
 	{"quote in topic", `{"t":1e9,"qos":1,"topic":"a"b\","hex":"78"}`, `0 a"b\ x`},
+	{"text and hex in one line", `{"t":1e9,"topic":"a","payload":"x"}{"t":1000000000.5,"topic":"b","hex":"79"}`, "0 a x | 500 b y"},
 	{"%J", `{"tst":1e9,"topic":"a","payloadlen":5,"payload":1.5}` + "\n\n" + `{"tst":1000000000.5,"topic":"a","payloadlen":3,"payload":"x"}`,
 		`0 a 1.5 | 500 a "x" | the recorder dropped payloads that were not JSON, and left blank lines for 1;... | the recorder reformatted...`},
 	{"code page 850", `{"tst":1e9,"topic":"a","payloadlen":2,"payload":"├Â"}`, `0 a ├Â | some payloads are longer than "payloadlen" says...`},

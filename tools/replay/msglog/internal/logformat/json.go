@@ -277,6 +277,8 @@ func (j *jsonFormat) isContainer(key string) bool {
 	return firstTopic().Match(ahead) || j.names.appearIn(array)
 }
 
+var nextObject = lazyregexp.New(`\}[\s,]*\{\s*"`)
+
 // unescapedTopic reads a topic that mosquitto_sub has printed with %t before the key "hex", if
 // that is not valid JSON because of a quote or a backslash. It returns a JSON string.
 func (j *jsonFormat) unescapedTopic(c column) (string, bool) {
@@ -287,6 +289,9 @@ func (j *jsonFormat) unescapedTopic(c column) (string, bool) {
 	line, _, _ := bytes.Cut(ahead, []byte("\n"))
 	end := bytes.Index(line, []byte(`","hex":"`))
 	if end < 1 || line[0] != '"' || json.Valid(fmt.Appendf(nil, `{"topic":%s"}`, line[:end])) {
+		return "", false
+	}
+	if nextObject().Match(line[:end]) { // The key belongs to a later message in the same line.
 		return "", false
 	}
 	quoted, _ := json.Marshal(string(line[1:end])) // A string always has an encoding.
