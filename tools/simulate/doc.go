@@ -7,9 +7,9 @@
 //	go test ./tools/simulate -v -run Target  the figures of the link targets
 //	make simulate                            random mixes of faults with exact replay, until Ctrl-C
 //	make simulate SEED=28 SEEDS=1 TRACE=1    one mix, with its faults and logs
-//	make simulate-exact                      all tests and their targets, with exact replay
-//	make simulate-new                        a search in 1,000 new seeds of TestDifferential
-//	make quality                             the comparison with the last release
+//	make check STEP=simulate-exact           all tests and their targets, with exact replay
+//	make check STEP=simulate-new             a search in 1,000 new seeds of TestDifferential
+//	make check STEP=quality                  the comparison with the last release
 //
 // Without -run, each top-level test runs in a process of its own, and one process runs on each CPU.
 //
@@ -139,7 +139,7 @@
 //
 // # Quality
 //
-// TestQuality (`make quality`) runs the scenarios of 250 seeds of each generator but those of ways, neighbours and keepalives,
+// TestQuality (`make check STEP=quality`) runs the scenarios of 250 seeds of each generator but those of ways, neighbours and keepalives,
 // with gateways and without them. It measures delay, wills, lost messages and bytes, and compares each scenario
 // with its figures in the last release, which testdata/quality.json.gz holds. One run is chaotic, so only classes of
 // scenarios are judged, with a signed-rank test. It overlooks a change that affects fewer than 14 scenarios of a class,
@@ -187,14 +187,14 @@
 //
 // # When quality falls
 //
-// make quality fails if chance cannot explain how many scenarios of a class have become worse. Do not run it again to
+// make check STEP=quality fails if chance cannot explain how many scenarios of a class have become worse. Do not run it again to
 // get it to pass.
 //
-//   - The failure names the scenarios that have lost most. Trace one with make quality CASE=fleet-12 TRACE=2.
+//   - The failure names the scenarios that have lost most. Trace one with make check STEP=quality CASE=fleet-12 TRACE=2.
 //   - Fix the cause, and keep it as a scripted test with its own bound. If the loss is the intended price of a gain,
-//     run make quality-record, and put both figures in the commit.
+//     run make generate WHAT=quality, and put both figures in the commit.
 //   - If the failure says that the control has changed, you have changed the simulated hosts or links. Copy
-//     tools/simulate into a checkout of the release, run make quality-record there, and commit its
+//     tools/simulate into a checkout of the release, run make generate WHAT=quality there, and commit its
 //     testdata/quality.json.gz.
 //
 // # Limitations
