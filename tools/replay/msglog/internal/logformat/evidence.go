@@ -5,6 +5,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"sheaf/internal/base/lazyregexp"
 )
 
 const (
@@ -15,13 +17,16 @@ const (
 )
 
 // sensorWords occur in the names of fields that have a sensor or what it measures.
-var sensorWords = strings.Fields("sensor device dev eui deveui imei node mote station meter machine probe tag " +
+var sensorWords = strings.Fields("sensor device dev eui deveui imei node mote station meter machine probe tag room " +
 	"measurement reading readings metric metrics telemetry signal rssi snr battery " +
 	"temp temperature temperatur celsius hum humidity moisture pressure druck co pm ppm lux wind rain flow rpm speed " +
 	"vibration accel voltage volt volts current power energy kw kwh lat latitude lon longitude")
 
 // sensorNames are like sensorWords, but count only as a whole name, because "unit price" is no measurement.
 var sensorNames = strings.Fields("unit value values data payload fields wert valeur valor")
+
+// numberedInput matches the names that data loggers give their inputs, such as T1 and AI_02.
+var numberedInput = lazyregexp.New(`^[A-Za-z]{1,2}[ _-]?\d{1,2}$`)
 
 // evidence judges whether a file has messages. Almost any table or log has a time, and so can be replayed.
 type evidence struct {
@@ -97,7 +102,7 @@ func namesSensor(name string) bool {
 	isSensorWord := func(w string) bool {
 		return slices.Contains(sensorWords, strings.TrimRightFunc(strings.ToLower(w), unicode.IsDigit))
 	}
-	return slices.Contains(sensorNames, strings.ToLower(name)) ||
+	return slices.Contains(sensorNames, strings.ToLower(name)) || numberedInput().MatchString(name) ||
 		slices.ContainsFunc(word().FindAllString(name, -1), isSensorWord)
 }
 
