@@ -14,12 +14,17 @@ const (
 	ClosesAfterLogin     = "a client closes its connection right after the broker has accepted its login"
 	ClosesAfterHandshake = "a client closes its connection right after the TLS handshake"
 	LoginRefused         = "the broker refuses a client's login through the tunnel"
+	UpgradeForbidden     = "the server answers a client's WebSocket upgrade through the tunnel with HTTP 403"
 	LoginHidden          = "a client closes its connection soon after its login, and TLS hides the broker's answer"
 	LoginUnfinished      = "a client's connections through the tunnel end before it is seen to log in"
 	HandshakeFails       = "a client's TLS handshakes through the tunnel fail"
 	// TurnedAway is the reason only if it applies to all devices on the direct path.
 	TurnedAway = "the broker turns the clients away, and none is seen to get in directly either"
 )
+
+// AdmitAddress is the remedy if a server refuses only the connections that come through the tunnel.
+const AdmitAddress = "if the server admits only certain addresses, add the one that it sees through the tunnel, " +
+	`which is the device's mapped address or the hub's (see "The address that the broker sees" in docs/reference/routing.md)`
 
 const ownAddress = "give that client an address of its own, because similar clients at its address follow it"
 
@@ -28,6 +33,7 @@ var remedies = map[string]string{
 	ClosesAfterHandshake: "if it is a check of the port, " + ownAddress,
 	LoginRefused: "correct the client's password, or " + ownAddress +
 		"; if it gets in directly, let the broker accept the address that it sees through the tunnel",
+	UpgradeForbidden: AdmitAddress,
 	LoginHidden: "if it is a health check, or the broker's log shows a wrong password, " +
 		ownAddress + "; see docs/existing-fleet.md for other devices",
 	LoginUnfinished: "correct the cause that the broker's log names, or " + ownAddress,

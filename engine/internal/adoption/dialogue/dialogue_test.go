@@ -38,6 +38,7 @@ var messages = map[string]string{
 
 	"GET": upgradeRequest + "\r\n", "longGET": upgradeRequest + "Cookie: " + strings.Repeat("x", maxLogin) + "\r\n\r\n",
 	"101": "HTTP/1.1 101 OK\r\nUpgrade: websocket\r\n\r\n", "403": "HTTP/1.1 403 Forbidden\r\n\r\n",
+	"401":   "HTTP/1.1 401 Unauthorized\r\n\r\n",
 	"Close": frame(closeFrame, "", false), "Ping": frame(pingFrame, "ERROR", false),
 	"deflated": frame(binaryFrame|compressedFrame, "\x20\x02\x00\x05", false),
 

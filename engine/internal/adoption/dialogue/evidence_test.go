@@ -9,6 +9,8 @@ func TestEvidence(t *testing.T) {
 	for script, want := range map[string]Evidence{
 		"> CONNECT, < CONNACK, > end":                    {SignAccepted, 0},
 		"> CONNECT, < CONNACK, > DISCONNECT":             {SignContinued, 0},
+		"> GET, < 403, > end":                            {SignRefused, 26},
+		"> GET, < 401, > GET":                            {SignContinued, 0},
 		"> hello, < alert, > end":                        {SignRefused, 0},
 		ended + "> CONNECT, < REFUSAL":                   {SignRefused, 4},
 		ended + "> CONNECT, < REFUSAL5":                  {SignRefused, 5},

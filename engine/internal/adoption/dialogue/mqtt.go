@@ -8,8 +8,6 @@ import (
 
 // This file parses the login of MQTT.
 
-func isMQTT(request []byte) bool { return request[0] == byte(mqtt.CONNECT)<<4 }
-
 // bodyOf returns what follows the fixed header of the packet at the start of b, or nil.
 func bodyOf(b []byte) []byte {
 	_, n, err := mqttvarint.Parse(b[1:])
@@ -32,30 +30,6 @@ func identifyMQTT(request []byte) ways.Program {
 		return ways.AnyProgram
 	}
 	return ProgramWith(string([]byte{body[flags] &^ cleanStart, body[flags+1], body[flags+2]}))
-}
-
-// judgeMQTT reads the reason code of a CONNACK (MQTT 5.0 section 3.2). Any other answer counts as an acceptance.
-func judgeMQTT(response []byte) reply {
-	const (
-		badPassword3   = 4
-		notAuthorized3 = 5
-		badPassword5   = 0x86
-		notAuthorized5 = 0x87
-	)
-	if response[0] != byte(mqtt.CONNACK)<<4 {
-		return replyAccepts
-	}
-	body := bodyOf(response)
-	if len(body) < 2 {
-		return replyPending
-	}
-	switch body[1] {
-	case 0:
-		return replyAccepts
-	case badPassword3, notAuthorized3, badPassword5, notAuthorized5:
-		return replyDenies
-	}
-	return replyRejects
 }
 
 // awaitsBroker reports whether a client's first packets request an acknowledgement and include no DISCONNECT.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"sheaf/engine/internal/adoption/greeting"
+	"sheaf/engine/internal/observe/reply"
 	"sheaf/parsers/mqtt"
 )
 
@@ -20,8 +21,8 @@ func (d *dialogue) hasOnlyLoggedIn() bool {
 
 // isWholeLogin reports whether a request has all bytes of a login of MQTT or STOMP. No server answers only a part.
 func isWholeLogin(request []byte) bool {
-	if isSTOMP(request) {
-		return !isNATS(request) && slices.Contains(request, 0)
+	if reply.ProtocolOf(request) == reply.STOMP {
+		return slices.Contains(request, 0)
 	}
 	m, _, err := mqtt.Parse(request, 0)
 	return err == nil && m.Name == mqtt.CONNECT

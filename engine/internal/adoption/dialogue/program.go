@@ -12,6 +12,7 @@ import (
 
 	"sheaf/engine/internal/adoption/greeting"
 	"sheaf/engine/internal/adoption/ways"
+	"sheaf/engine/internal/observe/reply"
 	"sheaf/internal/base/tlshello"
 )
 
@@ -62,7 +63,7 @@ func identify(b []byte) ways.Program {
 		return identifyTLS(b)
 	case greeting.Classify(b[:greeting.MinLength]) == greeting.Opaque:
 		return ProgramWith("another protocol")
-	case isMQTT(b):
+	case reply.ProtocolOf(b) == reply.MQTT:
 		return identifyMQTT(b)
 	}
 	return ProgramWith(string(b[:len("AMQP")]))

@@ -1,7 +1,6 @@
 package dialogue
 
 import (
-	"bytes"
 	"errors"
 	"time"
 
@@ -14,21 +13,6 @@ import (
 
 // maxFrame limits the bytes that are kept of an incomplete frame. A longer frame makes its direction unreadable.
 const maxFrame = maxReply
-
-// isUpgrade reports whether a greeting is the request that opens a WebSocket.
-func isUpgrade(request []byte) bool { return bytes.HasPrefix(request, []byte("GET /")) }
-
-// judgeUpgrade reads the HTTP response. Any other answer than an upgrade counts as an acceptance.
-func judgeUpgrade(response []byte) reply {
-	m, _, err := websocket.Parse(response)
-	switch {
-	case errors.Is(err, parsers.ErrCut) && response[0] == 'H':
-		return replyPending
-	case err == nil && m.Name == websocket.Upgrade:
-		return replyUpgrades
-	}
-	return replyAccepts
-}
 
 // A webSocket holds the two directions of a connection after its upgrade.
 type webSocket struct{ client, server unframer }
@@ -81,7 +65,7 @@ func (u *unframer) appendContent(dst []byte) []byte {
 
 // openWebSocket begins the login again, because the server has accepted the upgrade.
 func (d *dialogue) openWebSocket(now time.Duration) {
-	_, n, _ := websocket.Parse(d.login.response) // judgeUpgrade has parsed the same bytes.
+	_, n, _ := websocket.Parse(d.login.response) // The login has parsed the same bytes.
 	frames := d.login.response[n:]
 
 	d.stage = answered

@@ -49,7 +49,9 @@ func TestRefusalInsideWebSocketIsRead(t *testing.T) {
 		upgraded + "> ws:CONNECT, < end":                ways.NoLogin,
 		upgraded + "> ws:CONNECT, > ws:PUBLISH1, < end": ways.NoLogin,
 		upgraded + "< Close, > ws:CONNECT, < end":       ways.NoLogin,
-		"> GET, < 403, > end":                           ways.NoLogin,
+		"> GET, < 403, > end":                           ways.Forbidden,
+		ended + "> GET, < 403, < end":                   ways.Forbidden,
+		"> GET, < 401, > end":                           ways.NoLogin,
 
 		upgraded + "> ws:STOMP, < ws:ERROR":                    ways.NoLogin,
 		upgraded + "< ws:INFO, > ws:NATS, < ws:-ERR":           ways.Denied,
@@ -66,6 +68,7 @@ func TestAdmittedWebSocketClientHasUsedItsConnection(t *testing.T) {
 		upgraded + "> ws:CONNECT, > Close, < Close":               ways.Used,
 		upgraded + "> ws:CONNECT, > ws:PUBLISH, < Close":          ways.Used,
 		"> GET, 5s, < 101, > ws:CONNECT, > ws:PUBLISH, > end, 1h": ways.Used,
+		"> GET, < 401, > GET, < 101":                              ways.Used,
 		"> GET, > ws:CONNECT, < 101, > end, < end":                ways.Used,
 
 		// These have another protocol, or cannot be read.

@@ -23,6 +23,7 @@ const (
 
 	CauseLeft      // The device closes its connection right after the server has accepted its login.
 	CauseDenied    // The server refuses the device's user name or password through the tunnel.
+	CauseForbidden // The server answers the device's WebSocket upgrade through the tunnel with the status 403.
 	CauseUnused    // The device closes its connection right after the TLS handshake.
 	CauseHandshake // The device's TLS handshakes fail through the tunnel.
 	CauseLogin     // The server answers through the tunnel, but the device is not seen to log in.
@@ -38,6 +39,7 @@ var causeTexts = [...]string{
 	CauseFull:        "the site has no memory for more connections through the tunnel",
 	CauseLeft:        waycount.ClosesAfterLogin,
 	CauseDenied:      waycount.LoginRefused,
+	CauseForbidden:   waycount.UpgradeForbidden,
 	CauseUnused:      waycount.ClosesAfterHandshake,
 	CauseHandshake:   waycount.HandshakeFails,
 	CauseLogin:       waycount.LoginUnfinished,
@@ -58,6 +60,8 @@ func causeOfLogin(o ways.Outcome, seen dialogue.Evidence) Cause {
 	switch {
 	case o == ways.NoHandshake:
 		return CauseHandshake
+	case o == ways.Forbidden:
+		return CauseForbidden
 	case seen.Sign == dialogue.SignAccepted:
 		return CauseLeft
 	case seen.Sign == dialogue.SignRefused && o == ways.Denied:

@@ -22,6 +22,7 @@ var attempts = map[string]struct {
 	"check":   {ways.NoLogin, dialogue.SignAccepted, 0},
 	"port":    {ways.Unused, dialogue.SignNone, 0},
 	"denied":  {ways.Denied, dialogue.SignRefused, 4},
+	"403":     {ways.Forbidden, dialogue.SignRefused, 0},
 	"closed":  {ways.NoLogin, dialogue.SignRefused, 0},
 	"alert":   {ways.Unclear, dialogue.SignRefused, 0},
 	"connack": {ways.Unclear, dialogue.SignAnswered, 4},
@@ -68,6 +69,9 @@ func TestReasonSaysWhatWasSeen(t *testing.T) {
 		"check check connack used":        waycount.ClosesAfterLogin,
 		"check check 14m59s connack used": waycount.ClosesAfterLogin,
 		"check check 15m connack used":    waycount.LoginHidden,
+		"403 403 hasty used":              waycount.UpgradeForbidden,
+		"403 403 closed used":             waycount.UpgradeForbidden,
+		"403 403 15m closed used":         waycount.LoginUnfinished,
 		"port port port used":             waycount.ClosesAfterHandshake,
 		"closed closed closed connack":    waycount.LoginUnfinished,
 

@@ -28,6 +28,8 @@ const (
 	// NoLogin means that the server has refused or ignored the login, or that the device
 	// has disconnected during the login.
 	NoLogin
+	// Forbidden is like NoLogin, for a server that has answered a WebSocket upgrade with the status 403.
+	Forbidden
 	// Refused means that the login with the copy of the device's certificate has failed,
 	// or that the certificate is out of date.
 	Refused

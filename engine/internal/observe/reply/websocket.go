@@ -1,0 +1,60 @@
+package reply
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"strconv"
+
+	"sheaf/parsers"
+	"sheaf/parsers/websocket"
+)
+
+// FirstCloseCode is the lowest code of a Close frame (RFC 6455 section 7.4.2). HTTP's statuses are lower.
+const FirstCloseCode = 1000
+
+// Forbidden is the HTTP status 403, with which a server refuses an upgrade from an address that it does not admit.
+var Forbidden = Reason{WebSocket, 403}
+
+// IsHTTP reports whether the reason is the status of a refused upgrade.
+func (r Reason) IsHTTP() bool { return r.Protocol == WebSocket && r.Code < FirstCloseCode }
+
+// CloseReason returns the reason in the payload of a Close frame, or zero if it has none (RFC 6455 section 5.5.1).
+func CloseReason(payload []byte) Reason {
+	if len(payload) < 2 || binary.BigEndian.Uint16(payload) < FirstCloseCode {
+		return Reason{}
+	}
+	return Reason{WebSocket, binary.BigEndian.Uint16(payload)}
+}
+
+// nextHTTP reads the response to an upgrade (RFC 6455 section 4.2.2). The status alone decides a refusal.
+func nextHTTP(b []byte) (_ Reply, n int) {
+	const (
+		version    = "HTTP/1."
+		statusAt   = len("HTTP/1.1 ")
+		statusEnd  = len("HTTP/1.1 403")
+		firstFinal = 200
+	)
+	known := min(len(b), len(version))
+	switch {
+	case !bytes.HasPrefix(b, []byte(version[:known])):
+		return Reply{Kind: Foreign}, 0
+	case len(b) < statusEnd:
+		return Reply{}, 0
+	}
+	if status, err := strconv.Atoi(string(b[statusAt:statusEnd])); err == nil && status >= firstFinal {
+		return Reply{Rejects, Reason{WebSocket, uint16(status)}}, 0
+	}
+
+	_, n, err := websocket.Parse(b)
+	if err != nil {
+		return unparsed(err), 0
+	}
+	return Reply{Kind: Opens}, n
+}
+
+// checkUpgrade reports whether a GET request asks for a WebSocket. The answer is valid only if the request is complete.
+func checkUpgrade(request []byte) (isUpgrade, isComplete bool) {
+	_, _, err := websocket.Parse(request)
+	return err == nil, !errors.Is(err, parsers.ErrCut)
+}
