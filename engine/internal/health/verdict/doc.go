@@ -8,13 +8,13 @@
 //
 // # Reachability
 //
-// The answer is "yes" only if an MQTT broker has let a device in. Both gateways warn, and name the device's address and
-// identifier, if a broker:
+// The answer is "yes" only if a server of MQTT, NATS, AMQP, STOMP or WebSocket has let a device in. Both gateways warn,
+// and name the device's address and any MQTT identifier, if a broker:
 //
-//   - Refuses the login, closes the connection without a reply, or does not answer in time.
+//   - Refuses the login or the upgrade, closes the connection without a reply, or does not answer in time.
 //   - Ends the connection during or right after the TLS handshake, as it does if a device lacks a required certificate.
 //   - Expects TLS from a device without it, or the reverse.
-//   - Refuses a subscription or an MQTT 5 message, or does not acknowledge a message in time.
+//   - Refuses a subscription or a message, or does not acknowledge an MQTT message in time.
 //   - Disconnects the device with an error, or keeps closing its connections, as it does when two devices have the same
 //     identifier.
 //

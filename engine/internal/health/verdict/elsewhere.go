@@ -55,6 +55,11 @@ func (e Reachability) JudgeBypass(verdicts []status.Verdict) []status.Verdict {
 	bypass.isDirectExplained = bypass.isTurnedAway() || slices.ContainsFunc(verdicts, func(v status.Verdict) bool {
 		return v.Server.IsValid() && e.Access.isAdopted(v.Server)
 	})
+	for _, c := range e.Logins.Clients {
+		if e.isForbiddenInTunnel(c) {
+			bypass.forbiddingPorts = append(bypass.forbiddingPorts, c.Server.Port())
+		}
+	}
 	return bypass.Judge()
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"sheaf/engine/internal/observe/logins"
 	"sheaf/engine/internal/observe/monitor"
+	"sheaf/engine/internal/observe/reply"
 	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
 )
@@ -60,13 +61,15 @@ func TestProblemsOfAcceptedClients(t *testing.T) {
 	for want, change := range map[string]func(*logins.Client){
 		`yes .* \(1 connected now\) and acknowledged 1 message `:       func(c *logins.Client) { c.IsConnected, c.Acknowledged = true, 1 },
 		`no .* 20 s ago, and has left 1 message unacknowledged since `: func(c *logins.Client) { c.Unacknowledged, c.OldestAt = 1, 40*time.Second },
-		`no .* refused a message of 10.1.0.7 59 s ago: quota`:          func(c *logins.Client) { c.Denial = logins.Denial{Code: 0x97, At: time.Second} },
-		`no .* refused a subscription .* not authorized .* \| permit`:  func(c *logins.Client) { c.Denial = logins.Denial{Code: 0x87, IsSubscription: true} },
+		`no .* refused a message of 10.1.0.7 59 s ago: quota`:          func(c *logins.Client) { c.Denial = logins.Denial{Reason: reply.MQTTReason(0x97), At: time.Second} },
+		`no .* refused a subscription .* not authorized .* \| permit`:  func(c *logins.Client) { c.Denial = logins.Denial{Reason: reply.MQTTReason(0x87), IsSubscription: true} },
 		`no .* 59 s ago, and has done so 3 times: it keeps closing`:    func(c *logins.Client) { c.Drops = logins.Drops{Count: 3, IsPattern: true, At: time.Second} },
 		`no .* last for a connection from 10.1.0.7: .* taking over`:    func(c *logins.Client) { c.Drops = logins.Drops{IsPattern: true, Rival: c.Address} },
 		`no .*: a client at plant-8 has the same identifier`:           func(c *logins.Client) { c.Drops = logins.Drops{IsPattern: true, RivalPeer: "plant-8"} },
-		`no .* ago: packet too large`:                                  func(c *logins.Client) { c.Drops = logins.Drops{IsLatest: true, Code: 0x95, RivalPeer: "plant-8"} },
-		`no .* instead of acknowledging`:                               func(c *logins.Client) { c.Drops = logins.Drops{IsLatest: true, Unacknowledged: 1} },
+		`no .* ago: packet too large`: func(c *logins.Client) {
+			c.Drops = logins.Drops{IsLatest: true, Reason: reply.MQTTReason(0x95), RivalPeer: "plant-8"}
+		},
+		`no .* instead of acknowledging`: func(c *logins.Client) { c.Drops = logins.Drops{IsLatest: true, Unacknowledged: 1} },
 	} {
 		c := login(logins.Accepted, logins.Unencrypted, mqttPort)
 		change(&c)
@@ -91,12 +94,12 @@ func TestLoginProblemsAreGroupedAndBounded(t *testing.T) {
 	var clients []logins.Client
 	for i := range maxNamed + 1 {
 		c := login(logins.Refused, logins.Unencrypted, mqttPort)
-		c.ID, c.Code, c.At = fmt.Sprint(i), 5, time.Duration(i%3)*time.Second
+		c.ID, c.Reason, c.At = fmt.Sprint(i), reply.MQTTReason(5), time.Duration(i%3)*time.Second
 		clients = append(clients, c)
 	}
 	wantVerdicts(t, "one cause", judged(clients...).Judge(), `no .* \("0"\), .* \("3"\) and others 58 s ago: not authorized`)
 	for i := range clients {
-		clients[i].Code = uint8(1 + i)
+		clients[i].Reason = reply.MQTTReason(uint8(1 + i))
 	}
 	wantVerdicts(t, "all causes", judged(clients[:maxNamed]...).Judge(), "no .* version", "no .* identifier", "no .* unavailable", "no .* password")
 	wantVerdicts(t, "too many", judged(clients...).Judge(), "no", "no", "no", "no", "no .* 1 more problem ")

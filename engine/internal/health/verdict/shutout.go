@@ -7,6 +7,7 @@ import (
 
 	"sheaf/engine/internal/observe/logins"
 	"sheaf/engine/internal/observe/monitor"
+	"sheaf/engine/internal/observe/reply"
 )
 
 // isShutOut reports whether clients have tried to use a broker, and none is known to get in on any path.
@@ -14,11 +15,19 @@ func (e Reachability) isShutOut() bool {
 	hasFailed := len(e.Lockouts) > 0 ||
 		e.Bypass.isTurnedAway() ||
 		slices.ContainsFunc(e.Attempts, e.isFailureAtBroker) ||
-		slices.ContainsFunc(e.Logins.Clients, func(c logins.Client) bool { return c.Result.Failed() })
+		slices.ContainsFunc(e.Logins.Clients, func(c logins.Client) bool {
+			return c.Result.Failed() && !e.isForbiddenInTunnel(c)
+		})
 	if !hasFailed || e.Logins.IsPartial || e.Bypass.mayHaveClients() {
 		return false
 	}
 	return !slices.ContainsFunc(e.Logins.Clients, e.mayBeIn) && !slices.ContainsFunc(e.Attempts, e.isUnfollowedSuccess)
+}
+
+// isForbiddenInTunnel reports whether an adopted server has refused a client as it refuses an unknown address. The
+// client then tries the direct path, where its site needs up to two minutes to see whether it gets in.
+func (e Reachability) isForbiddenInTunnel(c logins.Client) bool {
+	return c.Result == logins.Refused && c.Reason == reply.Forbidden && e.Access.isAdopted(c.Server)
 }
 
 func (e Reachability) isFailureAtBroker(a monitor.Attempt) bool {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"sheaf/engine/internal/observe/reply"
 	"sheaf/internal/base/mqttvarint"
 	"sheaf/parsers"
 	"sheaf/parsers/mqtt"
@@ -19,8 +20,12 @@ func (t *Table) readServer(now time.Duration, c *conn, p *Packet, isNew, follows
 		c.missAnswers()
 	}
 	for m := range p.pieces {
-		switch {
-		case t.nameOf(m.Span) != 0:
+		switch role := t.protocols.roleOf(m.Span); {
+		case role == roleEnd && isNew && m.At == 0:
+			t.readEnd(now, c, &m)
+		case role == roleSession:
+			c.fromServer.hasMessages = true
+		case t.protocols.nameOf(m.Span) != 0:
 			c.server = serverRecognised
 			t.readAnswer(now, c, p, &m, isNew)
 		case m.Protocol == parsers.Opaque && c.level != 0 && c.server != serverRecognised && areWholeMessages(m.body()):
@@ -37,7 +42,7 @@ func (t *Table) readAnswer(now time.Duration, c *conn, p *Packet, m *piece, isNe
 	name := mqtt.Name(m.Name)
 	switch name {
 	case mqtt.CONNACK:
-		t.readConnack(now, c, m, m.Protocol == t.mqtt && !p.Decrypted)
+		t.readConnack(now, c, m, m.Protocol == t.protocols.mqtt && !p.Decrypted)
 	case mqtt.PUBACK, mqtt.PUBREC, mqtt.SUBACK:
 		t.readAck(now, c, m, isNew)
 	case mqtt.PUBLISH:
@@ -48,7 +53,7 @@ func (t *Table) readAnswer(now time.Duration, c *conn, p *Packet, m *piece, isNe
 		c.acks = acksFollowed
 	case mqtt.DISCONNECT:
 		if body := m.body(); len(body) > 0 && isNew {
-			t.serverLeaves(now, c, body[0])
+			t.serverLeaves(now, c, reply.MQTTReason(body[0]))
 		}
 	}
 	c.fromServer.hasMessages = c.fromServer.hasMessages || !belongsToLogin(name)
@@ -86,13 +91,13 @@ type rescanner struct {
 // itself, and a broker's short answers convince it only on a port for MQTT.
 func (t *Table) readUnrecognised(now time.Duration, c *conn, p *Packet, b []byte, isNew bool) {
 	if t.rescanner == nil {
-		t.rescanner = &rescanner{fresh: *mqtt.NewScanner(t.mqtt)}
+		t.rescanner = &rescanner{fresh: *mqtt.NewScanner(t.protocols.mqtt)}
 	}
 	for r := t.rescanner; len(b) > 0; {
 		n := messageLen(b)
 		r.scanner = r.fresh
 		r.spans = r.scanner.Scan(r.spans[:0], b[:n])
-		if m := (piece{Span: &r.spans[0], bytes: b[:n]}); len(r.spans) == 1 && t.nameOf(m.Span) != 0 {
+		if m := (piece{Span: &r.spans[0], bytes: b[:n]}); len(r.spans) == 1 && t.protocols.nameOf(m.Span) != 0 {
 			t.readAnswer(now, c, p, &m, isNew)
 		} else if !p.Decrypted {
 			c.missAnswers()
@@ -111,13 +116,14 @@ func (c *conn) missAnswers() {
 
 // readUnknown follows bytes of the server that are not MQTT. If they are encrypted, they may have been its answer.
 func (t *Table) readUnknown(now time.Duration, c *conn, m *piece, isEncrypted bool) {
-	isHidden := isEncrypted || m.Encrypted || (m.Protocol == t.webSocket && m.Class == parsers.ClassData)
+	isHidden := isEncrypted || m.Encrypted || (m.Protocol == t.protocols.mqttWebSocket && m.Class == parsers.ClassData)
 	if !isHidden && m.Protocol != parsers.Opaque {
 		return
 	}
 	c.missAnswers()
 	if isHidden && c.login == loginAsked {
-		t.settle(now, c, Unseen, 0)
+		t.stopReading(c)
+		t.settle(now, c, Unseen)
 	}
 }
 
@@ -136,12 +142,12 @@ func (t *Table) readConnack(now time.Duration, c *conn, m *piece, isBare bool) {
 	case !isBare && m.At > 0:
 	case !isComplete && isBare:
 	case !isComplete:
-		t.settle(now, c, Unseen, 0)
+		t.settle(now, c, Unseen)
 	case code != 0:
-		t.settle(now, c, Refused, code)
+		t.refuse(now, c, reply.MQTTReason(code))
 	default:
 		c.acks = acksFollowed
-		t.settle(now, c, Accepted, 0)
+		t.settle(now, c, Accepted)
 	}
 }
 

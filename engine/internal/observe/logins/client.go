@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"sheaf/engine/internal/observe/reply"
 	"sheaf/engine/status"
 )
 
@@ -42,17 +43,11 @@ const (
 	codeMaximumConnectTime = 0xa0
 )
 
-// isComplaint reports whether the reason code of a DISCONNECT is a problem even if it occurs only once.
-func isComplaint(code uint8) bool {
-	ordinary := [...]uint8{codeShuttingDown, codeKeepalive, codeTakenOver, codeAdministrative, codeMaximumConnectTime}
-	return code >= firstFailure && !slices.Contains(ordinary[:], code)
-}
-
 // A drop is a broker's close of a connection that it had accepted.
 type drop struct {
 	rival          netip.Addr // rival has taken the session over, unless it is zero.
 	unacknowledged int
-	code           uint8
+	reason         reply.Reason
 }
 
 // A client collects the results of the connections that have one address, server and identifier.
@@ -79,7 +74,7 @@ type client struct {
 }
 
 func (cl *client) hasProblem() bool {
-	return cl.Result.Failed() || cl.drops.Count > 0 || cl.denial.Code != 0 || cl.abandoned > 0
+	return cl.Result.Failed() || cl.drops.Count > 0 || !cl.denial.Reason.IsZero() || cl.abandoned > 0
 }
 
 // touch keeps the client in the table for at least [status.Recent] from now.
@@ -110,7 +105,7 @@ func (t *Table) identify(now time.Duration, c *conn, id string) {
 	c.detach()
 	t.attach(now, c, id, true)
 	if c.closing.isByServer() { // The close has crossed the CONNECT.
-		t.settle(now, c, Closed, 0)
+		t.settle(now, c, Closed)
 	}
 	if nameless != nil && nameless.conns == 0 && (!nameless.hasProblem() || c.closing.isByServer()) {
 		t.clients = slices.DeleteFunc(t.clients, func(cl *client) bool { return cl == nameless })
@@ -186,7 +181,7 @@ func (t *Table) makeRoomForClient(now time.Duration) {
 }
 
 // settle ends a connection's wait with a result.
-func (t *Table) settle(now time.Duration, c *conn, r Result, code uint8) {
+func (t *Table) settle(now time.Duration, c *conn, r Result) {
 	switch r {
 	case Accepted:
 		c.login = loginAccepted
@@ -195,11 +190,20 @@ func (t *Table) settle(now time.Duration, c *conn, r Result, code uint8) {
 	default:
 		c.login = loginFailed
 	}
-	t.record(now, c, r, code)
+	if r != Unseen { // A login may still follow a TLS handshake, or bytes that were too few to recognise.
+		t.stopReading(c)
+	}
+	t.record(now, c, r)
+}
+
+// refuse ends a connection's wait with the result Refused.
+func (t *Table) refuse(now time.Duration, c *conn, why reply.Reason) {
+	t.settle(now, c, Refused)
+	c.client.Reason = why
 }
 
 // record makes a result the latest of the connection's client.
-func (t *Table) record(now time.Duration, c *conn, r Result, code uint8) {
+func (t *Table) record(now time.Duration, c *conn, r Result) {
 	if c.client == nil {
 		t.attach(now, c, "", false)
 	}
@@ -207,9 +211,15 @@ func (t *Table) record(now time.Duration, c *conn, r Result, code uint8) {
 	if r == Unanswered && cl.At > c.askedAt && cl.Result != Pending && cl.Result != Unanswered {
 		return // A later attempt has had an answer.
 	}
+	if r == Accepted && cl.At > now { // The acceptance of an opened connection is noted late.
+		return
+	}
+	if r == Unseen && c.mayRepeatRefusal() && now-c.askedAt < t.answerTimeout() {
+		return // The refusal stands until a connection lasts.
+	}
 	was := cl.Result
 	cl.Result = r
-	cl.Code = code
+	cl.Reason = reply.Reason{}
 	cl.Transport = c.transport
 	cl.At = now
 	cl.IsSilent = !c.fromClient.hasBytes
@@ -244,10 +254,17 @@ func (cl *client) disproves(other *client, was Result) bool {
 	isAccepted := cl.Result == Accepted
 	isSameServer := other.Server == cl.Server
 	isSameHost := other.Address == cl.Address && other.Server.Addr() == cl.Server.Addr()
-	switch code := other.Code; other.Result {
+	switch other.Result {
 	case Pending, Accepted, Unseen:
 		return false
 	case Refused:
+		if other.Reason.IsHTTP() { // A client of MQTT names itself only after the upgrade.
+			return isAccepted && isSameHost && isSameServer
+		}
+		var code uint16
+		if other.Reason.Protocol == reply.MQTT {
+			code = other.Reason.Code
+		}
 		wasUnavailable := code == codeUnavailable || code == codeUnavailable5 || code == codeBusy
 		isRenamed := (code == codeBadID || code == codeBadID5) && isSameHost && was == Pending
 		// A device that has been refused with the gateway's TLS may get in with its own, which hides its identifier.
@@ -281,13 +298,13 @@ func (cl *client) addDrop(now time.Duration, d drop) {
 		gap = 0
 		cl.unexplained = 0
 	}
-	if d.code == 0 && !d.rival.IsValid() {
+	if d.reason.IsZero() && !d.rival.IsValid() {
 		cl.unexplained++
 	}
 	cl.longestGap = max(cl.longestGap, gap)
 	cl.drops.Count++
 	cl.drops.At = now
-	cl.drops.Code = d.code
+	cl.drops.Reason = d.reason
 	cl.drops.Unacknowledged = d.unacknowledged
 	cl.drops.Rival = d.rival
 	cl.drops.IsLatest = !d.rival.IsValid()
@@ -298,17 +315,22 @@ func (cl *client) addDrop(now time.Duration, d drop) {
 func (cl *client) excuseDrops() {
 	cl.drops.Count -= cl.unexplained
 	cl.unexplained = 0
-	if cl.drops.Code == 0 {
+	if cl.drops.Reason.IsZero() {
 		cl.drops.IsLatest = false
 	}
+}
+
+// deny records that the broker has refused a request of the connection c.
+func (cl *client) deny(c *conn, d Denial) {
+	cl.denial = d
+	cl.denied = c
 }
 
 // acknowledge follows the answer to a request of the connection c. The code is 0 unless the broker has refused it.
 func (cl *client) acknowledge(now time.Duration, c *conn, r request, code uint8) {
 	if code != 0 {
-		cl.denial = Denial{IsSubscription: !r.isPublish(), Code: code, At: now}
+		cl.deny(c, Denial{IsSubscription: !r.isPublish(), Reason: reply.MQTTReason(code), At: now})
 		cl.subject = r.subject
-		cl.denied = c
 		return
 	}
 	if r.id != 0 && r.subject == cl.subject { // Without an identifier, the request was not followed.

@@ -8,6 +8,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
 
 	"sheaf/engine/internal/observe/probe"
+	"sheaf/engine/internal/observe/reply"
 	"sheaf/internal/core/split/stream"
 	"sheaf/parsers"
 	"sheaf/parsers/mqtt"
@@ -30,7 +31,7 @@ type flow struct {
 	next  seqnum.Value // next follows the highest sequence number so far, unless start is startUnknown.
 
 	hasBytes    bool
-	hasMessages bool // hasMessages is set once the flow has carried MQTT that is not part of a login.
+	hasMessages bool // hasMessages is set once the flow has carried a message that is not part of a login.
 	isClosed    bool
 	// header holds the last bytes before the body of the CONNECT or CONNACK, which may arrive in pieces.
 	header uint64
@@ -61,6 +62,7 @@ type conn struct {
 
 	login   loginState
 	wait    waitState
+	reading readingState
 	connect connectState
 	server  serverState
 	acks    ackState
@@ -80,6 +82,8 @@ type conn struct {
 	closedAt time.Duration // closedAt is when the first host closed the connection.
 
 	noCertificate error // noCertificate is for [Login.NoCertificate].
+
+	reader *reply.Reader // reader is nil unless it has begun to read a login.
 
 	// connectBody is owned. It has the body of an incomplete CONNECT, up to the end of the client identifier.
 	connectBody []byte
@@ -175,6 +179,10 @@ func (t *Table) readPayload(now time.Duration, c *conn, from host, p *Packet, se
 	f := c.flowOf(from)
 	f.hasBytes = true
 	isNew := !seq.LessThan(f.next)
+	end := seq.Add(seqnum.Size(len(p.Segment.Payload())))
+	if c.reading == readingOn && f.next.LessThan(end) {
+		t.readLogin(now, c, from, p, seq == f.next)
+	}
 	if from == theClient {
 		t.readClient(now, c, p, isNew)
 	} else {
@@ -193,17 +201,12 @@ func (t *Table) readPayload(now time.Duration, c *conn, from host, p *Packet, se
 	case isNew:
 		t.followHandshake(now, c, from, p.Segment.Payload())
 	}
-	if end := seq.Add(seqnum.Size(len(p.Segment.Payload()))); f.next.LessThan(end) {
+	if f.next.LessThan(end) {
 		f.next = end
 	}
 }
 
-// isUpgrade reports whether a packet begins with WebSocket's opening handshake.
-func (t *Table) isUpgrade(p *Packet) bool {
-	return len(p.Spans) > 0 && p.Spans[0].Protocol == t.webSocket && t.webSocket != parsers.Opaque
-}
-
-// readGreeting finds out from the client's first bytes which protocol it speaks, unless they were a CONNECT.
+// readGreeting finds out from the client's first bytes which protocol it speaks, unless they were a login.
 func (t *Table) readGreeting(now time.Duration, c *conn, p *Packet) {
 	if recordType(p.Segment.Payload()) == tls.Handshake {
 		c.transport = TLS
@@ -211,55 +214,66 @@ func (t *Table) readGreeting(now time.Duration, c *conn, p *Packet) {
 	hasCrossedClose := c.login == loginFailed && c.closing.isByServer()
 	switch {
 	case hasCrossedClose && c.transport == TLS:
-		t.settle(now, c, Closed, 0) // The failure is recorded again, because its transport is now known.
+		t.settle(now, c, Closed) // The failure is recorded again, because its transport is now known.
+	case c.login == loginInvited && c.client == nil: // The server has spoken first, as one of NATS does before TLS.
+		t.settle(now, c, Unseen)
 	case c.login != loginSilent:
-	case c.transport == TLS, t.isUpgrade(p):
+	case c.transport == TLS:
 		c.login = loginGreeted
 		c.askedAt = now
 	default:
-		t.settle(now, c, Unseen, 0)
+		t.settle(now, c, Unseen)
 	}
 }
 
-// readFirstReply finds out whether the server speaks the client's protocol, unless its MQTT has already shown that.
+// readFirstReply finds out whether the server speaks the client's protocol, unless its messages have already shown that.
 func (t *Table) readFirstReply(now time.Duration, c *conn, p *Packet) {
 	wire := p.Segment.Payload()
 	record := recordType(wire)
 	name := mqtt.Name(wire[0] >> 4)
 	clientUsesTLS := c.transport == TLS
-	isUpgrade := t.isUpgrade(p)
 	answersConnect := name == mqtt.CONNACK || name == mqtt.AUTH
 	switch {
-	case c.login == loginSilent: // In MQTT, the client speaks first.
-		c.login = loginFailed
+	case c.login == loginSilent:
+		c.login = loginInvited
 	case clientUsesTLS && record == tls.Alert:
-		t.settle(now, c, HandshakeRefused, 0)
+		t.settle(now, c, HandshakeRefused)
 	case clientUsesTLS && record == 0 && len(wire) > 1:
-		t.settle(now, c, LacksTLS, 0)
+		t.settle(now, c, LacksTLS)
 	case !c.login.isPending():
 	case !clientUsesTLS && record != 0:
-		t.settle(now, c, ExpectsTLS, 0)
+		t.settle(now, c, ExpectsTLS)
 	case c.login == loginGreeted && clientUsesTLS:
 		t.readServerHello(now, c)
-	case c.login == loginGreeted && isUpgrade:
-		t.settle(now, c, Unseen, 0)
-	case !clientUsesTLS && !isUpgrade && !answersConnect:
-		t.settle(now, c, OtherProtocol, 0)
+	case !clientUsesTLS && !answersConnect && c.reader == nil:
+		t.settle(now, c, OtherProtocol)
 	}
 }
 
-// checkAnswer records the result Unanswered if the client has waited too long for the server. Until the server
-// has accepted the TCP connection, the gateway's record of TCP handshakes describes the failure better.
+// checkAnswer records the results that follow from the time that has passed. Until the server has accepted the TCP
+// connection, the gateway's record of TCP handshakes describes a failure better.
 func (t *Table) checkAnswer(now time.Duration, c *conn) {
 	until := now
 	if !c.closing.isOpen() {
 		until = c.closedAt
 	}
-	isWaiting := c.login.awaitsServer() && c.isEstablished() && c.wait == waitInTime
-	if isWaiting && until-c.askedAt >= t.answerTimeout() {
+	isDue := until-c.askedAt >= t.answerTimeout()
+	switch {
+	case c.login == loginOpened && (isDue || !c.closing.isOpen()):
+		t.settle(min(until, c.askedAt+t.answerTimeout()), c, Accepted)
+	case !isDue:
+	case c.login.awaitsServer() && c.isEstablished() && c.wait == waitInTime:
 		c.wait = waitOverdue
-		t.record(until, c, Unanswered, 0)
+		t.record(until, c, Unanswered)
+	case c.mayRepeatRefusal() && c.client.At <= c.askedAt: // A refused connection would not have lasted.
+		t.record(until, c, Unseen)
 	}
+}
+
+// mayRepeatRefusal reports whether TLS hides the login of a client that was last refused. A client with an identifier
+// is not recognised then.
+func (c *conn) mayRepeatRefusal() bool {
+	return c.login == loginHidden && c.transport == TLS && !c.client.hasID && c.client.Result == Refused
 }
 
 // end follows a FIN or a reset.
@@ -267,7 +281,7 @@ func (t *Table) end(now time.Duration, c *conn, from host, isReset bool) {
 	switch {
 	case from == theServer && isReset && c.mayBeForgotten: // The reset says nothing about the broker.
 	case from == theServer:
-		t.serverLeaves(now, c, 0)
+		t.serverLeaves(now, c, reply.Reason{})
 	case c.closing.isOpen():
 		c.closing = closedByClient
 		c.closedAt = now
@@ -284,22 +298,26 @@ func (t *Table) end(now time.Duration, c *conn, from host, isReset bool) {
 	}
 }
 
-// serverLeaves follows the server's close, or its DISCONNECT with the given reason code.
-func (t *Table) serverLeaves(now time.Duration, c *conn, code uint8) {
+// serverLeaves follows the server's close, or the message that announces it. The reason may be zero.
+func (t *Table) serverLeaves(now time.Duration, c *conn, why reply.Reason) {
 	if !c.closing.isOpen() {
 		return
 	}
 	// A broker closes the connection after the client's DISCONNECT, but does not give a reason for that.
-	isRequested := c.closing == clientLeaving && code == 0
+	isRequested := c.closing == clientLeaving && why.IsZero()
 	c.closing = closedByServer
 	c.closedAt = now
+	if c.login == loginOpened {
+		t.settle(now, c, Accepted)
+	}
+	endsLogin := c.login == loginInvited && c.client != nil && now-c.askedAt < t.answerTimeout()
 	switch {
-	case c.login.awaitsServer(), t.isTurnedAway(now, c):
-		t.settle(now, c, Closed, 0)
+	case c.login.awaitsServer(), endsLogin, t.isTurnedAway(now, c):
+		t.settle(now, c, Closed)
 	case c.awaitsAcceptance(now):
-		t.settle(now, c, Aborted, 0)
+		t.settle(now, c, Aborted)
 	case c.login == loginAccepted && !isRequested:
-		t.suspectDrop(now, c, code)
+		t.suspectDrop(now, c, why)
 	}
 }
 
@@ -311,11 +329,11 @@ func (t *Table) isTurnedAway(now time.Duration, c *conn) bool {
 }
 
 // suspectDrop records that the broker has closed an accepted connection unasked. That is no fault if the device has
-// gone to sleep, so it counts at once only if the client has just sent something, or if the reason code is a complaint.
-func (t *Table) suspectDrop(now time.Duration, c *conn, code uint8) {
+// gone to sleep, so it counts at once only if the client has just sent something, or if the reason is a complaint.
+func (t *Table) suspectDrop(now time.Duration, c *conn, why reply.Reason) {
 	c.closing = dropSuspected
-	c.drop = drop{code: code, unacknowledged: c.publishes(math.MaxUint32), rival: t.rivalOf(c)}
-	if now-c.spokeAt < t.answerTimeout() || isComplaint(code) {
+	c.drop = drop{reason: why, unacknowledged: c.publishes(math.MaxUint32), rival: t.rivalOf(c)}
+	if now-c.spokeAt < t.answerTimeout() || isComplaint(why) {
 		t.confirmDrop(now, c)
 	}
 }
@@ -327,7 +345,10 @@ func (t *Table) confirmDrop(now time.Duration, c *conn) {
 		return
 	}
 	c.closing = closedByServer
-	if now-c.closedAt < t.answerTimeout() {
+	// Connections without an identifier share a client, and a restart of the broker closes all of them at once.
+	last := c.client.drops.At
+	isSameEvent := c.client.ID == "" && c.askedAt < last && now-last < t.answerTimeout() && !isComplaint(c.drop.reason)
+	if now-c.closedAt < t.answerTimeout() && !isSameEvent {
 		c.client.addDrop(now, c.drop)
 		t.droppedAt = now
 	}

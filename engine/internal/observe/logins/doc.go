@@ -1,23 +1,27 @@
-// Package logins follows what MQTT brokers answer to the clients whose connections cross to one peer.
+// Package logins follows what brokers answer to the clients whose connections cross to one peer.
 //
 //  1. The lanes pass each TCP packet to [Table.Observe], with the spans that the codec's parsers have found.
 //     The segments of split mode look like packets, and decrypted TLS and WebSocket frames have the same spans.
 //  2. A conn follows a connection's opening and its end (conn.go, handshake.go, states.go),
-//     and its MQTT messages (requests.go, answers.go).
+//     and its MQTT messages (requests.go, answers.go). Package reply reads the logins of NATS, AMQP, STOMP and
+//     WebSocket (reading.go), and the spans show the errors after those (protocols.go, errors.go).
 //  3. Its results go to a client, which outlives the connection (client.go).
 //  4. [Table.Report] returns the evidence, which package verdict puts into words.
 //
 // Both gateways see the same bytes, so they need not tell each other anything. Of a CONNECT, only the client
-// identifier is kept. A connection that has sent nothing from a probe's port is never a client.
+// identifier is kept, and of other logins nothing. A connection that has sent nothing from a probe's port is never a client.
 //
-// The package has no goroutine or I/O. It allocates for a connection, but not for a packet.
+// The package has no goroutine or I/O. It allocates for a login and for an error, but not for other packets.
 //
 // # Limitations
 //
-//   - Only the TCP connection is seen of other protocols, and of compressed WebSocket frames. Of TLS that stays
-//     encrypted, the handshake is seen too.
-//   - On a port that is not a broker's, a connection is followed from its CONNECT, so TLS is not noticed there.
+//   - Only the TCP connection is seen of other protocols. Of TLS that stays encrypted, the handshake is seen too.
+//   - A WebSocket with compressed frames, or with a program's own messages, counts as let in unless the server closes
+//     it with an error code. With compressed MQTT, the login is unseen.
+//   - Only MQTT's acknowledgements are followed. The errors after a login are not read in AMQP 1.0, nor in NATS, AMQP
+//     or STOMP inside WebSocket.
+//   - On a port that is not a broker's, a connection is followed from its login, so TLS is not noticed there.
 //     Until the parsers recognise the broker's side, its answers are read only if they fill whole segments.
-//   - Clients at one address that send no identifier count as one client.
+//   - Clients at one address that send no MQTT identifier share their results.
 //   - After a gap in the broker's bytes, the messages that awaited an acknowledgement are forgotten.
 package logins

@@ -50,7 +50,7 @@ func (t *Table) readServerHello(now time.Duration, c *conn) {
 	c.login = loginHidden
 	c.handshake = handshakeAwaitsClient
 	if c.client.Result != Aborted {
-		t.record(now, c, Unseen, 0)
+		t.record(now, c, Unseen)
 	}
 }
 
@@ -65,9 +65,9 @@ func (t *Table) followHandshake(now time.Duration, c *conn, from host, b []byte)
 	case c.handshake == handshakeAwaitsClient:
 	case indexOfAlert(b) != 0:
 		c.handshake = handshakeNone
-		t.settle(now, c, Unseen, 0)
+		t.settle(now, c, Unseen)
 	case c.closing.isOpen() && c.awaitsAcceptance(now):
-		t.settle(now, c, Aborted, 0)
+		t.settle(now, c, Aborted)
 	}
 }
 

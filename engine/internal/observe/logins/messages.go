@@ -73,7 +73,7 @@ func (t *Table) overdue(now time.Duration, c *conn) (n int, oldest time.Duration
 	return c.publishes(seconds(now - t.ackTimeout())), time.Duration(at) * time.Second
 }
 
-// A piece is the part of an MQTT message that one span covers.
+// A piece is the part of a message that one span covers.
 type piece struct {
 	*parsers.Span
 	// bytes is borrowed from the packet. It may begin with a WebSocket header or with markers of decrypted TLS.
@@ -120,6 +120,15 @@ func (m *piece) packetID() uint16 {
 }
 
 func (m *piece) body() []byte { return m.bytes[min(m.Body, len(m.bytes)):] }
+
+// content returns the piece's bytes without their framing and their mask. The result is borrowed from the packet.
+func (m *piece) content() []byte {
+	from := min(m.Lead, len(m.bytes))
+	if m.isMasked && m.mask() != nil {
+		return m.read(make([]byte, len(m.bytes)-from), from)
+	}
+	return m.bytes[from:]
+}
 
 // shiftHeader returns header with the piece's bytes before the body shifted into it.
 func (m *piece) shiftHeader(header uint64) uint64 {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"sheaf/engine/internal/observe/reply"
 	"sheaf/engine/status"
 	"sheaf/tunnel"
 )
@@ -18,7 +19,7 @@ const (
 	Pending          Result = iota // The answer is not due yet.
 	Accepted                       // The broker has let the client in.
 	Unseen                         // Only the TCP connection was seen.
-	Refused                        // The CONNACK has a refusal.
+	Refused                        // The server has sent a refusal.
 	Closed                         // The server has closed the connection without a reply.
 	Unanswered                     // The answer is overdue.
 	ExpectsTLS                     // The server has answered unencrypted bytes with TLS.
@@ -26,7 +27,7 @@ const (
 	HandshakeRefused               // The server has answered a TLS handshake with an alert.
 	// The server has answered the end of an encrypted TLS handshake only with an alert or a close.
 	Aborted
-	OtherProtocol // The server has answered a CONNECT or a WebSocket upgrade with something else.
+	OtherProtocol // The server has answered a login or a WebSocket upgrade with something else.
 )
 
 // Failed reports whether the client was not let in.
@@ -57,7 +58,7 @@ type Login struct {
 	Address   netip.Addr
 	direction tunnel.Direction
 	Result    Result
-	Code      uint8 // Code is the reason of Refused.
+	Reason    reply.Reason // Reason is that of Refused.
 	Transport Transport
 	// IsSilent is set if none of the client's bytes came before the result. Unencrypted is then only an assumption.
 	IsSilent bool
@@ -78,21 +79,21 @@ type Drops struct {
 
 	// The other fields describe the last of them.
 	At             time.Duration
-	Code           uint8      // Code is the reason in its DISCONNECT, or 0.
-	Unacknowledged int        // Unacknowledged counts the messages that awaited their acknowledgements.
-	Rival          netip.Addr // Rival has taken the session over, unless it is zero.
-	RivalPeer      string     // RivalPeer is another peer that has a client with the same session and problem.
+	Reason         reply.Reason // Reason is zero unless the broker has given one.
+	Unacknowledged int          // Unacknowledged counts the messages that awaited their acknowledgements.
+	Rival          netip.Addr   // Rival has taken the session over, unless it is zero.
+	RivalPeer      string       // RivalPeer is another peer that has a client with the same session and problem.
 }
 
 // IsProblem reports whether the drops are more than a restart of the broker or a device's new connection would cause.
 func (d *Drops) IsProblem() bool {
-	return d.IsPattern || (d.IsLatest && (isComplaint(d.Code) || d.Unacknowledged > 0))
+	return d.IsPattern || (d.IsLatest && (isComplaint(d.Reason) || d.Unacknowledged > 0))
 }
 
-// A Denial is the last PUBLISH or SUBSCRIBE that the broker has refused, unless its Code is 0.
+// A Denial is the last request that the broker has refused, unless its Reason is zero.
 type Denial struct {
 	IsSubscription bool
-	Code           uint8
+	Reason         reply.Reason
 	At             time.Duration
 }
 
@@ -100,6 +101,7 @@ type Denial struct {
 type Client struct {
 	Login
 	IsConnected bool
+	connections int
 	// IsAwaiting is set while a message may await its acknowledgement.
 	IsAwaiting bool
 	HeardAt    time.Duration // HeardAt is the time of its last packet, or else that of its result.
@@ -108,6 +110,14 @@ type Client struct {
 	OldestAt       time.Duration
 	Drops          Drops
 	Denial         Denial
+}
+
+// Programs returns for how many programs a client stands. Without an identifier, each open connection counts as one.
+func (c *Client) Programs() int {
+	if c.ID != "" {
+		return 1
+	}
+	return max(c.connections, 1)
 }
 
 // A Report is the evidence on the clients that are connected or have been active recently.
@@ -153,15 +163,18 @@ func (t *Table) addConnection(now time.Duration, row *Client, c *conn) {
 	if c.login == loginHidden && row.Result == Unseen {
 		row.HeardAt = max(row.HeardAt, c.heardAt)
 	}
-	if c.login != loginAccepted {
+	// An earlier failure stands until an opened connection has lasted.
+	isOpened := c.login == loginOpened && !row.Result.Failed()
+	if c.login != loginAccepted && !isOpened {
 		return
 	}
 	row.IsConnected = true
+	row.connections++
 	row.HeardAt = max(row.HeardAt, c.heardAt)
 	row.IsAwaiting = row.IsAwaiting || c.acks == acksMissed || c.publishes(math.MaxUint32) > 0
 	// Unseen is the result of a later attempt that has shown nothing, or whose failure has expired. This connection
 	// is better evidence, because the broker has accepted it.
-	if row.Result == Unseen {
+	if row.Result == Unseen || isOpened {
 		row.Result = Accepted
 	}
 	if n, oldest := t.overdue(now, c); n > row.Unacknowledged {
@@ -231,7 +244,7 @@ func (t *Table) Contested(now time.Duration) (sessions []Session) {
 	}
 	for _, cl := range t.clients {
 		isRecent := cl.drops.Count > 0 && now-cl.drops.At < status.Recent
-		mayBeTakeover := cl.drops.Code == 0 || cl.drops.Code == codeTakenOver
+		mayBeTakeover := cl.drops.Reason.IsZero() || cl.drops.Reason == reply.MQTTReason(codeTakenOver)
 		if isRecent && mayBeTakeover && cl.direction == tunnel.Received && cl.ID != "" && !cl.drops.Rival.IsValid() {
 			sessions = append(sessions, cl.Session)
 		}

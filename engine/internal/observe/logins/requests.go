@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"sheaf/internal/base/mqttvarint"
+	"sheaf/parsers"
 	"sheaf/parsers/mqtt"
 )
 
@@ -17,14 +18,17 @@ func (t *Table) readClient(now time.Duration, c *conn, p *Packet, isNew bool) {
 	c.spokeAt = now
 	t.confirmDrop(now, c)
 	for m := range p.pieces {
-		name := t.nameOf(m.Span)
-		if (isNew && !m.isMarker) || name == mqtt.DISCONNECT {
-			c.noteLastMessage(name)
+		name := t.protocols.nameOf(m.Span)
+		role := t.protocols.roleOf(m.Span)
+		// In STOMP, a line end after the last frame looks like a heartbeat.
+		if (isNew && !m.isMarker && m.Class != parsers.ClassHeartbeat) || name == mqtt.DISCONNECT {
+			isReadable := name != 0 || role != roleUnknown
+			c.noteLastMessage(!isReadable || name == mqtt.DISCONNECT || role == roleEnd)
 		}
-		if !isNew || name == 0 {
+		if !isNew {
 			continue
 		}
-		c.fromClient.hasMessages = c.fromClient.hasMessages || !belongsToLogin(name)
+		c.fromClient.hasMessages = c.fromClient.hasMessages || role == roleSession || (name != 0 && !belongsToLogin(name))
 		switch name {
 		case mqtt.CONNECT:
 			t.readConnect(now, c, &m)
@@ -35,11 +39,11 @@ func (t *Table) readClient(now time.Duration, c *conn, p *Packet, isNew bool) {
 	t.checkUnobserved(now, c)
 }
 
-// noteLastMessage records whether the client may be leaving. The name is 0 for bytes that cannot be read.
-func (c *conn) noteLastMessage(name mqtt.Name) {
+// noteLastMessage records whether the client may be leaving.
+func (c *conn) noteLastMessage(mayBeGoodbye bool) {
 	switch {
 	case !c.closing.isOpen():
-	case name == mqtt.DISCONNECT, name == 0:
+	case mayBeGoodbye:
 		c.closing = clientLeaving
 	default:
 		c.closing = stillOpen
@@ -109,7 +113,7 @@ func (c *conn) indexOf(id uint16) int {
 // one direction prove nothing, because they may be retransmissions on a connection that the other host has closed.
 func (t *Table) checkUnobserved(now time.Duration, c *conn) {
 	if c.login.isUnobserved() && c.fromClient.hasMessages && c.fromServer.hasMessages {
-		t.settle(now, c, Accepted, 0)
+		t.settle(now, c, Accepted)
 	}
 }
 

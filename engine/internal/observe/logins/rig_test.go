@@ -1,6 +1,7 @@
 package logins_test
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"net/netip"
@@ -42,12 +43,13 @@ func (g *gateway) Received(a *codec.Arrival, literalCost float64) { g.scanner.Ad
 
 // A rig is a site with clients and a hub with their broker, 10.2.0.10:1883.
 type rig struct {
-	t         testing.TB
-	now       time.Duration
-	site, hub gateway
-	framing   framing
-	registry  *parsers.Registry
-	ports     int
+	t          testing.TB
+	now        time.Duration
+	site, hub  gateway
+	framing    framing
+	registry   *parsers.Registry
+	ports      int
+	serverPort int // serverPort replaces 1883 unless it is zero.
 	// These make the packets those of split mode, and end all its streams.
 	isSplit, hasLostStreams bool
 	holdsFrames             bool
@@ -85,8 +87,8 @@ func (r *rig) carry(s codectest.Segment) {
 		binary.BigEndian.PutUint16(packet[20+2*btoi(s.Down):], uint16(-s.Port))
 		codectest.FixSum(packet)
 	}
-	if r.framing.hasOtherPort {
-		binary.BigEndian.PutUint16(packet[22-2*btoi(s.Down):], 31883)
+	if port := cmp.Or(31883*btoi(r.framing.hasOtherPort), r.serverPort); port != 0 {
+		binary.BigEndian.PutUint16(packet[22-2*btoi(s.Down):], uint16(port))
 		codectest.FixSum(packet)
 	}
 	if r.isSplit {

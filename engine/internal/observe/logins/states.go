@@ -10,17 +10,21 @@ package logins
 //	each of those three --> loginHidden ------------------+
 //	                   '--> loginFailed ------------------'
 //
-// A CONNECT may also follow loginSilent, loginHidden or loginFailed, if it is the first that can be read.
+// A login may also follow loginSilent, loginHidden or loginFailed, if it is the first that can be read. One that takes
+// several steps alternates between loginAsked and loginInvited, and may pass through loginOpened.
 type loginState uint8
 
 const (
 	loginSilent  loginState = iota // The client has sent nothing.
-	loginGreeted                   // The client has begun a TLS handshake or a WebSocket upgrade.
-	loginAsked                     // The client has begun its CONNECT.
+	loginGreeted                   // The client has begun a TLS handshake.
+	loginAsked                     // The client has begun its login, and the server owes an answer.
+	loginInvited                   // The server has spoken first, or owes no answer to what the client has sent.
+	// The server has opened a WebSocket or a connection of AMQP 1.0. That is an acceptance unless a refusal follows soon.
+	loginOpened
 	// The login cannot be read, or there is none. Messages in both directions prove its success.
 	loginHidden
 	loginMissed   // This is like loginHidden, for a connection that was open before its first packet was seen.
-	loginFailed   // The login has failed, unless a CONNACK still arrives.
+	loginFailed   // The login has failed, unless an acceptance still arrives.
 	loginAccepted // The broker has let the client in.
 )
 
@@ -50,6 +54,14 @@ type waitState uint8
 const (
 	waitInTime  waitState = iota
 	waitOverdue           // The client's result has been set to Unanswered.
+)
+
+// A readingState says whether a connection's plaintext goes to a reader.
+type readingState uint8
+
+const (
+	readingOn readingState = iota
+	readingDone
 )
 
 // A connectState is how much of the client's CONNECT has been read.

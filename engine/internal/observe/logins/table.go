@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"sheaf/engine/internal/observe/reply"
 	"sheaf/internal/core/split/stream"
 	"sheaf/parsers"
 	"sheaf/parsers/ip"
@@ -20,7 +21,7 @@ const (
 	// evictionSamples is how many connections are compared for that.
 	evictionSamples = 16
 
-	// answerTime is how long a broker may take for a CONNACK, and ackTime for a PUBACK, without the tunnel's delays.
+	// answerTime is how long a broker may take to answer a login, and ackTime for a PUBACK, without the tunnel's delays.
 	answerTime = 3 * time.Second
 	ackTime    = 10 * time.Second
 	// closingTime is how long a connection is kept that is not open in both directions.
@@ -53,8 +54,8 @@ type Config struct {
 // A Table holds the connections and clients of one peer. Its methods are safe for concurrent use. The zero
 // value reports nothing, and needs Init before Observe.
 type Table struct {
-	cfg             Config
-	mqtt, webSocket parsers.ProtocolID
+	cfg       Config
+	protocols protocols
 
 	mu        sync.Mutex
 	conns     map[parsers.FlowKey]*conn // The source of a key is the host at this end.
@@ -62,14 +63,14 @@ type Table struct {
 	sweptAt   time.Duration
 	droppedAt time.Duration // droppedAt is when a broker last closed a client's connection, or 0.
 	delays    Delays
+	held      int        // held is the memory of the readers' buffers.
 	rescanner *rescanner // rescanner is nil until it is needed.
 }
 
 // Init prepares a Table.
 func (t *Table) Init(cfg Config) {
 	t.cfg = cfg
-	t.mqtt, _ = cfg.Registry.Lookup("mqtt")
-	t.webSocket, _ = cfg.Registry.Lookup("mqtt-ws")
+	t.protocols = protocolsOf(cfg.Registry)
 }
 
 // Delays says how long the tunnel may delay a request and its answer.
@@ -123,19 +124,10 @@ func (p *Packet) localKey() parsers.FlowKey {
 	return p.Segment.Key
 }
 
-// nameOf returns the type of the MQTT message to which a span belongs, or 0 if it belongs to none.
-func (t *Table) nameOf(s *parsers.Span) mqtt.Name {
-	isMQTT := s.Protocol != parsers.Opaque && (s.Protocol == t.mqtt || s.Protocol == t.webSocket)
-	if !isMQTT || s.Name > uint8(mqtt.AUTH) { // WebSocket's own frames have the later numbers.
-		return 0
-	}
-	return mqtt.Name(s.Name)
-}
-
 // firstName returns the type of a packet's first MQTT message, or 0.
 func (t *Table) firstName(p *Packet) mqtt.Name {
 	for i := range p.Spans {
-		if name := t.nameOf(&p.Spans[i]); name != 0 {
+		if name := t.protocols.nameOf(&p.Spans[i]); name != 0 {
 			return name
 		}
 	}
@@ -176,8 +168,8 @@ func (t *Table) open(now time.Duration, p *Packet) *conn {
 		if p.has(parsers.FlagACK) || !t.cfg.IsBroker(key.DstPort) {
 			return nil
 		}
-	case name == mqtt.CONNECT:
-	case name == 0, name == mqtt.CONNACK, len(t.conns) == maxConns,
+	case name == mqtt.CONNECT, t.beginsLogin(p):
+	case name == 0 && !t.hasSessionMessage(p), name == mqtt.CONNACK, len(t.conns) == maxConns,
 		t.cfg.IsBroker(key.SrcPort) == t.cfg.IsBroker(key.DstPort):
 		return nil
 	default:
@@ -197,6 +189,9 @@ func (t *Table) open(now time.Duration, p *Packet) *conn {
 	if !p.has(parsers.FlagSYN) {
 		c.establish()
 	}
+	if login == loginMissed {
+		c.reading = readingDone
+	}
 	switch {
 	case p.Decrypted:
 		c.transport = TLS
@@ -205,6 +200,28 @@ func (t *Table) open(now time.Duration, p *Packet) *conn {
 	}
 	t.conns[c.key] = c
 	return c
+}
+
+// beginsLogin reports whether a packet has the first bytes of a client that does not begin with MQTT.
+func (t *Table) beginsLogin(p *Packet) bool {
+	for m := range p.pieces {
+		_, isWebSocket := t.protocols.frameOf(m.Span)
+		mayBeLogin := t.protocols.roleOf(m.Span) == roleLogin || isWebSocket
+		if mayBeLogin && m.At == 0 && m.Class == parsers.ClassUrgent {
+			return reply.ProtocolOf(m.content()) != reply.Unknown && !t.cfg.IsBroker(p.Segment.Key.SrcPort)
+		}
+	}
+	return false
+}
+
+// hasSessionMessage reports whether a packet has a message with roleSession.
+func (t *Table) hasSessionMessage(p *Packet) bool {
+	for i := range p.Spans {
+		if t.protocols.roleOf(&p.Spans[i]) == roleSession {
+			return true
+		}
+	}
+	return false
 }
 
 // makeRoom ensures that another connection fits.
@@ -238,7 +255,7 @@ func (t *Table) worth(now time.Duration, c *conn) int {
 	switch {
 	case c.login.isPending() && now-c.askedAt < t.answerTimeout(), len(c.awaited)+c.surplus > 0:
 		return 2
-	case c.isConnected():
+	case c.isConnected(), c.login == loginOpened:
 		return 1
 	}
 	return 0
@@ -260,6 +277,7 @@ func (t *Table) sweep(now time.Duration) {
 // remove stops following a connection.
 func (t *Table) remove(now time.Duration, c *conn) {
 	t.checkAnswer(now, c)
+	t.stopReading(c)
 	delete(t.conns, c.key)
 	c.detach()
 }
@@ -275,7 +293,7 @@ func (t *Table) Resume(now time.Duration) {
 		c.wait = waitInTime
 		c.excuse(now)
 		c.mayBeForgotten = c.isConnected()
-		if c.closing == dropSuspected && c.drop.code == 0 {
+		if c.closing == dropSuspected && c.drop.reason.IsZero() {
 			c.closing = closedByServer
 		}
 	}

@@ -220,6 +220,9 @@ func FuzzTable(f *testing.F) {
 	f.Add([]byte(step(0, connect(5, "a")) + step(1, connack(5, 0)) + step(0, subscribe(5, "t", 1)) + step(1, suback(5, 1, "\x87")) + step(5, "")))
 	f.Add([]byte(step(2, clientHello) + step(3, serverHello) + step(0x40, publish(4, "t", 1)) + step(0x11, puback(1, ""))))
 	f.Add([]byte(step(0, clientHello) + step(1, serverHello) + step(0, finished) + step(1, alert)))
+	f.Add([]byte(step(1, natsInfo) + step(0, natsConnect) + step(1, "PING\r\n-ERR 'Slow Consumer'\r\n")))
+	f.Add([]byte(step(0, upgrade) + step(1, upgraded+closeFrame(1008)) + step(2, upgrade) + step(3, httpError(403))))
+	f.Add([]byte(step(0, "AMQP\x00\x00\x09\x01") + step(1, method(10, 41, "\x00")+method(20, 40, amqpClose(403)))))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r := newRig(t, framing{})
 		one, other := r.dial(1), r.dial(1)

@@ -32,7 +32,7 @@ func (s *Set) BridgeEvidence(clientID string) (e bridge.Evidence) {
 			if c.IsConnected && c.ID == logins.CutID(clientID) {
 				e.Connection = bridge.Idle
 				e.Answers = c.Acknowledged
-				if c.Denial.Code != 0 { // A refused message is not counted, and has its own verdict.
+				if !c.Denial.Reason.IsZero() { // A refused message is not counted, and has its own verdict.
 					e.Connection = bridge.Unseen
 				} else if c.IsAwaiting {
 					e.Connection = bridge.Busy
