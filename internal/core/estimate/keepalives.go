@@ -45,6 +45,7 @@ func (c *Conn) AssumeBeats(now time.Duration, d tunnel.Direction, pulses [beat.L
 		}
 		c.guess(now, c.beats(d, int(n), p))
 		c.count(c.records(d, int(n), p))
+		c.tally.keepalives += uint64(n)
 	}
 }
 

@@ -28,7 +28,7 @@ type echo struct {
 	// size is that of the last real beat, or 0 before the first. opcode is that of the WebSocket frame around it.
 	size   int
 	opcode byte
-	// token is the payload of the last real WebSocket ping that could have stayed local. A host may cope with no other.
+	// token is the payload of the last real WebSocket beat that could have stayed local. A host may cope with no other.
 	token string
 
 	asked     ledger        // asked has the pings that the host has yet to answer.
@@ -37,6 +37,14 @@ type echo struct {
 	supply    supply
 	merging   merging
 	slowness  slowness
+
+	followsMessage bool // followsMessage is set if the host has got a message since the last real beat.
+	trail          trail
+}
+
+// wantsRealPings reports whether the other gateway must let its host's pings cross.
+func (e *echo) wantsRealPings() bool {
+	return e.isStalled || e.supply != repeating || e.asked.hasOverflowed
 }
 
 // repeats reports whether the host gets beats at the pace.

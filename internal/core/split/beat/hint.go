@@ -3,7 +3,8 @@ package beat
 import "time"
 
 // hintFlag stands beside the pace in a layer's byte of the hint. In a layer with pings, it asks for the other host's real
-// pings. In a layer with heartbeats, it promises that none is taken out inside a message.
+// pings. In a layer with heartbeats, it promises that none is taken out inside a message. While WebSocket's beats are
+// pongs, it offers to repeat those. In an inner layer that is not followed, it offers to repeat the outer layer's payloads.
 const hintFlag = 0x80
 
 // Hint returns the hint for the other gateway, which has a byte for each layer. It must not leave after bytes that
@@ -20,11 +21,15 @@ func (c *Conn) Hint() (hint uint16) {
 }
 
 func (c *Conn) hasFlag(l layer) bool {
-	if c.sent.hasHeartbeats(l) {
+	switch {
+	case l == inner && c.offersPayloads():
+		return true
+	case c.beatsArePongs(&c.received, l):
+		return c.OffersPongs()
+	case c.sent.hasHeartbeats(l):
 		return c.sources[l].pace != 0
 	}
-	e := &c.echoes[l]
-	return e.isStalled || e.supply != repeating || e.asked.hasOverflowed
+	return c.echoes[l].wantsRealPings()
 }
 
 // SetHint takes the other gateway's hint.

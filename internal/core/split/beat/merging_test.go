@@ -10,8 +10,7 @@ import (
 
 // Some devices close their connection at a ping whose payload they do not expect.
 func TestRepeatedPingsHaveTheRealPayload(t *testing.T) {
-	longest := strings.Repeat("x", maxToken)
-	for token, want := range map[string]string{"": "", "12:00": "12:00", longest: longest, longest + "y": longest} {
+	for _, token := range []string{"", "12:00", strings.Repeat("x", length16-1)} {
 		s := samples["mqtt in websocket"].withPings()
 		s.beat = [2]string{server: frame(server, opPing, token)}
 		p := newPair(s)
@@ -19,9 +18,9 @@ func TestRepeatedPingsHaveTheRealPayload(t *testing.T) {
 		p.idle(10)
 
 		got := p.ends[client].tokens
-		isOdd := func(payload string) bool { return payload != want && payload != token }
+		isOdd := func(payload string) bool { return payload != token }
 		if len(got) <= 10 || slices.ContainsFunc(got, isOdd) || p.ends[server].answers != 10 {
-			t.Errorf("10 pings got %d pongs, and the client got %q, want 10 pongs and further pings with %q", p.ends[server].answers, got, want)
+			t.Errorf("10 pings got %d pongs, and the client got %q, want 10 pongs and further pings with %q", p.ends[server].answers, got, token)
 		}
 	}
 }

@@ -78,7 +78,7 @@ func (w *Warmup) Prepare(now time.Duration) {
 		d := c.dialect(l)
 		layer.beatAt = s.beatAt
 		layer.hadPace = layer.hadPace || s.pace != 0
-		isNeeded := c.mustStayReal(l) || c.isMidMessage(&c.sent)
+		isNeeded := c.mayHushHeartbeats(l) || c.isMidMessage(&c.sent)
 		layer.mustCross = d == nil || s.crossed.hasHosts() || (d.isBarrier && s.hasSent) || isNeeded
 		layer.isWorthIt = s.isWorthIt(now, c.load, c.gateway.Heartbeat())
 	}
@@ -95,8 +95,7 @@ func (w *Warmup) Excuses(cross []byte) bool {
 		}
 
 		isAlone := len(cross) == s.size && s.size <= maxBeat && c.sent.hasRoom(l)
-		pings := s.crossed.runs
-		mayHaveData := len(pings) > 0 && c.mayHaveData(pings[len(pings)-1].token)
+		mayHaveData := c.meaningOf(&c.sentPayloads, l) != meaningless
 		if layer.excuses(isAlone && !mayHaveData && !layer.mustCross, s.pace != 0) {
 			s.crossed = ledger{}
 			return true

@@ -88,7 +88,8 @@ type end struct {
 	load      Load
 	heartbeat time.Duration
 	isBroken  bool
-	// lacksFlag hides the flag of the gateway's heartbeats, as if it could take them out inside a message.
+	reasons   [Reasons]int
+	// lacksFlag hides the gateway's flags, as if it could take heartbeats out inside a message, and had nothing to offer.
 	lacksFlag bool
 	// answersLast makes the host answer only the latest of the pings that it reads together.
 	answersLast bool
@@ -106,6 +107,7 @@ type end struct {
 
 func (e *end) Heartbeat() time.Duration      { return e.heartbeat }
 func (*end) Vouches(_, _ time.Duration) bool { return true }
+func (e *end) Crossed(r Reason)              { e.reasons[r]++ }
 
 func (e *end) hint() uint16 {
 	if e.lacksFlag {

@@ -24,14 +24,20 @@ type source struct {
 	// These describe the host's last beat. size is 0 before the first one.
 	beatAt time.Duration
 	gap    time.Duration // gap is the time between that beat and the one before.
+	rest   time.Duration // rest is the time between that beat and the answer before it.
 	size   int
 	load   int64 // load is what the link's Load had counted by then.
 	// recent is what the Load has counted between the host's recent beats.
 	recent usage
 
+	answeredAt time.Duration // answeredAt is when the host last got an answer.
+	trail      trail
+
 	hasSent bool   // hasSent is set if the host has sent a message since that beat.
 	crossed ledger // crossed has the host's pings that await the other host's answer.
 }
+
+func newSource(now time.Duration) source { return source{heardAt: now, beatAt: now, answeredAt: now} }
 
 // hear records that the host has sent something, and returns for how long it had not.
 func (s *source) hear(now time.Duration) (quiet time.Duration) {
@@ -50,9 +56,14 @@ func (s *source) isSignOfLife(now time.Duration, d *dialect) bool {
 	if s.crossed.hasHosts() {
 		return false
 	}
-	gap := now - s.beatAt
-	isPunctual := (gap - s.gap).Abs() <= timerJitter+gap/timerDrift
-	return !d.isBarrier || (!s.hasSent && isPunctual)
+	return !d.isBarrier || (!s.hasSent && s.isPunctual(now))
+}
+
+// isPunctual reports whether a ping that comes now is that of a timer. Many hosts restart their timer at each answer.
+// Their gaps shrink by a round trip once the answers are local, but their rests stay the same.
+func (s *source) isPunctual(now time.Duration) bool {
+	gap, rest := now-s.beatAt, now-s.answeredAt
+	return min((gap-s.gap).Abs(), (rest-s.rest).Abs()) <= timerJitter+gap/timerDrift
 }
 
 // usageUntil returns the recent usage, with what the link's Load has counted since the host's last beat.
@@ -79,6 +90,7 @@ func (s *source) record(now time.Duration, size int, load *Load) (silence time.D
 	s.silence = 0
 	s.longest = max(silence, s.longest-s.longest/memory)
 	s.gap = now - s.beatAt
+	s.rest = now - s.answeredAt
 	s.beatAt = now
 	s.size = size
 	s.load = load.cost

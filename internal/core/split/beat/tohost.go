@@ -14,9 +14,11 @@ func (c *Conn) ToHost(now time.Duration, b []byte) (n int) {
 		}
 		size, e := c.received.advance(b[n:])
 		n += size
+		e = c.classify(now, &c.received, e)
 		switch e.kind {
 		case answer:
 			c.sources[e.layer].crossed.settle(e.token)
+			c.sources[e.layer].answeredAt = now
 		case beat:
 			c.passBeat(now, e)
 		case message, last:
@@ -45,6 +47,7 @@ func (c *Conn) passMessage(now time.Duration) {
 	c.messages++
 	c.messageAt = now
 	c.echoes[outer].merging.message()
+	c.echoes[outer].followsMessage = true
 	for l := range Layers {
 		if c.mayLackBeats(l) && c.isMidMessage(&c.received) {
 			c.echoes[l].gave(now)
@@ -59,7 +62,14 @@ func (c *Conn) mayLackBeats(l layer) bool { return c.received.hasHeartbeats(l) &
 // passBeat follows a real beat on its way to the host.
 func (c *Conn) passBeat(now time.Duration, e event) {
 	echo := &c.echoes[e.layer]
-	switch d := c.received.cutters[e.layer].dialect; {
+	if e.layer == outer {
+		c.receivedPayloads.follow(e.token)
+	}
+	if c.meaningOf(&c.receivedPayloads, e.layer) == meaningless {
+		echo.token = e.token
+	}
+
+	switch d := c.rules(&c.received, e.layer); {
 	case d == webSocket:
 		c.passPing(now, e.token)
 	case d.hasPings():
@@ -69,18 +79,16 @@ func (c *Conn) passBeat(now time.Duration, e event) {
 		echo.gave(now)
 		echo.size = int(e.size)
 		echo.opcode = c.received.frame.first & maskOpcode
+		c.countReceived(now, e.layer)
 	}
 }
 
-// passPing decides at a real WebSocket ping whether the host gets repeated ones after it, and with which payload.
+// passPing decides at a real WebSocket ping whether the host gets repeated ones after it.
 func (c *Conn) passPing(now time.Duration, token string) {
 	e := &c.echoes[outer]
 	e.asked.addAhead(token, e.merging.inARow)
 	e.merging.ping(now)
 	e.slowness.ping()
-	if !c.mayHaveData(token) {
-		e.token = token[:min(len(token), maxToken)]
-	}
 
 	switch {
 	case e.supply == realForGood:
@@ -130,9 +138,10 @@ func (c *Conn) Insert(now time.Duration, b []byte, alive bool) (n int, isBeat bo
 // repeat makes a beat the next thing that the host gets.
 func (c *Conn) repeat(now time.Duration, l layer) {
 	e := &c.echoes[l]
-	c.owed = c.received.appendBeat(c.owed, l, e.opcode, e.token)
+	d := c.rules(&c.received, l)
+	c.owed = c.received.appendBeat(c.owed, d, e.opcode, e.token)
 	e.gave(now)
-	if !c.received.hasHeartbeats(l) {
+	if d.hasPings() {
 		e.ask(now)
 	}
 }
