@@ -20,6 +20,8 @@ type Split struct {
 	LocalKeepalives int `json:"local_keepalives"`
 	// Reserved is the memory that the connections' streams may fill, in bytes.
 	Reserved int64 `json:"reserved_bytes"`
+	// Keepalives sums up the counters of the keepalives.
+	Keepalives Keepalives `json:"keepalives"`
 	SplitCounters
 }
 
@@ -38,6 +40,19 @@ type SplitCounters struct {
 	// PingsSent those that it sent in the place of the peer's hosts.
 	PingsAnswered uint64 `json:"pings_answered"`
 	PingsSent     uint64 `json:"pings_sent"`
+	// PingsAssumed estimates the pings and heartbeats of the peer's hosts that ended at the peer.
+	PingsAssumed uint64 `json:"pings_assumed"`
+
+	// These count the keepalives of the hosts at both ends that have crossed the link. [SplitCounters.Crossings] explains
+	// the reasons. The first two are estimates, because TLS and compression show only a keepalive's size and time.
+	CrossedTLS         uint64 `json:"crossed_tls"`
+	CrossedCompression uint64 `json:"crossed_compression"`
+	CrossedPayload     uint64 `json:"crossed_payload"`
+	CrossedRare        uint64 `json:"crossed_rare"`
+	CrossedReceiver    uint64 `json:"crossed_receiver"`
+	CrossedMessages    uint64 `json:"crossed_messages"`
+	CrossedOther       uint64 `json:"crossed_other"`
+	CrossedFirst       uint64 `json:"crossed_first"`
 
 	// Resent counts the messages that a host repeated because their reply was late. Abandoned
 	// counts the connections that an MQTT client closed while this gateway held its messages. Both
@@ -59,6 +74,15 @@ func (c *SplitCounters) Add(o SplitCounters) {
 	c.Expired += o.Expired
 	c.PingsAnswered += o.PingsAnswered
 	c.PingsSent += o.PingsSent
+	c.PingsAssumed += o.PingsAssumed
+	c.CrossedTLS += o.CrossedTLS
+	c.CrossedCompression += o.CrossedCompression
+	c.CrossedPayload += o.CrossedPayload
+	c.CrossedRare += o.CrossedRare
+	c.CrossedReceiver += o.CrossedReceiver
+	c.CrossedMessages += o.CrossedMessages
+	c.CrossedOther += o.CrossedOther
+	c.CrossedFirst += o.CrossedFirst
 	c.Resent += o.Resent
 	c.Abandoned += o.Abandoned
 	c.AvoidedSent += o.AvoidedSent

@@ -57,14 +57,16 @@ func TestMemoryMetrics(t *testing.T) {
 }
 
 func TestSplitMetrics(t *testing.T) {
-	split := &status.Split{Active: true, Connections: 3, Opened: 5, PingsAnswered: 40, Resent: 2, AvoidedSent: 900}
+	split := &status.Split{Active: true, Connections: 3, Opened: 5, PingsAnswered: 40, PingsAssumed: 4, CrossedRare: 6, Resent: 2, AvoidedSent: 900}
 	text := get(metricsHandler(&fixedReporter{status: status.Gateway{Peers: []status.Peer{{Name: "a", Split: split}, {Name: "b"}}}}, false))
 	got := regexp.MustCompile(`(?m)^sheaf_split_.* [1-9].*|^sheaf_split_.*"b".*`).FindAllString(text, -1)
 	want := []string{
 		`sheaf_split_active{peer="a"} 1`,
 		`sheaf_split_connections{peer="a"} 3`,
 		`sheaf_split_connections_total{event="opened",peer="a"} 5`,
+		`sheaf_split_crossed_keepalives_total{peer="a",reason="rare"} 6`,
 		`sheaf_split_estimated_bytes_total{direction="sent",peer="a"} 900`,
+		`sheaf_split_local_keepalives_total{peer="a"} 44`,
 		`sheaf_split_pings_total{action="answered",peer="a"} 40`,
 		`sheaf_split_resent_messages_total{peer="a"} 2`,
 	}

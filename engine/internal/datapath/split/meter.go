@@ -5,6 +5,7 @@ import (
 
 	"sheaf/engine/status"
 	"sheaf/internal/core/estimate"
+	"sheaf/internal/core/split/beat"
 	"sheaf/internal/core/split/keepalive"
 	"sheaf/tunnel"
 )
@@ -41,6 +42,17 @@ func (p *Peer) counters() status.SplitCounters {
 	counts.AvoidedSent, counts.AvoidedReceived = avoided[tunnel.Sent], avoided[tunnel.Received]
 	counts.PingsAnswered = p.link.Counts.PingsAnswered
 	counts.PingsSent = p.link.Counts.PingsSent
+	counts.PingsAssumed = p.link.Tally.Keepalives()
 	counts.Expired = p.link.Counts.Expired
+
+	crossed := &p.link.Counts.Crossed
+	counts.CrossedTLS = crossed[beat.TLS]
+	counts.CrossedCompression = crossed[beat.Compression]
+	counts.CrossedPayload = crossed[beat.Payload]
+	counts.CrossedRare = crossed[beat.Rare]
+	counts.CrossedReceiver = crossed[beat.Receiver]
+	counts.CrossedMessages = crossed[beat.Messages]
+	counts.CrossedOther = crossed[beat.Other]
+	counts.CrossedFirst = crossed[beat.First]
 	return counts
 }

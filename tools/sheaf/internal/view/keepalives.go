@@ -1,0 +1,72 @@
+package view
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"sheaf/engine"
+	"sheaf/engine/status"
+	"sheaf/tools/sheaf/internal/base/display"
+)
+
+// maxCrossingSites limits the sites that are named for each reason why keepalives cross.
+const maxCrossingSites = 3
+
+// writeKeepalives writes how many keepalives of the peers, whose sum is all, have stayed off the link, and why the
+// others have not.
+func writeKeepalives(w io.Writer, peers []engine.PeerStatus, all *status.Split) {
+	k := all.Summarise(nil)
+	if len(peers) == 1 {
+		k = all.Summarise(peers[0].Recent)
+	}
+	if k.Local+k.Crossed == 0 {
+		return
+	}
+
+	writeField(w, "keepalives", fmt.Sprintf("about %s stayed local, %s crossed", display.Number(k.Local), display.Number(k.Crossed)))
+	switch {
+	case k.IsRecent:
+		writeCrossing(w, "lately mainly because "+k.Why, k.Cure)
+	case k.Crossed > 0:
+		writeCrossing(w, "mainly because "+k.Why, "")
+	}
+	if len(peers) == 1 {
+		return
+	}
+	for _, c := range all.Crossings() {
+		if sites := sitesWithReason(peers, c); sites != "" && c.Cure != "" {
+			writeCrossing(w, "at "+sites+" lately because "+c.Why, c.Cure)
+		}
+	}
+}
+
+func writeCrossing(w io.Writer, why, cure string) {
+	writeField(w, "", why)
+	if cure != "" {
+		writeField(w, "", "  to save more: "+cure)
+	}
+}
+
+// sitesWithReason names the peers whose keepalives have lately crossed mainly for one reason, beginning with the worst.
+func sitesWithReason(peers []engine.PeerStatus, c status.Crossing) string {
+	var sites []*engine.PeerStatus
+	for i := range peers {
+		if p := &peers[i]; p.Split != nil && p.Split.Keepalives.IsRecent && p.Split.Keepalives.Reason == c.Reason {
+			sites = append(sites, p)
+		}
+	}
+	slices.SortStableFunc(sites, func(a, b *engine.PeerStatus) int { return cmp.Compare(b.Recent[c.Name()], a.Recent[c.Name()]) })
+
+	var names []string
+	for _, p := range sites[:min(len(sites), maxCrossingSites)] {
+		names = append(names, p.Name)
+	}
+	text := strings.Join(names, ", ")
+	if more := len(sites) - len(names); more > 0 {
+		text += " and " + display.Count(uint64(more), "other site")
+	}
+	return text
+}
