@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"net/netip"
 	"slices"
+	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -33,6 +35,8 @@ const (
 		"\x03\x00\x01\x00\x00\x00\x01x\xce"
 	amqpAck   = "\x01\x00\x01\x00\x00\x00\x0d\x00\x3c\x00\x50\x00\x00\x00\x00\x00\x00\x00\x01\x00\xce"
 	stompSend = "SEND\ndestination:/t\n\nx\x00"
+	// turnDigit stands in a talk for a digit that counts the intervals.
+	turnDigit = "\xff"
 )
 
 var keepaliveTalks = map[string]talk{
@@ -50,8 +54,9 @@ var keepaliveTalks = map[string]talk{
 func (k talk) repeated(clients int, interval, length time.Duration) (all []timedPayload) {
 	for n := range int(length/interval) * clients {
 		at := time.Duration(n) * interval / time.Duration(clients)
-		all = append(all, timedPayload{at: at, client: n % clients, dir: Up, data: k.request},
-			timedPayload{at: at + 100*time.Millisecond, client: n % clients, dir: Down, data: k.answer})
+		count := strings.NewReplacer(turnDigit, strconv.Itoa(n/clients%10))
+		all = append(all, timedPayload{at: at, client: n % clients, dir: Up, data: count.Replace(k.request)},
+			timedPayload{at: at + 100*time.Millisecond, client: n % clients, dir: Down, data: count.Replace(k.answer)})
 	}
 	return all
 }
@@ -119,6 +124,19 @@ func TestIdleSitesPayOnlyTheHeartbeat(t *testing.T) {
 	}
 }
 
+// Replay assumes nothing about a payload, so the first beats cost what they would on a new connection.
+func TestPongsAndConstantPayloadsStayLocal(t *testing.T) {
+	const clients, length = 3, 30 * time.Minute
+	for name, k := range map[string]talk{
+		"a constant payload": {9001, "\x89\x81\x00\x00\x00\x00x", "\x8a\x01x"},
+		"unsolicited pongs":  {9001, "\x8a\x80\x01\x02\x03\x04", ""},
+	} {
+		p := replayPayloads(t, k.port, k.repeated(clients, 30*time.Second, length), length)
+		want := heartbeatDatagrams(length)
+		wantDatagrams(t, name, p, want-2, want+3*2*clients)
+	}
+}
+
 func TestBeatsThatTheGatewaysLetCross(t *testing.T) {
 	const length = 30 * time.Minute
 	nats := keepaliveTalks["NATS"]
@@ -129,7 +147,7 @@ func TestBeatsThatTheGatewaysLetCross(t *testing.T) {
 	}{
 		"a flush":             {talk{4222, "PUB a 1\r\nx\r\nPING\r\n", nats.answer}, 3, 30 * time.Second},
 		"compressed STOMP":    {talk{9001, "\xc1\x83\x00\x00\x00\x00\xe2\x02\x00", ""}, 3, 30 * time.Second},
-		"a ping with data":    {talk{9001, "\x89\x81\x00\x00\x00\x00x", "\x8a\x01x"}, 3, 30 * time.Second},
+		"a ping with data":    {talk{9001, "\x89\x81\x00\x00\x00\x00" + turnDigit, "\x8a\x01" + turnDigit}, 3, 30 * time.Second},
 		"a lone, rare pinger": {nats, 1, 3 * time.Minute},
 	} {
 		beats := uint64(c.clients) * uint64(length/c.interval)
