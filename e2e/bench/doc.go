@@ -32,10 +32,13 @@
 //
 // Three minutes are scaled to a month, so one more packet of 60 bytes adds almost 1 MB. Paho's Python
 // library pings more often than the Go library that runs here, which costs more without split mode.
-// For the other protocols, MQTT's keepalive becomes AMQP's heartbeat timeout and the ping interval of
-// nats.go, whose default of two minutes would cost less. Idle WebSocket devices are counted for five
-// minutes, which include one ping from mosquitto to each. The connection in which a device proves the
-// key of its client certificate precedes the counted time.
+// For the other protocols, MQTT's keepalive becomes AMQP's heartbeat timeout, the interval of WebSocket
+// pings to the JSON relay, and the ping interval of nats.go, whose default of two minutes would cost less.
+// With JetStream, each idle device has a durable pull consumer with the default heartbeats of nats.go.
+//
+// Every idle site runs for 11 minutes before it is counted. Idle devices with MQTT over WebSocket are
+// counted for five minutes, which include one ping from mosquitto to each. The connection in which a
+// device proves the key of its client certificate precedes the counted time.
 //
 // # Links
 //

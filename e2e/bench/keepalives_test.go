@@ -15,7 +15,7 @@ import (
 	"sheaf/internal/testbed/pubsub"
 )
 
-// unencryptedPorts has the port without TLS of each of siteProtocols.
+// unencryptedPorts has the port without TLS of each of siteProtocols that the test covers.
 var unencryptedPorts = map[string]uint16{"websocket": 9001, "amqp": 5672, "stomp": 61613, "nats": 4222}
 
 // The gateways stand in for the keepalives of real clients and brokers, and the connections still carry messages
@@ -57,7 +57,10 @@ func wantRepeatedKeepalives(l *lab.SplitLab, dial pubsub.DialFunc, server netip.
 	broker.StartRabbitMQ()
 
 	for _, p := range siteProtocols {
-		port := unencryptedPorts[p.name]
+		port, ok := unencryptedPorts[p.name]
+		if !ok {
+			continue
+		}
 		broker.LAN.AwaitListening(fmt.Sprint(":", port))
 		var tracker delivery.Tracker[string]
 		lost := func(err error) { tracker.Faultf("the connection was lost: %v", err) }

@@ -22,7 +22,7 @@ var (
 	sitesNames    = flag.String("sites.names", "", "a regular expression that selects sites by their whole name")
 	sitesWays     = flag.String("sites.ways", ".*", "a regular expression that selects among routed, "+strings.Join(siteWayNames[:], ", "))
 	sitesProfile  = flag.String("sites.profile", "metered", "the profile of the gateways")
-	sitesWarmup   = flag.Duration("sites.warmup", sites.Warmup, "the time in which the devices connect")
+	sitesWarmup   = flag.Duration("sites.warmup", sites.Warmup, "the time in which the devices connect; idle sites take at least "+sites.IdleWarmup.String())
 	sitesDuration = flag.Duration("sites.duration", sites.Counted, "the counted time, in whole minutes")
 	sitesCaptures = flag.String("sites.captures", "", "a folder that receives captures of the link, without a tunnel and in split mode")
 	sitesPage     = flag.String("sites.page", "", "a Markdown page whose data file and tables are updated")
@@ -89,7 +89,8 @@ func TestBenchSites(t *testing.T) {
 		}
 	}
 	table := siteTable(rows)
-	fmt.Printf("MB a month, measured on %s for %.0f s after a warm-up of %.0f s.\n\n%v\n", results.Machine(), sitesDuration.Seconds(), sitesWarmup.Seconds(), table)
+	fmt.Printf("MB a month, measured on %s for %.0f s after a warm-up of %.0f s, or at least %.0f s at idle sites.\n\n%v\n",
+		results.Machine(), sitesDuration.Seconds(), sitesWarmup.Seconds(), sites.IdleWarmup.Seconds(), table)
 	publishTable(t, table, *sitesPage, "sites")
 	table = liveTable(conditionRows)
 	fmt.Printf("The same under a carrier's conditions, without outages and power cuts.\n\n%v\n", table)
@@ -123,7 +124,7 @@ func rowOfCase(c sites.Case) *siteRow {
 func (r *siteRow) measurements(t *testing.T, condition sites.Condition, last siteWay) (all []labMeasurement) {
 	for way, name := range siteWayNames[:last+1] {
 		if matchesWhole(t, *sitesWays, name) {
-			run := &siteRun{load: r.load, condition: condition, way: siteWay(way), warmup: *sitesWarmup, duration: *sitesDuration}
+			run := &siteRun{load: r.load, condition: condition, way: siteWay(way), warmup: r.load.Warmup(*sitesWarmup), duration: *sitesDuration}
 			all = append(all, labMeasurement{r.load.Name + "/" + name, run.prepare, run.start, func(t *testing.T) { run.measure(t, r) }})
 		}
 	}

@@ -81,22 +81,10 @@ func (r *adoptRow) withProtocol(p *siteProtocol) *adoptRow {
 	row.load.Name += "-" + p.name
 	row.load.Title = p.title + ": " + strings.TrimSuffix(r.load.Title, ", QoS 1")
 	if r.load.Idle {
-		row.limits[adoptTerminated] = idleProtocolLimit
-		row.limits[adoptWindows] = idleProtocolLimit
+		row.limits[adoptTerminated] = p.idleLimit
+		row.limits[adoptWindows] = p.idleLimit
 	}
 	return row
-}
-
-// idleProtocolLimit is the most MB a month that idle devices may cost with another protocol.
-const idleProtocolLimit = 25
-
-// warmup returns the time before a row's bytes are counted. The gateways repeat an idle device's keepalives only once
-// they have seen their interval, and mosquitto pings its WebSocket clients every five minutes.
-func (r *adoptRow) warmup() time.Duration {
-	if r.protocol != nil && r.load.Idle {
-		return max(*sitesWarmup, 11*time.Minute)
-	}
-	return *sitesWarmup
 }
 
 // duration returns the time for which a row's bytes are counted. That must include one round of mosquitto's pings.
@@ -270,7 +258,7 @@ func (r *adoptRun) prove() {
 }
 
 func (r *adoptRun) measure(t *testing.T) {
-	live := measureUsersLab(t, r.lab.Lab, r.clients, r.row.warmup(), r.row.duration())
+	live := measureUsersLab(t, r.lab.Lab, r.clients, r.row.load.Warmup(*sitesWarmup), r.row.duration())
 	r.row.live[r.way] = live
 	t.Logf("%s MB a month", results.Figure(live))
 	if limit := r.row.limits[r.way]; limit > 0 && live > limit {

@@ -112,7 +112,7 @@ func (r *cloudRun) start() {
 }
 
 func (r *cloudRun) measure(t *testing.T) {
-	live := measureUsersLab(t, r.lab.Lab, r.clients, *sitesWarmup, *sitesDuration)
+	live := measureUsersLab(t, r.lab.Lab, r.clients, r.row.load.Warmup(*sitesWarmup), *sitesDuration)
 	r.row.live[r.way] = live
 	if limit := r.row.limits[r.way]; limit > 0 && live > limit {
 		t.Errorf("it costs %.1f MB a month, and the target is %.0f", live, limit)

@@ -25,16 +25,22 @@ import (
 // A siteProtocol is a broker and a client library that can replace MQTT over TCP in a load.
 type siteProtocol struct {
 	name, title string
-	port        uint16 // port is where the broker on the hub accepts TLS.
+	port        uint16  // port is where the broker on the hub accepts TLS.
+	idleLimit   float64 // idleLimit is the most MB a month that idle devices may cost. Zero means no limit.
 	startBroker func(l *deployment.Lab, chain lab.Chain, port uint16)
 	connect     func(siteLogin) (siteClient, error)
 }
 
+// idleProtocolLimit is the idleLimit of a protocol whose keepalives stay off the link.
+const idleProtocolLimit = 25
+
 var siteProtocols = []*siteProtocol{
-	{"websocket", "MQTT over WebSocket", 8084, startWebSocketBroker, connectWebSocket},
-	{"amqp", "AMQP 0-9-1", 5671, startAMQPBroker, connectAMQP},
-	{"stomp", "STOMP", 61614, startSTOMPBroker, connectSTOMP},
-	{"nats", "NATS", 4222, startNATSBroker, connectNATS},
+	{"websocket", "MQTT over WebSocket", 8084, idleProtocolLimit, startWebSocketBroker, connectWebSocket},
+	{"amqp", "AMQP 0-9-1", 5671, idleProtocolLimit, startAMQPBroker, connectAMQP},
+	{"stomp", "STOMP", 61614, idleProtocolLimit, startSTOMPBroker, connectSTOMP},
+	{"nats", "NATS", 4222, idleProtocolLimit, startNATSBroker, connectNATS},
+	jetStreamProtocol,
+	relayProtocol,
 }
 
 // A siteLogin describes a client before it connects.
@@ -229,11 +235,17 @@ type natsClient struct {
 }
 
 func startNATSBroker(l *deployment.Lab, chain lab.Chain, port uint16) {
-	l.RequireProgram("nats-server", "nats-server")
-	l.Hub.Start(fmt.Sprintf("exec nats-server --port %d --tls --tlscert %s --tlskey %s", port, chain.Certificate, chain.Key))
+	startNATSWithTLS(l, chain, port)
 }
 
-func connectNATS(l siteLogin) (siteClient, error) {
+func startNATSWithTLS(l *deployment.Lab, chain lab.Chain, port uint16, flags ...string) {
+	l.RequireProgram("nats-server", "nats-server")
+	l.Hub.Start(fmt.Sprintf("exec nats-server --port %d --tls --tlscert %s --tlskey %s %s", port, chain.Certificate, chain.Key, strings.Join(flags, " ")))
+}
+
+func connectNATS(l siteLogin) (siteClient, error) { return newNATSClient(l) }
+
+func newNATSClient(l siteLogin) (natsClient, error) {
 	conn, err := pubsub.ConnectNATS(l.Caller, nats.PingInterval(l.keepalive), nats.NoCallbacksAfterClientClose(),
 		nats.ClosedHandler(func(conn *nats.Conn) { l.Lost(conn.LastError()) }))
 	return natsClient{l, conn}, err
@@ -244,9 +256,10 @@ func (c natsClient) publish(topic string, _ byte, body []byte) func() error {
 	return func() error { return err }
 }
 
+func natsFilter(filter string) string { return strings.ReplaceAll(withDots(filter), "#", ">") }
+
 func (c natsClient) subscribe(filter string, _ byte) error {
-	subject := strings.ReplaceAll(withDots(filter), "#", ">")
-	_, err := c.conn.Subscribe(subject, func(m *nats.Msg) { c.login.arrived(m.Data, withSlashes(m.Subject)) })
+	_, err := c.conn.Subscribe(natsFilter(filter), func(m *nats.Msg) { c.login.arrived(m.Data, withSlashes(m.Subject)) })
 	return errors.Join(err, c.conn.Flush())
 }
 

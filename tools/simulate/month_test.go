@@ -213,7 +213,7 @@ func (m *month) run() (b monthBill) {
 		go m.repeat(commands, start+sites.Warmup*9/10, func() { broker.command(m.counter.next(source, m.Load.QoS)) })
 	}
 	switchOff := m.switchOn(start)
-	time.Sleep(sites.Warmup)
+	time.Sleep(m.Load.Warmup(sites.Warmup))
 	sample := func() { b.samples = append(b.samples, sites.Monthly(w.bytesDuring(sites.Counted), sites.Counted)) }
 	sample()
 	for m.Condition.Loss > 0 && w.now()+sites.Counted <= settling {

@@ -21,6 +21,9 @@ const (
 	// Warmup is the time in which the devices connect, and Counted is the time that a live run then counts.
 	Warmup  = 90 * time.Second
 	Counted = 3 * time.Minute
+	// IdleWarmup lets an idle site settle. The gateways repeat a device's keepalives only once they have seen
+	// their interval, and mosquitto pings its WebSocket clients every five minutes.
+	IdleWarmup = 11 * time.Minute
 	// BridgeKeepalive is the MQTT keepalive of a bridge. With mosquitto's default of 60 s, it pings in some
 	// runs just before each command.
 	BridgeKeepalive = 10 * time.Minute
@@ -119,6 +122,14 @@ func (l Load) Keepalive(device int) time.Duration {
 		return time.Minute
 	}
 	return l.Keepalives[device%len(l.Keepalives)]
+}
+
+// Warmup returns the time before the load's bytes are counted, given the usual time of a load that is not idle.
+func (l Load) Warmup(usual time.Duration) time.Duration {
+	if l.Idle {
+		return max(usual, IdleWarmup)
+	}
+	return usual
 }
 
 // A Schedule says when a device connects and when its first message is due, from the start of the warm-up.
