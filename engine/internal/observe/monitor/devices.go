@@ -7,7 +7,6 @@ import (
 	"sync"
 
 	"sheaf/engine/status"
-	"sheaf/parsers/ip"
 	"sheaf/tunnel"
 )
 
@@ -95,16 +94,4 @@ func (d *Devices) Status() (list []status.Device) {
 		list = append(list, rest)
 	}
 	return list
-}
-
-// ClientOf guesses which address is the client: the one with the higher port, because ephemeral ports
-// are high (RFC 6335 section 6). If the ports do not decide, it returns near.
-func ClientOf(h *ip.Header, near netip.Addr) netip.Addr {
-	switch src, dst := h.Ports(); {
-	case src > dst:
-		return h.Src()
-	case src < dst:
-		return h.Dst()
-	}
-	return near
 }

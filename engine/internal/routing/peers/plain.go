@@ -50,11 +50,9 @@ func (p *Peer) CountSent(now time.Duration, packet []byte, count supersegment.Co
 	_ = h.Parse(packet) // Only the addresses have to be valid.
 	remote := p.PrefixMap.Load().Local(h.Dst())
 	n := p.carried.add(now, tunnel.Sent, &h, remote, count.Bytes)
-	client := monitor.ClientOf(&h, h.Src())
+	client := p.Roles.ClientOf(&h, h.Src(), remote, h.Src())
 	server := monitor.ServerOf(&h, client)
-	if client == h.Dst() {
-		client = remote
-	} else {
+	if client == h.Src() {
 		server = netip.AddrPortFrom(remote, server.Port())
 	}
 	if !client.IsUnspecified() { // A heartbeat belongs to no client.
@@ -65,7 +63,7 @@ func (p *Peer) CountSent(now time.Duration, packet []byte, count supersegment.Co
 
 // CountReceived counts a packet, a super-segment or a segment that is delivered, after its translation.
 func (p *Peer) CountReceived(now time.Duration, h *ip.Header, count supersegment.Count) {
-	client := monitor.ClientOf(h, h.Dst())
+	client := p.Roles.ClientOf(h, h.Src(), h.Dst(), h.Dst())
 	p.usage.Count(now, monitor.ServerOf(h, client), count.Packets)
 	n := p.carried.add(now, tunnel.Received, h, h.Src(), count.Bytes)
 	p.Devices.Count(client, tunnel.Received, count.Packets, n)
