@@ -119,3 +119,29 @@ func TestReloadChangesThePageToken(t *testing.T) {
 		wantPage(t, address, step.invalid, http.StatusUnauthorized)
 	}
 }
+
+func TestSetNamesThePageToken(t *testing.T) {
+	const token = "0123456789abcdef"
+	f, address := newTestFleet(t, consent, ""), porttest.Free(t)
+	t.Chdir(t.TempDir())
+	clitest.Must(t, os.WriteFile("token.1.000", []byte(token), 0o600))
+	clitest.Must(t, os.WriteFile("short", []byte(token[1:]), 0o600))
+	f.run(f.Broker, "set http="+address+" http_token_file=token.1.000", 0, "token.1.000", "The gateway has applied it")
+	wantPage(t, address, token, http.StatusOK)
+
+	before := clitest.ReadText(t, f.Broker)
+	for arguments, want := range map[string]string{
+		"http_token_file=missing":                    "make one with",
+		"http_token_file=short":                      "at least 16",
+		"http_token_file=token.1.000 --site clients": "this gateway's own",
+	} {
+		f.run(f.Broker, "set "+arguments, 2, want)
+		if after := clitest.ReadText(t, f.Broker); after != before {
+			t.Fatalf("%s has changed the file to:\n%s", arguments, after)
+		}
+	}
+
+	f.run(f.Broker, "set --unset http_token_file", 0, generatedTokenPath(f.Broker))
+	wantPage(t, address, token, http.StatusUnauthorized)
+	wantPage(t, address, generatedToken(t, f.Broker), http.StatusOK)
+}

@@ -75,7 +75,7 @@ func Describe(hub *config.Config, peer *config.Peer) []status.Setting {
 	all := resolve(site, fleet)
 	completeAccess(all, AccessOf(hub, peer.Site).At(peer), peer.Reach)
 	all = slices.DeleteFunc(all, func(s status.Setting) bool {
-		return s.Key == KeyPage || (s.Key == keyStrict && isFleet)
+		return IsPageKey(s.Key) || (s.Key == keyStrict && isFleet)
 	})
 	for _, key := range slices.Sorted(maps.Keys(hubs.values)) {
 		if Table(key) == sitekeys.Hubs {
@@ -113,7 +113,7 @@ func Overrides(peer *config.Peer, key string) bool {
 func DescribeLocal(own, inEffect *config.Config) []status.Setting {
 	local := localLayer(SourceLocal, own)
 	received := localLayer(SourceHub, inEffect)
-	local.values[KeyPage] = own.HTTP
+	maps.Copy(local.values, PageSettings(own))
 	if own.Split != nil && inEffect.Split == nil {
 		delete(local.values, sitekeys.SplitEnabled)
 		received.values[sitekeys.SplitEnabled] = "false"

@@ -95,8 +95,9 @@ func (e *editor) apply(c Change) {
 		e.fail(errOnlyHubAdopts)
 	case scope.Local && key.Rule == sitekeys.HubOnly:
 		e.fail(fmt.Errorf("only a hub sets %s, for its sites", c.Key))
-	case !scope.Local && c.Key == KeyPage:
-		e.fail(errors.New("http is this gateway's own status page: set it without --site and without the sites' keys"))
+	case !scope.Local && IsPageKey(c.Key):
+		e.fail(fmt.Errorf("%s belongs to this gateway's own status page: set it without --site and without the sites' keys",
+			c.Key))
 	case c.Key == sitekeys.Hubs:
 		e.applyHub(c)
 	case scope.Local && c.Key == sitekeys.SplitEnabled:

@@ -108,7 +108,7 @@ var samples = map[string]string{
 	"split.enabled": "true", "split.window": "10s", "split.confirm_window": "1s", "split.urgent": `a/#,"b"c\`,
 	"split.server": "10.2.0.10:1883", "split.heartbeat": "30s", "routes": "10.2.0.0/24", "serial": "3",
 	"budget": "50 MB/month", "price": "4 EUR/GB", "billing_day": "15", "protocols": "mqtt@11883", "http": ":9477",
-	"adopt": "b.test:1883", "strict_identities": "true",
+	"adopt": "b.test:1883", "strict_identities": "true", "http_token_file": "/no/such/token",
 }
 
 func TestEveryKeyIsSetAndUnset(t *testing.T) {
@@ -120,7 +120,7 @@ func TestEveryKeyIsSetAndUnset(t *testing.T) {
 			if scope.Site != "" && (k.Name == keyDay || k.Name == sitekeys.Protocols) || scope.Local && k.Rule == sitekeys.HubOnly {
 				continue
 			}
-			if !scope.Local && k.Name == KeyPage {
+			if !scope.Local && IsPageKey(k.Name) {
 				continue
 			}
 			h := newTestHub(t, "\n[sites]\n")

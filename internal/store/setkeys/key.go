@@ -46,6 +46,7 @@ var unsentKeys = []sitekeys.Key{
 	{Name: keyDay, Kind: sitekeys.Number, FleetOnly: true, Default: func(*config.Config) string { return "1" }},
 	{Name: keyStrict, Kind: sitekeys.Switch, Default: func(*config.Config) string { return "false" }},
 	{Name: KeyPage},
+	{Name: KeyPageToken},
 }
 
 // These keys belong to the [[adoption]] tables of the servers that the same command adopts.
@@ -158,7 +159,7 @@ func ParseSet(argument string) (Change, error) {
 		}
 		c.value = quoteList(servers)
 	}
-	if kind == sitekeys.Text && c.Key != sitekeys.Hubs && c.Key != KeyPage {
+	if kind == sitekeys.Text && c.Key != sitekeys.Hubs && !IsPageKey(c.Key) {
 		// A file only warns of this, but here the user can correct it.
 		if err := quantity.CheckPoints(unquote(value)); err != nil {
 			return c, fmt.Errorf("%s=%q: %w", strings.TrimSpace(name), value, err)
@@ -230,6 +231,8 @@ func literal(key string, k sitekeys.Kind, value string) (string, error) {
 		return "", errors.New("expected a value; --unset removes a key")
 	case key == KeyPage:
 		return pageLiteral(value)
+	case key == KeyPageToken:
+		return pathLiteral(value)
 	case k == sitekeys.Switch:
 		return boolLiteral(value)
 	case k == sitekeys.Number && err == nil:

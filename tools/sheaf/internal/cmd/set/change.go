@@ -27,6 +27,11 @@ func (c *command) change(ctx context.Context, changes []setkeys.Change) (complet
 	if err := c.edit(ctx, changes); err != nil {
 		return false, fmt.Errorf("%w; nothing has changed", err)
 	}
+	if isNamed(changes, setkeys.KeyPageToken) {
+		if err := c.checkPageToken(); err != nil {
+			return false, fmt.Errorf("%w; nothing has changed", err)
+		}
+	}
 	peers, err := c.peers(ctx)
 	if err != nil {
 		return false, err
@@ -190,7 +195,7 @@ func sentKeys(shown []status.Setting, changes []setkeys.Change) (keys []string) 
 
 // writeNotes says what else it takes for a change to have its effect.
 func (c *command) writeNotes(ctx context.Context, shown, inEffect []status.Setting, changes []setkeys.Change) {
-	if isNamed(changes, setkeys.KeyPage) {
+	if isNamed(changes, setkeys.KeyPage) || isNamed(changes, setkeys.KeyPageToken) {
 		c.writePage(ctx)
 	}
 	setsSplitKey := slices.ContainsFunc(shown, func(s status.Setting) bool {

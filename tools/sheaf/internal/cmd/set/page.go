@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"sheaf/engine"
 	"sheaf/engine/page"
 	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
@@ -18,17 +19,29 @@ import (
 // changesOnlyPage reports whether the changes are about the status page alone, and so need no --local.
 func changesOnlyPage(changes []setkeys.Change) bool {
 	return len(changes) > 0 &&
-		!slices.ContainsFunc(changes, func(c setkeys.Change) bool { return c.Key != setkeys.KeyPage })
+		!slices.ContainsFunc(changes, func(c setkeys.Change) bool { return !setkeys.IsPageKey(c.Key) })
 }
 
-// checkPage fails if the gateway could not open the page at a new address. That address must not
+// checkPageToken fails if the edited file names a token that the gateway would refuse.
+func (c *command) checkPageToken() error {
+	file := setkeys.Find(c.file.Settings(), setkeys.KeyPageToken).Value
+	_, err := (&engine.Config{HTTP: "on", HTTPTokenFile: file}).PageToken()
+	return err
+}
+
+// checkPage fails if the gateway could not open the page with a new address or token. That setting must not
 // stay in the file, because it would keep the gateway from starting again.
 func (c *command) checkPage(inEffect []status.Setting, unapplied []string) error {
-	wanted := setkeys.Find(c.file.Settings(), setkeys.KeyPage).Value
-	if wanted == c.cfg.HTTP || wanted == setkeys.Find(inEffect, setkeys.KeyPage).Value {
+	if len(unapplied) == 0 {
 		return nil
 	}
-	return errors.New(display.OneLine(strings.Join(unapplied, "; ")))
+	for key, earlier := range setkeys.PageSettings(c.cfg) {
+		wanted := setkeys.Find(c.file.Settings(), key).Value
+		if wanted != earlier && wanted != setkeys.Find(inEffect, key).Value {
+			return errors.New(display.OneLine(strings.Join(unapplied, "; ")))
+		}
+	}
+	return nil
 }
 
 // writePage says where the status page is, and how to open it. It does not print the token, because the output of a
