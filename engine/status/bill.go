@@ -74,6 +74,9 @@ type FleetBill struct {
 	TotalSaved int64 `json:"bytes_saved_total,omitempty"`
 	// Costs has one entry for each currency, in alphabetical order. It omits peers without a price.
 	Costs []FleetCost `json:"costs,omitempty"`
+	// HasOwnPrices is true if a bill with traffic has another price than the gateway. No single price then applies to
+	// the gateway's total, so its cost is Costs, and the bytes on no peer's bill cost nothing.
+	HasOwnPrices bool `json:"own_prices,omitempty"`
 	// OverBudget counts the peers whose forecast exceeds their budget.
 	OverBudget int `json:"over_budget"`
 }
@@ -83,4 +86,6 @@ type FleetCost struct {
 	Currency     string  `json:"currency"`
 	Cost         float64 `json:"cost"`
 	ForecastCost float64 `json:"forecast_cost"`
+	// SavedCost is what the saved bytes would have cost. It may be negative.
+	SavedCost float64 `json:"saved_cost,omitempty"`
 }

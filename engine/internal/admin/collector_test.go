@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/engine/bill"
 	"sheaf/engine/status"
 )
 
@@ -144,6 +145,18 @@ func TestSummaryNamesOnlyTheSitesWithADetour(t *testing.T) {
 		if !slices.Equal(got, append(others, ofC...)) {
 			t.Errorf("got\n%s", strings.Join(got, "\n"))
 		}
+	}
+}
+
+func TestMonthCostIsTheSumOfBillsWithTheirOwnPrices(t *testing.T) {
+	source := new(fixedReporter)
+	source.status.Month = &status.Month{Tariff: bill.Tariff{Currency: "EUR", PerGB: 4}, Money: 1.29}
+	source.status.Bills = &status.Bills{Current: status.FleetBill{
+		HasOwnPrices: true, Costs: []status.FleetCost{{Currency: "EUR", Cost: 27.59}, {Currency: "USD", Cost: 3}},
+	}}
+	const want = "sheaf_month_cost{currency=\"EUR\"} 27.59\nsheaf_month_cost{currency=\"USD\"} 3\n"
+	if text := get(metricsHandler(source, false)); !strings.Contains(text, want) {
+		t.Errorf("no %s in:\n%s", want, text)
 	}
 }
 

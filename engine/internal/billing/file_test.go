@@ -272,7 +272,7 @@ func FuzzBillsFile(f *testing.F) {
 			e.present = true
 		}
 		now := at("2030-06-01")
-		s.sum(current, now)
+		s.sum(current, now, free)
 		before := s.total(current).Link
 		if !s.advance(bill.Day(15), now, oneDay) && s.total(current).Link != before {
 			t.Errorf("%d bytes became %d", before, s.total(current).Link)

@@ -200,7 +200,7 @@ func (l *Ledger) Update(now time.Time, uptime time.Duration) {
 	l.indexFormerKeys()
 	warnings := l.sheet.raiseAlarms(now)
 	due := l.changed && l.schedule.isDue(uptime, turned || l.unsaved > l.sheet.total(current).Link/urgentShare)
-	month := l.month(l.sheet.sum(current, now))
+	month := l.month(&status.Bills{Current: l.sheet.sum(current, now, l.tariff)})
 	l.advanceDay()
 	l.mu.Unlock()
 

@@ -154,7 +154,7 @@ func TestBillsAndTheirSum(t *testing.T) {
 		t.Errorf("the bills are\n%+v\n%+v\nwant the first unchanged, and the second with -6 saved and a forecast of 20 within its budget", h.bill("a"), b)
 	}
 	sum := h.Report().Bills.Current
-	if got := fmt.Sprint(sum.Usage, sum.Costs, sum.OverBudget); got != "{110 304 194 220 false false} [{EUR 200 400} {USD 10 20}] 1" ||
+	if got := fmt.Sprint(sum.Usage, sum.Costs, sum.OverBudget); got != "{110 304 194 220 false false} [{EUR 200 400 400} {USD 10 20 -6}] 1" ||
 		sum.Since != at("2030-06-29") || sum.Start != at("2030-06-01") || sum.End != at("2030-07-01") {
 		t.Errorf("the sum is %+v, want the usage and costs of all bills for June 2030, since the 29th, with one over its budget", sum)
 	}
@@ -165,6 +165,43 @@ func TestBillsAndTheirSum(t *testing.T) {
 	a.Forecast, a.ForecastCost, a.Rate, a.OverBudget = 100, 200, 0, false
 	if is, was := h.BillsOf(h.meters["a"]); was != a || is.Link != 0 || is.Tariff != dollar || h.bill("b").Tariff != dollar || h.Report().Bills.Previous.Link != 110 {
 		t.Errorf("%+v after %+v", is, was)
+	}
+}
+
+func TestMonthCostsTheSumOfBillsWithTheirOwnPrices(t *testing.T) {
+	usual := bill.Tariff{Currency: "EUR", PerGB: 4e9}
+	for name, c := range map[string]struct {
+		tariff bill.Tariff
+		want   float64
+	}{
+		"the usual price":  {bill.Tariff{Currency: "EUR", PerGB: 4e9, Budget: 1e6}, 4 * 110},
+		"its own price":    {bill.Tariff{Currency: "EUR", PerGB: 100e9}, 4*100 + 100*10},
+		"its own currency": {bill.Tariff{Currency: "USD", PerGB: 4e9}, 4 * 100},
+	} {
+		h := newHub(t, "2030-06-29", false)
+		h.tariff = usual
+		h.month = filepath.Join(t.TempDir(), "month")
+		h.reload()
+		h.put("a", "1", usual)
+		h.put("plant-7", "2", c.tariff)
+		h.put("unused", "3", bill.Tariff{Currency: "CHF", PerGB: 1})
+		h.send("a", 100)
+		h.send("plant-7", 10)
+
+		h.pass(oneDay)
+		r := h.Report()
+		if m := r.Month; m.Money != c.want || m.Forecast.Money != 2*c.want {
+			t.Errorf("with %s, the month is %+v, want it to cost %v, and twice that at its end", name, m, c.want)
+		}
+		if got, want := r.Bills.Current.HasOwnPrices, name != "the usual price"; got != want {
+			t.Errorf("with %s, HasOwnPrices is %v, want %v", name, got, want)
+		}
+
+		h.pass(oneDay)
+		if got := h.Report().Month.Previous.Money; got != c.want {
+			t.Errorf("with %s, the previous month costs %v, want %v", name, got, c.want)
+		}
+		h.Close()
 	}
 }
 

@@ -48,8 +48,8 @@ func (s *sheet) billOf(e *entry, index int, now time.Time) status.Bill {
 	}
 }
 
-// sum adds up the bills of the current or the previous month.
-func (s *sheet) sum(index int, now time.Time) status.FleetBill {
+// sum adds up the bills of the current or the previous month. The tariff is the gateway's own.
+func (s *sheet) sum(index int, now time.Time, tariff bill.Tariff) status.FleetBill {
 	m := &s.Months[index]
 	r := &s.Rest[index]
 	f := status.FleetBill{
@@ -80,6 +80,9 @@ func (s *sheet) sum(index int, now time.Time) status.FleetBill {
 		if b.Currency == "" || (b.Link == 0 && !e.present) {
 			continue
 		}
+		if b.Link > 0 && (b.Currency != tariff.Currency || b.PerGB != tariff.PerGB) {
+			f.HasOwnPrices = true
+		}
 		c := costs[b.Currency]
 		if c == nil {
 			c = &status.FleetCost{Currency: b.Currency}
@@ -87,6 +90,7 @@ func (s *sheet) sum(index int, now time.Time) status.FleetBill {
 		}
 		c.Cost += b.Cost
 		c.ForecastCost += b.ForecastCost
+		c.SavedCost += b.Of(b.Plain).Money - b.Cost
 	}
 	f.Early = early > f.Forecast/10 // One new site does not make a large fleet's forecast uncertain.
 	f.Pending = pending > active/10 || (index == current && f.Forecast == 0)
@@ -111,29 +115,53 @@ type Report struct {
 func (l *Ledger) Report() Report {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	b := &status.Bills{Current: l.sheet.sum(current, l.now), Previous: l.sheet.sum(previous, l.now)}
+	b := &status.Bills{
+		Current:  l.sheet.sum(current, l.now, l.tariff),
+		Previous: l.sheet.sum(previous, l.now, l.tariff),
+	}
 	if l.stored { // Where nobody has asked for bills, the clock does not matter.
 		b.Fault = cmp.Or(l.fault, l.clockFault())
 	}
-	return Report{Bills: b, Month: l.month(b.Current), Saved: bill.Savings{Today: l.today, Month: l.thisMonth()}}
+	return Report{Bills: b, Month: l.month(b), Saved: bill.Savings{Today: l.today, Month: l.thisMonth()}}
 }
 
 // month returns the cost of the total, or nil without a month file. The caller holds mu.
-func (l *Ledger) month(peers status.FleetBill) *status.Month {
+func (l *Ledger) month(bills *status.Bills) *status.Month {
 	if !l.hasMonth {
 		return nil
 	}
 	t := l.totals()
+	peers := &bills.Current
 	m := &status.Month{
 		Tariff:    l.tariff,
 		MonthCost: status.MonthCost{Name: t.Current.Name, Cost: l.tariff.Of(t.Current.Bytes)},
 		Previous:  status.MonthCost{Name: t.Previous.Name, Cost: l.tariff.Of(t.Previous.Bytes)},
+		Forecast:  l.tariff.Of(t.Current.Bytes + peers.Forecast - peers.Link),
 		Fault:     cmp.Or(l.monthFault, l.clockFault()),
 	}
-	if l.believesClock() {
-		m.Forecast = l.tariff.Of(m.Bytes + peers.Forecast - peers.Link)
+
+	if peers.HasOwnPrices {
+		sum := costIn(l.tariff.Currency, peers)
+		m.Money = sum.Cost
+		m.Forecast.Money = sum.ForecastCost
+	}
+	if bills.Previous.HasOwnPrices {
+		m.Previous.Money = costIn(l.tariff.Currency, &bills.Previous).Cost
+	}
+	if !l.believesClock() {
+		m.Forecast = bill.Cost{}
 	}
 	return m
+}
+
+// costIn returns the sum of the bills in one currency, which is zero if there are none.
+func costIn(currency string, f *status.FleetBill) status.FleetCost {
+	for _, c := range f.Costs {
+		if c.Currency == currency {
+			return c
+		}
+	}
+	return status.FleetCost{}
 }
 
 // clockFault explains why the clock is not believed, or returns "". The caller holds mu.

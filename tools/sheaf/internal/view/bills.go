@@ -46,12 +46,8 @@ func countedSince(f *engine.FleetBill) string {
 
 // WriteFleetBill writes the sum of all peers' bills. A month that has ended has no forecast.
 func WriteFleetBill(w io.Writer, f *engine.FleetBill, ended bool) {
-	used := display.Size(float64(f.Link))
-	forecast := display.Size(float64(f.Forecast))
-	for _, c := range f.Costs {
-		used += ", " + Money(c.Cost, bill.Tariff{Currency: c.Currency})
-		forecast += ", " + Money(c.ForecastCost, bill.Tariff{Currency: c.Currency})
-	}
+	used := pricedByBills(f.Link, f, costSoFar)
+	forecast := pricedByBills(f.Forecast, f, forecastCost)
 	total := f.Usage
 	total.Saved = f.TotalSaved
 	fmt.Fprintf(w, "  month %s, all peers: %s; saved %s%s",
@@ -92,7 +88,7 @@ func writeRest(w io.Writer, f *engine.FleetBill) {
 func writeMonthField(w io.Writer, s *engine.Status, peers []engine.PeerStatus, named bool) {
 	switch {
 	case !named && s.Month != nil:
-		writeMonthCost(w, s.Month.Name, Monthly(s.Month.Bytes, s.Month.Tariff))
+		writeMonthCost(w, s.Month.Name, monthlyTotal(s.Month.Bytes, s.Month.Tariff, &billsOf(s).Current))
 	case !named, len(peers) == 0, peers[0].Bill.Month == "":
 	case len(peers) == 1:
 		if b := &peers[0].Bill; s.Month != nil || !b.Tariff.IsZero() {

@@ -1,6 +1,7 @@
 package view
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -9,11 +10,15 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/bill"
+	"sheaf/engine/status"
 	"sheaf/tools/sheaf/internal/base/display"
 )
 
 // Money formats an amount with two decimals, or up to six if it is small.
 func Money(amount float64, t bill.Tariff) string {
+	if amount < 0 {
+		return "-" + Money(-amount, t)
+	}
 	decimals := 2
 	for decimals < 6 && amount > 0 && amount < math.Pow10(1-decimals) {
 		decimals++
@@ -30,12 +35,48 @@ func Priced(bytes uint64, t bill.Tariff) string {
 }
 
 // Monthly is like Priced, and adds the share of the monthly budget.
-func Monthly(bytes uint64, t bill.Tariff) string {
+func Monthly(bytes uint64, t bill.Tariff) string { return Priced(bytes, t) + budgetShare(bytes, t) }
+
+// budgetShare returns the words that follow a month's bytes and their cost. It returns "" without a budget.
+func budgetShare(bytes uint64, t bill.Tariff) string {
 	if t.Budget == 0 {
-		return Priced(bytes, t)
+		return ""
 	}
-	return fmt.Sprintf("%s, %.0f%% of the budget of %s",
-		Priced(bytes, t), math.Floor(100*float64(bytes)/float64(t.Budget)), display.Size(float64(t.Budget)))
+	return fmt.Sprintf(", %.0f%% of the budget of %s",
+		math.Floor(100*float64(bytes)/float64(t.Budget)), display.Size(float64(t.Budget)))
+}
+
+// pricedByBills formats bytes, followed by one amount of the bills in each of their currencies.
+func pricedByBills(bytes uint64, f *engine.FleetBill, amount func(status.FleetCost) float64) string {
+	text := display.Size(float64(bytes))
+	for _, c := range f.Costs {
+		text += ", " + Money(amount(c), bill.Tariff{Currency: c.Currency})
+	}
+	return text
+}
+
+// These select an amount for pricedByBills.
+func costSoFar(c status.FleetCost) float64    { return c.Cost }
+func forecastCost(c status.FleetCost) float64 { return c.ForecastCost }
+func savedCost(c status.FleetCost) float64    { return c.SavedCost }
+
+// billsOf returns the sums of the peers' bills, which are zero if the status has none.
+func billsOf(s *engine.Status) *status.Bills { return cmp.Or(s.Bills, new(status.Bills)) }
+
+// monthlyTotal is like [Monthly] for the gateway's total in the month of some bills.
+func monthlyTotal(bytes uint64, t bill.Tariff, f *engine.FleetBill) string {
+	if !f.HasOwnPrices {
+		return Monthly(bytes, t)
+	}
+	return pricedByBills(bytes, f, costSoFar) + budgetShare(bytes, t)
+}
+
+// commonTariff returns the tariff for bytes that are not counted by peer. It has no price if the peers have their own.
+func commonTariff(s *engine.Status) bill.Tariff {
+	if s.Month == nil || billsOf(s).Current.HasOwnPrices {
+		return bill.Tariff{}
+	}
+	return s.Month.Tariff
 }
 
 // DescribeTariff returns a line with the configured price and budget, or "" if there are none.
@@ -68,16 +109,14 @@ func writeMonth(w io.Writer, s *engine.Status, allPeers bool) {
 		return
 	}
 	if !allPeers {
-		fmt.Fprintf(w, "  since start-up, including set-up, for all peers: %s\n", Priced(link, m.Tariff))
+		fmt.Fprintf(w, "  since start-up, including set-up, for all peers: %s\n", Priced(link, commonTariff(s)))
 		return
 	}
 	fmt.Fprintf(w, "  since start-up, including set-up: %s; without sheaf %s\n",
-		Priced(link, m.Tariff), Priced(peers.Bytes, m.Tariff))
-	if s.Bills != nil {
-		writeRest(w, &s.Bills.Current)
-	}
+		Priced(link, commonTariff(s)), Priced(peers.Bytes, commonTariff(s)))
+	writeRest(w, &billsOf(s).Current)
 	if was := m.Previous; was.Name != "" {
-		fmt.Fprintf(w, "  month %s: %s\n", display.Escape(was.Name), Monthly(was.Bytes, m.Tariff))
+		fmt.Fprintf(w, "  month %s: %s\n", display.Escape(was.Name), monthlyTotal(was.Bytes, m.Tariff, &billsOf(s).Previous))
 	}
 }
 
@@ -103,18 +142,20 @@ func writeLink(w io.Writer, p *engine.PeerStatus) {
 
 // writeSaved writes what did not have to cross the link today and this month.
 func writeSaved(w io.Writer, s *engine.Status) {
-	var t bill.Tariff
-	if s.Month != nil {
-		t = s.Month.Tariff
+	if s.Saved.Month.Plain == 0 {
+		return
 	}
 	text := func(p bill.Period) string {
-		amount := Priced(uint64(math.Abs(p.Saved())), t)
+		amount := Priced(uint64(math.Abs(p.Saved())), commonTariff(s))
 		if p.Saved() < 0 {
 			return "nothing (" + amount + " extra, including set-up)"
 		}
 		return amount
 	}
-	if s.Saved.Month.Plain > 0 {
-		fmt.Fprintf(w, "  saved today: %s; this month: %s\n", text(s.Saved.Today), text(s.Saved.Month))
+
+	month := text(s.Saved.Month)
+	if f, saved := &billsOf(s).Current, s.Saved.Month.Saved(); f.HasOwnPrices && saved > 0 {
+		month = pricedByBills(uint64(saved), f, savedCost)
 	}
+	fmt.Fprintf(w, "  saved today: %s; this month: %s\n", text(s.Saved.Today), month)
 }

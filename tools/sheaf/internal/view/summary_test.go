@@ -43,6 +43,32 @@ func TestNamedPeersShowTheirOwnMonth(t *testing.T) {
 	}
 }
 
+func TestFleetCostsTheSumOfItsBills(t *testing.T) {
+	bills := func(costs ...status.FleetCost) status.FleetBill {
+		return status.FleetBill{HasOwnPrices: true, Costs: costs}
+	}
+	saved := bill.Period{Plain: 9e9, Link: 8e9}
+	s := &engine.Status{
+		Link: engine.LinkTotal{Sent: 2e9},
+		Month: &engine.MonthStatus{
+			Tariff: bill.Tariff{Currency: "EUR", PerGB: 4, Budget: 16e9}, Name: "2026-03", Bytes: 8e9,
+			Previous: status.MonthCost{Name: "2026-02", Bytes: 4e9},
+		},
+		Bills: &status.Bills{
+			Current: bills(
+				status.FleetCost{Currency: "EUR", Cost: 27.59, SavedCost: 100},
+				status.FleetCost{Currency: "USD", Cost: 3, SavedCost: -0.004}),
+			Previous: bills(status.FleetCost{Currency: "EUR", Cost: 55}),
+		},
+		Saved: bill.Savings{Today: saved, Month: saved},
+	}
+	var out strings.Builder
+	WriteStatus(&out, s, nil, &Options{Sort: "in", Verbose: true})
+	clitest.WantWords(t, out.String(), "month 2026-03 8.0 GB, 27.59 EUR, 3.00 USD, 50% of the budget",
+		"including set-up: 2.0 GB; without sheaf 0 B month 2026-02: 4.0 GB, 55.00 EUR, 25% of the budget",
+		"saved today: 1.0 GB; this month: 1.0 GB, 100.00 EUR, -0.0040 USD")
+}
+
 func TestSummaryExcludesSetupFromRatio(t *testing.T) {
 	text := summary(engine.PeerStatus{
 		Name: "hub", Up: true, Carrier: "quic", Remote: "192.0.2.1:4747", RTT: 10 * time.Second, Loss: 0.1,
