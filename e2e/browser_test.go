@@ -108,6 +108,14 @@ func (b *browser) shows(texts ...string) {
 	lab.Eventually(b.t, lab.HangGuard, func() string { return b.lacks(texts...) })
 }
 
+// logIn opens a status page, which must ask for a token, and enters one.
+func (b *browser) logIn(url, token string) {
+	b.t.Helper()
+	b.do("/url", jsonObject{"url": url}, nil)
+	b.shows("Enter the token")
+	b.press(token + keyEnter)
+}
+
 // shoot saves a screenshot if E2E_SHOTS names a directory.
 func (b *browser) shoot(name string) {
 	if dir := os.Getenv("E2E_SHOTS"); dir != "" {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"sheaf/internal/testbed/lab"
+	"sheaf/internal/testbed/lab/userhost"
 	"sheaf/tunnel"
 )
 
@@ -100,7 +101,7 @@ func TestPageInBrowser(t *testing.T) {
 	b.press("x" + keyEnter)
 	b.shows("The token is incorrect.")
 	b.press(pageToken + keyEnter)
-	b.shows("Pause Warning: 10.1.0.10 could not reach", "subnets. Bandwidth", "B/s with sheaf", "gw2 is up", "Not using the preferred transport: quic: no answer")
+	b.shows("Pause Warning: 10.1.0.10 could not reach", "subnets Bandwidth", "B/s with sheaf", "gw2 is up", "Not using the preferred transport: quic: no answer")
 	pageStacks(b, "link", "billing", "bandwidth")
 	b.press(keyTab + keyTab + keyEnter + keyTab + keyEnter) // This unfolds the technical details, and the list within them.
 	b.shows("Why epochs ended", strings.Join(strings.Fields(clients.MustStatus().Peers[0].Lanes[0].Ends[0].Why), " "), "messages lane")
@@ -121,9 +122,7 @@ func TestPageInBrowserOnNewHub(t *testing.T) {
 	hub.WantOutput("sheaf peer list", "plant-7 .* 10.1.0.0/16 .* 10.99.0.2")
 
 	b := startBrowser(hub.Node)
-	b.do("/url", jsonObject{"url": pageURL}, nil)
-	b.shows("Enter the token")
-	b.press(strings.TrimSpace(hub.Sh("cat /var/lib/sheaf/sheaf.page-token")) + keyEnter)
+	b.logIn(pageURL, strings.TrimSpace(hub.Sh("cat /var/lib/sheaf/sheaf.page-token")))
 	b.shows("Forecast - not known yet", "Saved - less than set-up has cost", "plant-8 10.99.0.3 down", "plant-7 10.99.0.2 up", "tunnel address 10.99.0.1")
 	pageUnfoldsTotals(b)
 	b.shows("Saved today - less than set-up has cost", "Joins and")
@@ -131,6 +130,18 @@ func TestPageInBrowserOnNewHub(t *testing.T) {
 	b.do("/url", jsonObject{"url": pageURL + "#plant-7"}, nil)
 	b.shows("Tunnel address 10.99.0.2 Subnets 10.1.0.0/16 Transport", "Forecast - not known yet")
 	pageNamesForecasts(b)
+	pageOpensThroughTheTunnel(b, hub.Peer)
+}
+
+// pageOpensThroughTheTunnel opens the page of a site with a TUN interface at its tunnel address.
+func pageOpensThroughTheTunnel(b *browser, site *userhost.Host) {
+	const url = "http://10.99.0.2:9477/"
+	site.Sh("umask 077; echo " + pageToken + " >/etc/sheaf/token")
+	site.Sh(`sed -i 's/^reach = \[/&"10.99.0.2:9477", /' /etc/sheaf/sheaf.toml`) // set makes the gateway read this too.
+	site.WantOutput("sheaf set http=10.99.0.2:9477 http_token_file=/etc/sheaf/token", url+".*has applied it")
+	b.logIn(url, pageToken)
+	b.shows("This gateway has the tunnel address 10.99.0.2")
+	b.shows("hub is up")
 }
 
 // pageFollowsFleet shows a hub without peers, and then pages through the peers that it gets.
@@ -140,10 +151,8 @@ func pageFollowsFleet(b *browser, s *lab.Site, hub *lab.Gateway) {
 	l.OrFatal(os.WriteFile(hub.Config, []byte(text), 0o600), os.Mkdir(filepath.Join(l.Dir, "peers"), 0o755))
 	hub.Start()
 	l.WaitUp(hub)
-	b.do("/url", jsonObject{"url": fmt.Sprintf("http://%v:9477/", s.WAN4)}, nil)
-	b.shows("Enter the token")
-	b.press(pageToken + keyEnter)
-	b.shows("This gateway has no peers yet.")
+	b.logIn(fmt.Sprintf("http://%v:9477/", s.WAN4), pageToken)
+	b.shows(`The gateway has no peers. Add one with "sheaf invite NAME -c ` + hub.Config)
 	for i := 1; i <= 27; i++ {
 		s.Router.Run(lab.Sheaf(b.t), "peer", "add", fmt.Sprint("pump-", i), "-c", hub.Config,
 			"--fingerprint", tunnel.Fingerprint{byte(i)}.String(), "--allowed", fmt.Sprintf("10.128.%d.0/24", i))
@@ -157,9 +166,7 @@ func pageFollowsFleet(b *browser, s *lab.Site, hub *lab.Gateway) {
 // pageLoads opens the page, which shows the fleet, and checks how many bytes it loads.
 func pageLoads(b *browser) {
 	var load struct{ Bytes, Milliseconds float64 }
-	b.do("/url", jsonObject{"url": pageURL}, nil)
-	b.shows("Enter the token")
-	b.press(pageToken + keyEnter)
+	b.logIn(pageURL, pageToken)
 	b.shows("Peers up 1 of 2")
 	// The reload keeps the token. Reading the log clears it of the refused request.
 	b.do("/refresh", jsonObject{}, nil)
@@ -226,7 +233,7 @@ func pageNavigates(b *browser, hub *lab.Gateway) {
 	pageIsRead(b, "RootWebArea:sheaf: 1 of 2 peers up", "searchbox:Search", "combobox:State", "table:Peers", "link:gw3", "region:Down or failing",
 		"progressbar:Budget used")
 	for hash, want := range map[string][]string{
-		"#gw3":               {"gw3 is down", "Last heard never", "Waiting for the peer to connect."},
+		"#gw3":               {"gw3 is down", "Last heard never", "Reason: waiting for the peer to connect"},
 		"#?over_budget=true": {"Version gw1 10.99.0.1 fd00:99::1 up warning over budget", "1 to 1 of 1"},
 		"#?sort=nonsense":    {"Version gw3 10.99.0.3 fd00:99::3 down", "1 to 2 of 2"},
 		"#%3Cb%3E%&limit=x":  {`no peer named "<b>%&limit=x"`, "Peers up"},

@@ -8,8 +8,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
-
-	"sheaf/engine/status"
 )
 
 // editStatus makes the page receive each status s after a script has changed it. The result ends that.
@@ -25,22 +23,31 @@ func editStatus(b *browser, script string) (undo func()) {
 	return func() { b.eval("void (window.fetch = window.realFetch)", nil) }
 }
 
-// setWays returns a script that gives the peer the ways of an adopted site.
-func setWays(b *browser, ways ...status.WayCount) string {
-	text, err := json.Marshal(ways)
+// setWays returns a script that gives the peer the ways of an adopted site, each with two devices.
+func setWays(b *browser, texts ...string) string {
+	list, err := json.Marshal(texts)
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	return "s.peers[0].ways = " + string(text)
+	return fmt.Sprintf("s.words = {...s.words, ways: %s.map(text => ({devices: 2, text}))}", list)
 }
 
 // pageCountsWays shows the ways of an adopted site. A site can choose their reasons.
 func pageCountsWays(b *browser) {
-	undo := editStatus(b, setWays(b,
-		status.WayCount{Way: status.WayAtSite, Devices: 28},
-		status.WayCount{Way: status.WayDirect, Devices: 2, Why: hostileTopic, Cure: "wait"}))
+	undo := editStatus(b, setWays(b, "decrypted at the site", "on the direct path, because "+hostileTopic))
 	defer undo()
-	b.shows("Devices 30", "28 decrypted at the site.", "2 on the direct path, because "+hostileTopic+". To save more: wait.")
+	b.shows("Devices 4", "2 decrypted at the site", "2 on the direct path, because "+hostileTopic)
+}
+
+// pageShowsAdvice shows advice, which a gateway gives only after five minutes. It also shows a saving of 4 %.
+func pageShowsAdvice(b *browser) {
+	undo := editStatus(b, `
+		s.peers[0].advice = [{period_ns: 300e9, bytes_link: 5000}];
+		s.words = {advice: [{setting: "split", text: "Turn it on. It saves.", lines: ["sheaf set -c hub.toml"]}]};
+		s.events = [{event: "noise", protocol: "mqtt", message: "PUBLISH", messages: 1, bytes_in: 1040, bytes_link: 1000}]`)
+	defer undo()
+	b.shows("How to cut the bill Turn it on. It saves. sheaf set -c hub.toml The estimates rest on this peer's last 5 min",
+		"noise mqtt PUBLISH 1 1.0 kB 1.0 kB the same")
 }
 
 // pageKeepsWordsWhole checks that advice gets the width of its card, and that no address or figure is divided between
@@ -48,9 +55,7 @@ func pageCountsWays(b *browser) {
 func pageKeepsWordsWhole(b *browser) {
 	const long = "[2001:db8:1234:5678:9abc:def0:1234:5678]:48883"
 	words := []string{"192.168.100.200:48883", "[fd00:99::7]:8883", "172.16.200.0/24", "114.9 kB", "2030-06-15", "12.5 ms"}
-	ways := setWays(b,
-		status.WayCount{Way: status.WayDirect, Devices: 2, Why: strings.Repeat("of "+strings.Join(words, " and ")+" ", 5), Cure: "open " + long},
-		status.WayCount{Way: status.WayEncrypted, Devices: 1, Why: strings.Repeat("1234567890", 20)})
+	ways := setWays(b, strings.Repeat("of "+strings.Join(words, " and ")+" ", 5)+"open "+long, strings.Repeat("1234567890", 20))
 	undo := editStatus(b, fmt.Sprintf(`%s; Object.assign(s.peers[0], {remote: %q, allowed: [%q]})`, ways, words[0], words[2]))
 	defer undo()
 	b.shows("Subnets "+words[2], words[0], long)

@@ -1,22 +1,24 @@
 
-const pollInterval = 2000; // Both times are in milliseconds.
+const pollInterval = 2000; // The times are in milliseconds.
+const staleAfter = 2 * pollInterval; // A request that takes this long has made the page miss three polls.
 const requestTimeout = 60000; // The page may be viewed over the slow link itself.
 
 // These sections serve both views. s is the gateway's status.
 
 // costsOf formats one field of a bill's costs. A sum of bills has a cost for each currency.
-const costsOf = (bill, key) => (bill.costs ?? [bill]).map(c => amount(c[key], c.currency)).filter(Boolean).join(" + ");
+const costsOf = (bill, key) => (bill.costs ?? [bill]).map(c => amount(c[key] ?? 0, c.currency)).filter(Boolean).join(" + ");
 
 // linkBill returns the month of the whole link, in the form of a peer's bill. It is the sum of the
 // peers' bills and the rest. only is the bill of the gateway's only peer, if it has just one.
+// If peers have their own prices, the costs are those of their bills, and the gateway's price does not apply.
 function linkBill({ saved: { month: total }, month, bills: { current: peers } }, only) {
-  const tariff = { ...only?.currency ? only : month?.tariff, budget_bytes: month?.tariff.budget_bytes ?? only?.budget_bytes };
-  const forecast = total.bytes_link + peers.forecast_bytes - peers.bytes_link, price = (tariff.price_per_gb ?? 0) / 1e9;
+  const { currency, price_per_gb = 0 } = (peers.own_prices ? only : month?.tariff) ?? {};
+  const budget = month?.tariff.budget_bytes ?? only?.budget_bytes, forecast = total.bytes_link + peers.forecast_bytes - peers.bytes_link;
   return {
-    ...tariff, month: total.name, since: total.since, bytes_link: total.bytes_link, bytes_plain: total.bytes_plain,
+    currency, price_per_gb, budget_bytes: budget, month: total.name, since: total.since, bytes_link: total.bytes_link, bytes_plain: total.bytes_plain,
     bytes_saved: peers.bytes_saved_total ?? 0, forecast_bytes: forecast, forecast_early: peers.forecast_early,
-    cost: price * total.bytes_link, forecast_cost: price * forecast, costs: tariff.currency ? undefined : peers.costs,
-    over_budget: forecast > tariff.budget_bytes, forecast_pending: peers.forecast_pending,
+    cost: price_per_gb * total.bytes_link / 1e9, forecast_cost: price_per_gb * forecast / 1e9, costs: peers.own_prices ? peers.costs : undefined,
+    over_budget: forecast > budget, forecast_pending: peers.forecast_pending,
   };
 }
 
@@ -33,9 +35,9 @@ function restOf(peers, total) {
 
 // savings formats the bytes that were saved. An early loss gets no figure if it may only be the tunnel's set-up.
 // It does not count as "nothing", because a total can be a loss while one of its sites has already saved bytes.
-function savings(bytes, bill) {
+function savings(bytes, bill, cost = money(bytes, bill)) {
   const mayBeSetup = bill.forecast_pending || bill.forecast_early && bytes >= -maxSetupLoss;
-  if (bytes > 0 || !mayBeSetup) return [size(bytes), money(bytes, bill)];
+  if (bytes > 0 || !mayBeSetup) return [size(bytes), cost];
   return ["-", bytes < 0 ? "less than set-up has cost" : "nothing yet"];
 }
 
@@ -47,7 +49,6 @@ function showMonth(s, p, ofSite) {
   if (!bill?.month) return;
   const budget = bill.budget_bytes, day = time => new Date(time).toISOString().slice(0, 10);
   const countedSince = (since, start) => Date.parse(since) - Date.parse(start) > 60e3 && "counted since " + date(since);
-  const lines = (...all) => all.filter(Boolean).join("\n");
   put({
     "bill-month": current.start ? `${day(current.start)} to ${day(Date.parse(current.end) - 1)}` : bill.month,
     "bill-link": [size(bill.bytes_link), costsOf(bill, "cost")],
@@ -55,7 +56,7 @@ function showMonth(s, p, ofSite) {
     "bill-forecast": bill.forecast_pending ? ["-", "not known yet"] : [size(bill.forecast_bytes), costsOf(bill, "forecast_cost")],
     "bill-forecast-note": bill.forecast_pending ? !fault && "it needs ten minutes of traffic" :
       lines(budget && `${share(bill.forecast_bytes, budget)} of the budget`, bill.forecast_early && "an early estimate, from less than a day of traffic"),
-    "bill-saved": savings(bill.bytes_saved, bill),
+    "bill-saved": savings(bill.bytes_saved, bill, bill.costs && costsOf(bill, "saved_cost")),
     "bill-saved-note": `of ${size(bill.bytes_plain)} without sheaf`,
     today: savings(today.bytes_plain - today.bytes_link, bill),
     "today-note": lines(`of ${size(today.bytes_plain)} without sheaf`, countedSince(today.since, today.name)),
@@ -127,22 +128,26 @@ function showHistory(s) {
   chart.setData(rates);
   const latest = series => series.length ? size(series.at(-1)) + "/s" : "";
   showTotals(points.at(-1) ?? {}, s.estimated, "all peers", s);
-  put({ "plain-rate": "without sheaf " + latest(rates[1]), "link-rate": "with sheaf " + latest(rates[2]) });
+  put({
+    "plain-rate": "without sheaf " + latest(rates[1]),
+    "link-rate": "with sheaf " + latest(rates[2]),
+    "chart-zone": "times in " + zone(timeOf(s)),
+  });
 }
 
 // show chooses the view: "fleet", one "site" of a fleet, the "only" peer, or "empty" without peers.
 function show(s, asked) {
-  const [p] = s.peers, now = timeOf(s), several = s.fleet?.peers > 1;
+  const [p] = s.peers, words = s.words ?? {}, now = timeOf(s), several = s.fleet?.peers > 1;
   const view = several ? p ? "site" : "fleet" : p ? "only" : "empty", before = $("all").dataset.view;
+  otherReplicas = s.other_replicas ?? 0;
   $("all").hidden = false;
   $("all").dataset.view = view;
   $("back").href = fleetURL(query);
   put({
-    empty: view === "empty" && 'This gateway has no peers yet. Add one with "sheaf invite" or "sheaf peer add".',
+    empty: words.no_peers,
     missing: asked && asked !== p?.name && `This gateway has no peer named "${asked}".`,
-    "peer-faults": s.peer_faults && `Not applied: ${s.peer_faults[0]}${s.peer_faults[1] ? '\n"sheaf status" lists more.' : ""}`,
-    faults: s.faults?.join("\n"),
-    verdicts: (p ? peerWarnings(p) : fleetWarnings(s.fleet ?? {})).join("\n"),
+    faults: words.faults?.join("\n"),
+    verdicts: words.warnings?.join("\n"),
     footer: (s.addresses ? `This gateway has the tunnel address ${s.addresses.join(", ")}. ` : "") +
       `Days and months are in UTC. Other figures count from the gateway's start, ${lasting(s.uptime_ns / 1e6)} ago.`,
   });
@@ -152,8 +157,8 @@ function show(s, asked) {
   } else {
     showHistory(s);
   }
-  if (view === "fleet") showFleet(s, now);
-  if (p) showPeer(s, p, now);
+  if (view === "fleet") showFleet(s, words, now);
+  if (p) showPeer(s, p, words, now);
   if (view === "empty") document.title = "sheaf: no peers";
   // The link that led here has just been hidden, so the keyboard and the window start again at the top.
   if (before && before !== view && several) {
@@ -164,7 +169,11 @@ function show(s, asked) {
 
 // Asking. An answer counts only if no later question was asked.
 
-let last, timer, questions = 0, paused = false;
+const notResponding = "The gateway is not responding.";
+const tokenKey = "token " + location.pathname; // A proxy can serve several gateways from one origin.
+
+// overdue is the timer that marks the data as old. It runs from the first question that has no answer yet.
+let last, timer, overdue, questions = 0, paused = false;
 const timeOf = s => Date.parse(s.since) + s.uptime_ns / 1e6;
 
 // notice says why the numbers are not of now; "" if they are.
@@ -176,12 +185,15 @@ function notice(why) {
 
 async function ask() {
   clearTimeout(timer);
-  const question = ++questions, token = sessionStorage.token, peer = readURL();
+  overdue ??= setTimeout(notice, staleAfter, notResponding);
+  const question = ++questions, token = sessionStorage[tokenKey], peer = readURL();
   const answer = await fetch(`status?${new URLSearchParams({ ...query, limit: listRows, fleet: true, peer })}`, {
     headers: token ? { Authorization: "Bearer " + token } : {}, signal: AbortSignal.timeout(requestTimeout),
   }).catch(() => null);
   const s = await answer?.json().catch(() => null);
   if (question !== questions) return;
+  clearTimeout(overdue);
+  overdue = undefined;
   $("login").hidden = answer?.status !== 401;
   if (!$("login").hidden) {
     notice(token ? "The token is incorrect." : "Enter the token from the gateway's http_token_file, or else from its file NAME.page-token, usually in /var/lib/sheaf. If it has neither, set http_token_file.");
@@ -190,7 +202,7 @@ async function ask() {
   }
   if (answer?.status === 400 && location.hash.startsWith("#?")) return location.replace("#"); // The URL has an invalid query.
   if (!paused && !document.hidden) timer = setTimeout(ask, pollInterval);
-  if (!s?.peers) return notice("The gateway is not responding.");
+  if (!s?.peers) return notice(notResponding);
   show(s, peer);
   if (!last) performance.mark("shown");
   last = s;
@@ -199,7 +211,7 @@ async function ask() {
 
 $("login").onsubmit = event => {
   event.preventDefault();
-  sessionStorage.token = $("token").value.trim();
+  sessionStorage[tokenKey] = $("token").value.trim();
   $("login").reset();
   ask();
 };

@@ -1,5 +1,6 @@
 
-const minRatioBytes = 10000, maxSetupLoss = 100000; // These are the thresholds of "sheaf status" and "sheaf peer list".
+// These are the thresholds of "sheaf status" and "sheaf peer list".
+const minRatioBytes = 10000, minFactor = 1.05, maxSetupLoss = 100000;
 
 // Numbers are written as "sheaf status" writes them. Go rounds an exact half to even.
 
@@ -18,8 +19,8 @@ function size(n) {
 
 function ratio(plain, link) {
   if (!(plain > 0 && link > 0)) return "-";
-  if (Math.abs(plain / link - 1) < 0.005) return "the same";
   const factor = Math.max(plain / link, link / plain);
+  if (factor < minFactor) return "the same";
   return `${factor < 9.95 ? fixed(factor, 1) : Math.round(factor)}x ${plain > link ? "less" : "more"}`;
 }
 
@@ -41,11 +42,16 @@ function lasting(ms) {
   return `${whole(86400)} d ${whole(3600) % 24} h`;
 }
 
+const lines = (...all) => all.filter(Boolean).join("\n");
 const number = n => String(n).replace(/\B(?=(\d{3})+$)/g, ",");
 const share = (bytes, budget) => number(Math.floor(100 * bytes / budget)) + "%";
 const ago = (time, now) => time ? lasting(now - Date.parse(time)) + " ago" : "never";
 const milliseconds = ns => fixed(ns / 1e6, 1) + " ms";
-const date = time => uPlot.fmtDate("{YYYY}-{MM}-{DD} {HH}:{mm}:{ss}")(new Date(time));
+
+// Times are in the browser's zone, which may not be the gateway's.
+const zone = time => new Intl.DateTimeFormat("en", { timeZoneName: "short" }).formatToParts(new Date(time))
+  .find(part => part.type === "timeZoneName").value;
+const date = time => `${uPlot.fmtDate("{YYYY}-{MM}-{DD} {HH}:{mm}:{ss}")(new Date(time))} ${zone(time)}`;
 
 // printable shows what would be invisible, or turn the text around.
 const printable = text => text.replace(/[^\P{C}\n]/gu, c => `\\u{${c.codePointAt(0).toString(16)}}`);
@@ -91,11 +97,26 @@ function put(values) {
   for (const id in values) write($(id), values[id]);
 }
 
-// fill gives an element a child for each item; tag names it by its index.
+// fill gives an element a child for each item; tag names it by its index. It suits items whose order is fixed.
 function fill(parent, tag, items, each = write) {
   while (parent.children.length > items.length) parent.lastElementChild.remove();
   items.forEach((item, i) => each(parent.children[i] ?? parent.appendChild(document.createElement(tag(i))), item));
 }
 
-const list = (id, items) => fill($(id), () => "li", items.length ? items : ["None"]);
-const table = (id, rows) => fill($(id), () => "tr", rows.length ? rows : [["None yet"]], (tr, cells) => fill(tr, i => i ? "td" : "th", cells));
+// fillRows is like fill for items that come, go and change places. Each row stays with the item of its key, so that a
+// focused link never leads somewhere else.
+function fillRows(parent, tag, items, keyOf, each = write) {
+  const focused = document.activeElement, unused = Map.groupBy(parent.children, row => row.dataset.key);
+  const rows = items.map(item => unused.get(keyOf(item))?.shift() ?? document.createElement(tag));
+  for (const row of [...unused.values()].flat()) row.remove();
+  rows.forEach((row, i) => {
+    row.dataset.key = keyOf(items[i]);
+    if (parent.children[i] !== row) parent.insertBefore(row, parent.children[i] ?? null);
+    each(row, items[i]);
+  });
+  if (document.activeElement !== focused) focused.focus({ preventScroll: true }); // A row that moves loses the focus.
+}
+
+const firstOf = cells => String(cells[0]);
+const list = (id, items) => fillRows($(id), "li", items.length ? items : ["None"], String);
+const table = (id, rows) => fillRows($(id), "tr", rows.length ? rows : [["None yet"]], firstOf, (tr, cells) => fill(tr, i => i ? "td" : "th", cells));

@@ -37,6 +37,7 @@ type view struct {
 	Events         []status.Event  `json:"events"`
 	ReceivedEvents []status.Event  `json:"received_events,omitempty"`
 	History        []status.Sample `json:"history"`
+	Words          words           `json:"words,omitzero"`
 }
 
 // fleet counts the peers, and names the first of those that need attention.
@@ -100,6 +101,7 @@ func first(peers []*status.PeerSummary, order func(a, b *status.PeerSummary) int
 // viewCache builds views from a shared snapshot.
 type viewCache struct {
 	source Reporter
+	line   CommandLine
 
 	mu        sync.Mutex
 	taken     time.Time
@@ -109,8 +111,8 @@ type viewCache struct {
 	details map[string][]status.Peer
 }
 
-func pageHandler(g Reporter, token string) http.Handler {
-	cache := &viewCache{source: g}
+func pageHandler(g Reporter, token string, line CommandLine) http.Handler {
+	cache := &viewCache{source: g, line: line}
 	return page.Serve(token, query(func(r *http.Request) (view, error) { return cache.view(r.URL.Query()) }))
 }
 
@@ -190,6 +192,7 @@ func (c *viewCache) view(params url.Values) (view, error) {
 	} else {
 		v.showPeer(v.Peers[0], eitherOr)
 	}
+	v.Words = newWords(&v, c.line)
 	return v, nil
 }
 

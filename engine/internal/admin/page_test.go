@@ -37,7 +37,11 @@ func (r *fixedReporter) Peers(sel status.Selection) ([]status.Peer, error) {
 
 func (r *fixedReporter) PeerSummaries() (rows []status.PeerSummary) {
 	for _, p := range slices.Backward(r.status.Peers) {
-		rows = append(rows, status.PeerSummary{Name: p.Name, State: p.Condition(), Heard: p.Heard, Bill: p.Bill})
+		row := status.PeerSummary{Name: p.Name, State: p.Condition(), Heard: p.Heard, Bill: p.Bill}
+		if len(p.Verdicts) > 0 && p.Verdicts[0].Answer == status.AnswerNo {
+			row.Warning, row.Commands = p.Verdicts[0].Text, p.Verdicts[0].Commands
+		}
+		rows = append(rows, row)
 	}
 	return rows
 }

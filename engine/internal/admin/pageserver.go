@@ -21,7 +21,8 @@ type pageServer struct {
 	network localnet.Network
 
 	mu     sync.Mutex
-	source Reporter    // source is nil until start is called.
+	source Reporter // source is nil until start is called.
+	line   CommandLine
 	socket *pageSocket // socket is nil while the page is off.
 	closed bool
 }
@@ -39,7 +40,7 @@ func (p *pageServer) configure(address, token string) error {
 		return p.listen(address, token)
 	case old.address == address:
 		old.token = token
-		old.serve(p.source)
+		old.serve(p.source, p.line)
 		return nil
 	}
 	old.close() // The new address may need the same port.
@@ -60,17 +61,18 @@ func (p *pageServer) listen(address, token string) error {
 		return err
 	}
 	p.socket = &pageSocket{address: address, token: token, listener: l}
-	p.socket.serve(p.source)
+	p.socket.serve(p.source, p.line)
 	return nil
 }
 
 // start begins to answer requests.
-func (p *pageServer) start(source Reporter) {
+func (p *pageServer) start(source Reporter, line CommandLine) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.source = source
+	p.line = line
 	if p.socket != nil {
-		p.socket.serve(source)
+		p.socket.serve(source, line)
 	}
 }
 
@@ -96,11 +98,11 @@ type pageSocket struct {
 }
 
 // serve answers all further requests with the current token. It does nothing without a source.
-func (s *pageSocket) serve(source Reporter) {
+func (s *pageSocket) serve(source Reporter, line CommandLine) {
 	if slim || source == nil { // The constant lets the linker drop the page.
 		return
 	}
-	s.handler.Store(new(withProbes(source, "/", pageHandler(source, s.token))))
+	s.handler.Store(new(withProbes(source, "/", pageHandler(source, s.token, line))))
 	if s.server != nil {
 		return
 	}

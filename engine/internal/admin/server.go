@@ -55,6 +55,9 @@ type Config struct {
 
 // Server owns the listening sockets.
 type Server struct {
+	// CommandLine completes the commands that the page suggests. It may be set until Serve is called.
+	CommandLine CommandLine
+
 	control, metrics net.Listener
 	page             pageServer
 	cfg              Config
@@ -115,7 +118,7 @@ func (s *Server) Serve(ctx context.Context, g Controller) {
 	if s.metrics != nil {
 		serve(s.metrics, &http.Server{Handler: withProbes(g, "GET /metrics", metricsHandler(g, s.cfg.SummaryMetrics))})
 	}
-	s.page.start(g)
+	s.page.start(g, s.CommandLine)
 	<-ctx.Done()
 	s.page.close()
 }

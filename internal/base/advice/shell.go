@@ -55,13 +55,16 @@ func (s Shell) Line(c Command) string {
 func (s Shell) Here(line string, words ...string) string { return s.Line(Here(line, words...)) }
 
 // Text returns a message in which each command is the line that the user can paste.
-func (s Shell) Text(t Text) string {
+func (s Shell) Text(t Text) string { return t.WithLines(s.Line) }
+
+// WithLines returns the message, in which each command is replaced by the line that a function returns for it.
+func (t Text) WithLines(line func(Command) string) string {
 	var done strings.Builder
 	rest := t.Words
 	for _, c := range t.Commands {
 		before, after, found := strings.Cut(rest, c.Line)
 		if found {
-			done.WriteString(before + s.Line(c))
+			done.WriteString(before + line(c))
 			rest = after
 		}
 	}

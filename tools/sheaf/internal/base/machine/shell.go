@@ -7,6 +7,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/internal/base/advice"
+	"sheaf/internal/base/controlpath"
 	"sheaf/internal/base/system"
 )
 
@@ -24,6 +25,16 @@ func (m Machine) Shell(config string) (s advice.Shell) {
 		s.Sudo = advice.SudoAlways
 	case m.IsOpenWrt():
 		s.Sudo = advice.SudoMissing
+	}
+	return s
+}
+
+// OperatorShell is like [Machine.Shell] in the gateway's own process, for a user in any directory.
+func (m Machine) OperatorShell(config string) advice.Shell {
+	s := m.Shell(controlpath.Canonical(config))
+	// A service has an account of its own, which cannot change the file. Its operator uses sudo.
+	if s.Sudo == advice.SudoNeedless && system.Access(config, system.Write) != nil {
+		s.Sudo = advice.SudoAsWritten
 	}
 	return s
 }
