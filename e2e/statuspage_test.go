@@ -184,7 +184,7 @@ func pageLoads(b *browser) {
 
 // pageListsPeers sorts, filters and searches the peer list with the keyboard, and selects gw1.
 func pageListsPeers(b *browser) {
-	b.shows("Version gw3 10.99.0.3 fd00:99::3 down never", "gw1 10.99.0.1 fd00:99::1 up", "s ago", "1 to 2 of 2")
+	b.shows("Version gw3 10.99.0.3 fd00:99::3 down waiting for the peer to connect never", "gw1 10.99.0.1 fd00:99::1 up", "s ago", "1 to 2 of 2")
 	b.press(strings.Repeat(keyTab, 5) + "nobody") // The search follows the pause button, the two peers that need attention, and the other totals.
 	b.shows("No peer matches.")
 	b.press(strings.Repeat(keyBackspace, len("nobody")) + keyTab + keyDown)
