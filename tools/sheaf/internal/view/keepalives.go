@@ -26,7 +26,11 @@ func writeKeepalives(w io.Writer, peers []engine.PeerStatus, all *status.Split) 
 		return
 	}
 
-	writeField(w, "keepalives", fmt.Sprintf("about %s stayed local, %s crossed", display.Number(k.Local), display.Number(k.Crossed)))
+	local := display.Number(k.Local)
+	if all.PingsAssumed > 0 {
+		local = "about " + local
+	}
+	writeField(w, "keepalives", fmt.Sprintf("%s stayed local, %s crossed", local, display.Number(k.Crossed)))
 	switch {
 	case k.IsRecent:
 		writeCrossing(w, "lately mainly because "+k.Why, k.Cure)

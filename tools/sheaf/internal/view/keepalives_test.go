@@ -31,6 +31,7 @@ func TestSummarySaysWhyKeepalivesCross(t *testing.T) {
 	clitest.WantWords(t, summary(fleet...), "about 40 stayed local, 408 crossed", "at c, d, b lately "+why+cure)
 	clitest.WantWords(t, summary(append(fleet, siteWithPayloads("e", 9))...), "at e, c, d and 1 other site lately "+why)
 
+	clitest.WantWords(t, summary(engine.PeerStatus{Name: "a", Split: &status.Split{PingsAnswered: 3}}), "keepalives 3 stayed local, 0 crossed")
 	if text := summary(engine.PeerStatus{Name: "a", Split: &status.Split{Active: true}}); strings.Contains(text, "keepalives") {
 		t.Errorf("want no line without keepalives in:\n%s", text)
 	}
