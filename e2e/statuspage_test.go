@@ -66,6 +66,7 @@ func TestPageInBrowser(t *testing.T) {
 	_, _ = l.Clients().LAN.Try("mosquitto_pub", "-h", l.Broker().Host4.String(), "-p", "1884", "-t", "x", "-n") // Nothing listens there.
 	b.shows("Warning: 10.1.0.10 could not reach 10.2.0.10:1884", "Fix: start the server")
 	pageCountsWays(b)
+	pageExplainsKeepalives(b)
 	pageUnfolds(b)
 	pageUnfoldsTotals(b)
 	lab.Eventually(t, lab.HangGuard, func() string {

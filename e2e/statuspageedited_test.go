@@ -8,6 +8,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+
+	"sheaf/engine/status"
 )
 
 // editStatus makes the page receive each status s after a script has changed it. The result ends that.
@@ -37,6 +39,20 @@ func pageCountsWays(b *browser) {
 	undo := editStatus(b, setWays(b, "decrypted at the site", "on the direct path, because "+hostileTopic))
 	defer undo()
 	b.shows("Devices 4", "2 decrypted at the site", "2 on the direct path, because "+hostileTopic)
+}
+
+// pageExplainsKeepalives shows a site in split mode whose pings cross.
+func pageExplainsKeepalives(b *browser) {
+	split := status.Split{Active: true, PingsAssumed: 1200, CrossedPayload: 30}
+	split.Keepalives = split.Summarise(map[string]uint64{"crossed_payload": 5})
+	text, err := json.Marshal(split)
+	if err != nil {
+		b.t.Fatal(err)
+	}
+
+	undo := editStatus(b, "s.peers[0].split = "+string(text))
+	defer undo()
+	b.shows("Keepalives about 1,200 stayed local", "30 crossed, lately mainly because "+split.Keepalives.Why, "To save more: "+split.Keepalives.Cure)
 }
 
 // pageShowsAdvice shows advice, which a gateway gives only after five minutes. It also shows a saving of 4 %.
