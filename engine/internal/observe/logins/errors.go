@@ -66,6 +66,11 @@ func (t *Table) readCloseFrame(now time.Duration, c *conn, why reply.Reason) {
 	case !isComplaint(why) && (c.login == loginAccepted || c.login == loginOpened):
 		c.closing = closedByServer
 		c.closedAt = now
+		if c.login == loginOpened { // A message that could not be read may have been a refusal.
+			t.stopReading(c)
+			t.settle(now, c, Unseen)
+			c.login = loginFailed // The messages so far must not count as a proof.
+		}
 	case isComplaint(why) && c.login != loginAccepted && c.login != loginFailed:
 		t.refuse(now, c, why)
 	default:

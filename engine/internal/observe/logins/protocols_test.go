@@ -285,8 +285,8 @@ func TestGoodbyesAreNoDrops(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, framing{hasOtherPort: true})
 			for range 4 {
-				r.wait(second)
 				conn := r.enter(1, c.dialect)
+				r.wait(3 * second)
 				conn.client.raw(c.client)
 				conn.broker.raw(c.broker)
 				conn.drop()
@@ -387,6 +387,18 @@ func TestWebSocket(t *testing.T) {
 				c.broker.raw(closeFrame(4403))
 				c.drop()
 				r.want("no .* refused the login of 10.1.0.1 0 s ago: WebSocket close code 4403")
+			}
+		},
+		"compression hides a refusal": func(r *rig) {
+			const deflated = "\xc1\x05\x72\x0d\x0a\xf2\x0f"
+			for i := range 2 {
+				c := r.dial(1)
+				c.openWebSocket()
+				c.client.raw("\xc1\x83\x00\x00\x00\x00\x72\xf6\xf7")
+				r.want([]string{"yes", "unknown"}[i])
+				c.broker.raw(deflated + closeFrame(1000))
+				c.drop()
+				r.want("unknown .* compressed")
 			}
 		},
 		"a later refusal outlasts an earlier upgrade": func(r *rig) {

@@ -163,8 +163,8 @@ func (t *Table) addConnection(now time.Duration, row *Client, c *conn) {
 	if c.login == loginHidden && row.Result == Unseen {
 		row.HeardAt = max(row.HeardAt, c.heardAt)
 	}
-	// An earlier failure stands until an opened connection has lasted.
-	isOpened := c.login == loginOpened && !row.Result.Failed()
+	// Any other result stands until an opened connection has lasted.
+	isOpened := c.login == loginOpened && (row.Result == Pending || row.Result == Accepted)
 	if c.login != loginAccepted && !isOpened {
 		return
 	}
