@@ -389,7 +389,7 @@ func TestWebSocket(t *testing.T) {
 				r.want("no .* refused the login of 10.1.0.1 0 s ago: WebSocket close code 4403")
 			}
 		},
-		"compression hides a refusal": func(r *rig) {
+		"an unreadable answer may be a refusal": func(r *rig) {
 			const deflated = "\xc1\x05\x72\x0d\x0a\xf2\x0f"
 			for i := range 2 {
 				c := r.dial(1)

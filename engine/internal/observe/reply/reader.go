@@ -40,7 +40,8 @@ type Reader struct {
 	stage    Stage
 	protocol Protocol // protocol is that of the client's bytes, inside the WebSocket if there is one.
 	reason   Reason
-	isFramed bool
+	// isFramed is set once the server has opened a WebSocket. mayBeCompressed then says whether it allows compression.
+	isFramed, mayBeCompressed bool
 	// isGreeted is set if a server of NATS has spoken first. hasReply is set once the server has sent a whole message
 	// of the client's protocol.
 	isGreeted, hasReply bool
@@ -105,6 +106,10 @@ func (r *Reader) identify(b []byte) []byte {
 	r.request = nil
 
 	p := ProtocolOf(b[:min(len(b), maxOpening)])
+	// Of the compressed logins, only that of STOMP is read. It needs just the first message of each host.
+	if p == Unknown && r.mayBeCompressed && len(b) >= maxOpening && isSTOMP(inflate(b, maxOpening)) {
+		p = STOMP
+	}
 	switch {
 	case p == Unknown && len(b) < maxOpening:
 		r.request = bytes.Clone(b)
@@ -164,6 +169,13 @@ func (r *Reader) Server(b []byte) {
 		r.stage = Waiting
 	}
 
+	if p == STOMP && r.mayBeCompressed && len(r.response) == 0 {
+		if reply := nextSTOMP(inflate(b, MaxMessage)); reply.Kind == Accepts || reply.IsRefusal() {
+			r.apply(reply)
+			return
+		}
+	}
+
 	rest := append(r.response, b...)
 	r.response = nil
 	for !r.stage.IsFinal() && len(rest) > 0 {
@@ -174,6 +186,7 @@ func (r *Reader) Server(b []byte) {
 		}
 		r.apply(reply)
 		if p == WebSocket { // The caller passes the frames that follow without their headers.
+			r.mayBeCompressed = allowsCompression(rest[:n])
 			return
 		}
 		rest = rest[n:]

@@ -1,6 +1,8 @@
 package reply
 
 import (
+	"bytes"
+	"compress/flate"
 	"slices"
 	"strings"
 	"testing"
@@ -52,6 +54,46 @@ func TestLogins(t *testing.T) {
 			}
 		}
 	}
+}
+
+// deflate compresses a host's first message (RFC 7692 section 7.2.1).
+func deflate(message string) []byte {
+	var b bytes.Buffer
+	w, _ := flate.NewWriter(&b, flate.BestCompression)
+	_, _ = w.Write([]byte(message))
+	_ = w.Flush()
+	return bytes.TrimSuffix(b.Bytes(), []byte{0, 0, 0xff, 0xff})
+}
+
+const compressing = "HTTP/1.1 101 OK\r\nSec-WebSocket-Extensions: permessage-deflate" + upgradeEnd
+
+func TestCompressedSTOMP(t *testing.T) {
+	const login = "CONNECT\naccept-version:1.2\nlogin:guest\npasscode:guest\n\n\x00"
+	for answer, want := range map[string]Stage{"CONNECTED\nversion:1.2\n\n\x00\n": Admitted, "ERROR\n\nno\x00\n": Refused} {
+		for _, request := range [][]byte{[]byte(login), deflate(login)} {
+			for _, response := range [][]byte{[]byte(answer), deflate(answer)} {
+				r := read(upgrade, compressing, MaxMessage)
+				r.Client(request)
+				r.Server(response)
+				if r.Stage() != want {
+					t.Errorf("%q and %q: got the stage %d, want %d", request, response, r.Stage(), want)
+				}
+			}
+		}
+	}
+}
+
+// No content of a WebSocket makes a Reader hold more than a message.
+func FuzzFramedReader(f *testing.F) {
+	f.Add(deflate("CONNECT\nlogin:guest\n\n\x00"), deflate("ERROR\n\n\x00"))
+	f.Fuzz(func(t *testing.T, request, response []byte) {
+		r := read(upgrade, compressing, MaxMessage)
+		r.Client(request)
+		r.Server(response)
+		if len(r.request) >= maxOpening || len(r.response) >= MaxMessage {
+			t.Errorf("the reader holds %d and %d bytes, want less than %d and %d", len(r.request), len(r.response), maxOpening, MaxMessage)
+		}
+	})
 }
 
 func TestReaderIsBounded(t *testing.T) {

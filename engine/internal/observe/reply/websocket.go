@@ -2,8 +2,10 @@ package reply
 
 import (
 	"bytes"
+	"compress/flate"
 	"encoding/binary"
 	"errors"
+	"io"
 	"strconv"
 
 	"sheaf/parsers"
@@ -57,4 +59,16 @@ func nextHTTP(b []byte) (_ Reply, n int) {
 func checkUpgrade(request []byte) (isUpgrade, isComplete bool) {
 	_, _, err := websocket.Parse(request)
 	return err == nil, !errors.Is(err, parsers.ErrCut)
+}
+
+// allowsCompression reports whether the response to an upgrade lets both hosts compress their messages (RFC 7692).
+func allowsCompression(response []byte) bool {
+	return bytes.Contains(response, []byte("permessage-deflate"))
+}
+
+// inflate returns up to limit bytes of a host's first message, if that is compressed. The message lacks the end of a
+// DEFLATE stream (RFC 7692 section 7.2.1), so an error is expected after its content.
+func inflate(message []byte, limit int64) []byte {
+	content, _ := io.ReadAll(io.LimitReader(flate.NewReader(bytes.NewReader(message)), limit))
+	return content
 }
