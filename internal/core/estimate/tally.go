@@ -33,7 +33,7 @@ const (
 	// An idle site takes half an hour to pay for a statement, while its hosts' keepalives go on. A figure that is off by
 	// minGrossError bytes, and by one part in grossShare of the session's total, is therefore corrected on credit.
 	// Such errors become rare as the total grows.
-	minGrossError = 16 << 10
+	minGrossError = 2 << 10
 	grossShare    = 8
 
 	// A scale ends with a pause that is pauseFactor times as long as any in the periods that it was learnt from,

@@ -197,6 +197,24 @@ func TestThePeerFollowsAnIdleSite(t *testing.T) {
 	}
 }
 
+// With three such programs, the error grows by little more than 1 kB a minute, and is still most of the total.
+func TestThePeerFollowsASmallIdleSite(t *testing.T) {
+	p := newPair()
+	p.site.debt = (maxAdvance + 1) * statementPrice
+	for minute := 1; minute <= 120; minute++ {
+		p.now += time.Minute
+		for range 12 {
+			p.client.TCPKeepalive()
+		}
+		p.frame(&p.client, &p.broker, 0)
+
+		site, hub := p.site.Bytes().Sum(), p.hub.Bytes().Sum()
+		if minute >= 10 && math.Abs(float64(hub)/float64(site)-1) > 0.15 {
+			t.Fatalf("after %d minutes the hub shows %d bytes, want the site's %d within 15 %%", minute, hub, site)
+		}
+	}
+}
+
 func TestWhenAStatementGoesUnpaid(t *testing.T) {
 	const large = 2 * minGrossError
 	for _, test := range []struct {
