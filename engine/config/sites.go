@@ -45,9 +45,6 @@ type AdoptedServer struct {
 	TLS    bool           `json:"tls,omitempty"` // TLS is set if the hub can terminate TLS for the server.
 }
 
-// maxAdopt limits the entries of an adopt key, each of which costs a site several policy rules.
-const maxAdopt = 16
-
 // SiteSplit is the [sites.split] table. Its keys are those of [Split], and Enabled defaults to true.
 // The hub uses split mode with each site for which it is enabled, even without a [split] table.
 type SiteSplit struct {
@@ -139,8 +136,8 @@ func (s *Sites) checkReach() error {
 }
 
 func (s *Sites) checkAdopt() error {
-	if len(s.Adopt) > maxAdopt {
-		return fmt.Errorf("adopt lists %d servers: expected at most %d", len(s.Adopt), maxAdopt)
+	if len(s.Adopt) > brokeraddr.MaxAdopted {
+		return fmt.Errorf("adopt lists %d servers: expected at most %d", len(s.Adopt), brokeraddr.MaxAdopted)
 	}
 	for i, entry := range s.Adopt {
 		if _, err := brokeraddr.Canonical(entry); err != nil {

@@ -49,7 +49,7 @@
 //   - In a sparse conversation, a reply waits for its request, and the hosts' retransmissions are
 //     estimated. Otherwise the hosts do not react to delay: the capture says what they send, and when.
 //   - In split mode, the keepalives inside TLS cross the link even with Secrets. Only the range of
-//     SplitConfig.TerminateTLS leaves out MQTT's.
+//     SplitConfig.TerminateTLS leaves them out.
 //   - Both lanes have the limits of Config.Lane, and share the transport's acknowledgements even over TCP.
 //   - With Secrets, all TCP takes the messages lane, and not only that of the decrypted servers.
 //   - The order of packets from different flows is not compared.

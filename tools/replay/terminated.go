@@ -16,9 +16,13 @@ type Range struct {
 	High uint64 `json:"bytes_high"`
 }
 
+// decryptedMargin is the share by which a live link may exceed the model. It raises the high end of a range that has real
+// bodies, and therefore no worst case to cover that error.
+const decryptedMargin = 0.1
+
 // terminatedTrials predicts the link after an adoption with the certificate, once for each [splitmodel.Guess].
 type terminatedTrials struct {
-	// trials is empty until the first TLS record, so that a capture without TLS costs no further time.
+	// trials is empty until TLS is seen or expected, so that a capture without TLS costs no further time.
 	trials []*terminatedTrial
 	// direct counts the bytes that pass beside the tunnel, because they belong to no adopted server.
 	direct uint64
@@ -37,8 +41,9 @@ func (t *splitTrials) addTerminated(at time.Duration, f *flow, packet []byte) er
 		all.direct += uint64(len(packet))
 		return nil
 	}
-	if payload := t.segment.Payload(); len(all.trials) == 0 && len(payload) > 0 {
-		if !tlsshape.BeginsWithRecord(payload) {
+	if len(all.trials) == 0 {
+		expectsTLS := t.cfg.ExpectsTLS != nil && t.cfg.ExpectsTLS()
+		if !expectsTLS && !tlsshape.BeginsWithRecord(t.segment.Payload()) {
 			all.direct += uint64(len(packet))
 			return nil
 		}
@@ -48,7 +53,7 @@ func (t *splitTrials) addTerminated(at time.Duration, f *flow, packet []byte) er
 	}
 	from := splitmodel.End(f.dir)
 	return all.try(func(trial *terminatedTrial) error {
-		if w, ok := trial.capture.Add(from, &t.segment); ok {
+		if w, ok := trial.capture.Add(at, from, &t.segment); ok {
 			return trial.model.Add(at, w)
 		}
 		return trial.model.AddPacket(at, from, packet)
@@ -75,7 +80,9 @@ func (t *splitTrials) startTerminated() error {
 			link.Keepalive = cmp.Or(t.cfg.ShortKeepalive, link.Keepalive)
 		}
 		capture := splitmodel.NewCapture(t.replay.registry())
-		capture.TerminateTLS(guess)
+		capture.TerminateTLS(splitmodel.Termination{
+			Guess: guess, Secrets: t.replay.cfg.Secrets, HidesProtocol: t.cfg.HidesProtocol,
+		})
 		t.terminated.trials = append(t.terminated.trials, &terminatedTrial{capture: capture, model: model, link: link})
 	}
 	return nil
@@ -98,5 +105,9 @@ func (t *terminatedTrials) result() Range {
 	}
 	typical := t.trials[splitmodel.Typical].link.total().BytesWire
 	incompressible := t.trials[splitmodel.Incompressible].link.total().BytesWire
-	return Range{Low: t.direct + min(typical, incompressible), High: t.direct + max(typical, incompressible)}
+	low, high := min(typical, incompressible), max(typical, incompressible)
+	if t.trials[0].capture.HasDecrypted() {
+		high += uint64(decryptedMargin * float64(high))
+	}
+	return Range{Low: t.direct + low, High: t.direct + high}
 }

@@ -67,6 +67,9 @@ func canonicalHost(host string) (string, error) {
 // IsRemote reports whether an address means the same server to a device as to a gateway.
 func IsRemote(a netip.Addr) bool { return a.Zone() == "" && a.Unmap().IsGlobalUnicast() }
 
+// MaxAdopted limits the servers that a site adopts, each of which costs it several policy rules.
+const MaxAdopted = 16
+
 // providers has the names of the managed brokers whose addresses change and are shared among customers.
 var providers = []struct{ pattern, name string }{
 	{"*.iot.*.amazonaws.com", "AWS IoT Core"},

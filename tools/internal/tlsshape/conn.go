@@ -1,7 +1,7 @@
 // Package tlsshape reads a captured TLS connection without its keys.
 //
 // A [Conn] finds the records, follows the handshake, and returns the size of each record's plaintext. A [Witness]
-// compares those sizes and their times with MQTT's pings and acknowledgements.
+// compares those sizes and their times with MQTT's pings and acknowledgements, and with the keepalives of other protocols.
 //
 // Limitations: padding hides the sizes. Without the handshake, the cipher's overhead is a guess.
 package tlsshape
@@ -44,6 +44,8 @@ type Write struct {
 	Size int
 	// IsLogin is set for each end's first write after the handshake.
 	IsLogin bool
+	// MayBeTicket is set for the server's first writes if a session ticket would look the same.
+	MayBeTicket bool
 	// length is that of the ciphertext.
 	length int
 }
@@ -92,13 +94,13 @@ func (c *Conn) Add(from End, gap int, payload []byte) []Write {
 		case c.phase == awaitingConnect && from == Client:
 			c.phase = awaitingConnack
 			w.IsLogin = true
-		case c.phase == awaitingConnect: // The server's records are session tickets.
-			continue
-		case c.phase == awaitingConnack && from == Server:
-			if c.overhead == overhead13 && w.Size >= minTicket && c.tickets < maxTickets {
-				c.tickets++
-				continue
-			}
+		case c.phase == awaitingConnect:
+			w.MayBeTicket = true
+		case c.phase != awaitingConnack || from == Client:
+		case c.overhead == overhead13 && w.Size >= minTicket && c.tickets < maxTickets:
+			c.tickets++
+			w.MayBeTicket = true
+		default:
 			c.phase = loggedIn
 			w.IsLogin = true
 		}

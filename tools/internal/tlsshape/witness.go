@@ -11,6 +11,9 @@ const (
 	maxHeartbeat = 8
 	// maskSize is what a client's WebSocket frame has more than a server's (RFC 6455 section 5.2).
 	maskSize = 4
+	// minSilence is the least pause before a keepalive, and minKeepalives is how many show that they recur.
+	minSilence    = time.Second
+	minKeepalives = 2
 	// Loss and a capture's gaps cause some misfits. One is allowed for so many fits, or for so many writes.
 	fitsPerMisfit   = 4
 	writesPerMisfit = 10
@@ -21,7 +24,9 @@ type Evidence struct {
 	// fits counts the answers that have the size of a PINGRESP, CONNACK or PUBACK.
 	// misfits counts the short writes that MQTT does not explain.
 	writes, fits, misfits int
-	webSocketPings        int
+	// keepalives counts the short writes that end a silence, in any protocol.
+	keepalives     int
+	webSocketPings int
 }
 
 // ShowsMQTT reports whether the server answers as an MQTT broker does.
@@ -30,8 +35,11 @@ func (e *Evidence) ShowsMQTT() bool { return e.fits > 0 && e.misfits*fitsPerMisf
 // AllowsMQTT reports whether little speaks against MQTT. Messages at QoS 0 neither show nor contradict it.
 func (e *Evidence) AllowsMQTT() bool { return e.misfits*writesPerMisfit <= e.writes }
 
-// ShowsWebSocket reports whether the server answers MQTT's pings in WebSocket frames.
-func (e *Evidence) ShowsWebSocket() bool { return e.webSocketPings > 0 }
+// ShowsKeepalives reports whether the hosts keep their connections open as a broker and its clients do. HTTPS has no such
+// short writes between its requests.
+func (e *Evidence) ShowsKeepalives() bool {
+	return e.webSocketPings > 0 || e.keepalives >= minKeepalives
+}
 
 // A Witness adds the writes of one connection to its server's [Evidence].
 type Witness struct {
@@ -57,7 +65,18 @@ func NewWitness(conn *Conn, evidence *Evidence) *Witness {
 // Add takes the arguments of [Conn.Add] and their time.
 func (w *Witness) Add(at time.Duration, from End, gap int, payload []byte) {
 	for _, write := range w.conn.Add(from, gap, payload) {
+		if write.MayBeTicket {
+			continue
+		}
+
 		found := w.judge(at, from, write)
+		if write.Size > 0 && write.Size <= maxHeartbeat && at >= w.lastAt+minSilence {
+			found.keepalives = 1
+		}
+		if w.isWebSocketPong(at, from, write) {
+			found.webSocketPings = 1
+		}
+		w.evidence.keepalives += found.keepalives
 		w.evidence.writes++
 		w.evidence.fits += found.fits
 		w.evidence.misfits += found.misfits
@@ -81,13 +100,27 @@ func (w *Witness) judge(at time.Duration, from End, write Write) Evidence {
 	case size == PingSize:
 		return w.judgePing(at, from, write)
 	case from == Server && isAnswer && lastSize == maxHeartbeat && size == maxHeartbeat-maskSize:
-		return Evidence{misfits: 1, webSocketPings: 1}
+		return misfit // This is a PINGRESP in a WebSocket frame.
 	case size == ackSize && isAnswer && lastSize > maxHeartbeat:
 		return fit
 	case at >= w.answerBy[from] && at >= replyTime: // At the start, the capture may have missed the message.
 		return misfit
 	}
 	return Evidence{}
+}
+
+// isWebSocketPong reports whether a write and the previous one have the sizes of two WebSocket frames with the same
+// short payload. Only the client's frame has a mask.
+func (w *Witness) isWebSocketPong(at time.Duration, from End, write Write) bool {
+	if w.lastFrom == from || at >= w.lastAt+replyTime {
+		return false
+	}
+
+	var sizes [2]int
+	sizes[from] = write.Size
+	sizes[w.lastFrom] = w.last.length - write.length + write.Size
+	// Without a payload, the records could also be an empty frame of HTTP/2 and a WINDOW_UPDATE with another cipher.
+	return sizes[Client] == sizes[Server]+maskSize && sizes[Server] > PingSize && sizes[Server] <= maxHeartbeat
 }
 
 // judgePing returns the evidence that a write with the size of a ping adds.
@@ -114,6 +147,7 @@ func (w *Witness) remember(at time.Duration, from End, write Write, found Eviden
 	case write.Size == PingSize:
 		w.closing.fits += found.fits
 		w.closing.misfits += found.misfits
+		w.closing.keepalives += found.keepalives
 		w.pongBy = 0
 		if from == Client {
 			w.pongBy = at + replyTime
@@ -131,5 +165,6 @@ func (w *Witness) Close(at time.Duration) {
 	if at < w.lastAt+closeTime {
 		w.evidence.fits -= w.closing.fits
 		w.evidence.misfits -= w.closing.misfits
+		w.evidence.keepalives -= w.closing.keepalives
 	}
 }

@@ -56,8 +56,32 @@ func TestWhichRecordsFitMQTT(t *testing.T) {
 			t.Errorf("%s: got %+v", name, *e)
 		}
 		e = evidenceOf(c.script, overheadGCM)
-		if e.ShowsMQTT() != c.shows || e.ShowsWebSocket() != strings.HasPrefix(name, "WebSocket") {
+		if e.ShowsMQTT() != c.shows {
 			t.Errorf("%s in TLS 1.2: got %+v", name, *e)
+		}
+	}
+}
+
+func TestWhichRecordsShowKeepalives(t *testing.T) {
+	for name, c := range map[string]struct {
+		script string
+		want   bool
+	}{
+		"MQTT over WebSocket":            {">8 <4", true},
+		"a WebSocket server's pings":     {"<2 >6", true},
+		"WebSocket pings with a payload": {">12 <8", true},
+		"a longer payload":               {">14 <10", false},
+		"HTTP/2 with an empty frame":     {">200 <900 <9 >13", false},
+		"STOMP":                          {">1", true},
+		"AMQP":                           {"<8", true},
+		"NATS":                           {">6 <6", true},
+		"messages alone":                 {">80 <9", false},
+		"chunked HTTPS":                  {">200 <900 <5", false},
+		"HTTPS that closes when idle":    {">200 <900 . >2 <2 fin", false},
+		"HTTP/2":                         {">200 <900 >13 . >17 <17", false},
+	} {
+		if e := evidenceOf(c.script, overhead13); e.ShowsKeepalives() != c.want {
+			t.Errorf("%s: got %+v, want keepalives: %v", name, *e, c.want)
 		}
 	}
 }
@@ -88,7 +112,7 @@ func FuzzWitness(f *testing.F) {
 			w.Add(time.Minute, End(i%2), i, b)
 		}
 		w.Close(time.Minute)
-		if min(e.fits, e.misfits) < 0 || e.fits+e.misfits > e.writes {
+		if min(e.fits, e.misfits, e.keepalives) < 0 || e.fits+e.misfits > e.writes {
 			t.Errorf("got %+v", e)
 		}
 	})

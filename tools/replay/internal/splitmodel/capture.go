@@ -29,8 +29,10 @@ type Capture struct {
 	data     []byte
 	// guesser is nil unless the site terminates TLS.
 	guesser       *guesser
+	termination   Termination
 	plaintext     []byte
 	hasTerminated bool
+	hasDecrypted  bool
 	assumesLogin  bool
 	large         int64 // large is the result of LargeBytes.
 	// isBridged is set by StoreAndForward. bridge is nil until an MQTT client appears.
@@ -48,6 +50,8 @@ type captured struct {
 	isMQTT  bool
 	search  loginSearch
 	standIn *standIn // standIn is nil unless the site terminates the connection's TLS.
+	// decrypter is nil unless the session keys may still replace the stand-in, or have done so.
+	decrypter *decrypter
 }
 
 type capturedWay struct {
@@ -108,13 +112,6 @@ func NewCapture(registry *parsers.Registry) *Capture {
 	return &Capture{registry: registry, mqtt: id, conns: make(map[stream.Key]*captured)}
 }
 
-// TerminateTLS makes the site terminate all TLS connections, as it does for a broker that was adopted with its
-// certificate. Their plaintext is taken to be MQTT, with the bodies of the given guess.
-func (c *Capture) TerminateTLS(guess Guess) { c.guesser = newGuesser(guess) }
-
-// HasTerminated reports whether a TLS connection has had data after its handshake.
-func (c *Capture) HasTerminated() bool { return c.hasTerminated }
-
 // AssumesLogin reports whether a connection has begun before the capture, and has been given a made-up login.
 // That leaves out MQTT over TCP.
 func (c *Capture) AssumesLogin() bool { return c.assumesLogin }
@@ -127,7 +124,7 @@ func (c *Capture) LargeBytes() int64 { return c.large }
 
 // Add takes a TCP segment that a host at the given end has sent. It reports false if the segment
 // stays in packet mode. Retransmissions, bare ACKs and MQTT's pings yield a Write that does nothing.
-func (c *Capture) Add(from End, seg *parsers.Segment) (Write, bool) {
+func (c *Capture) Add(at time.Duration, from End, seg *parsers.Segment) (Write, bool) {
 	key := stream.Key{
 		Local:  netip.AddrPortFrom(seg.Key.SrcAddr(), seg.Key.SrcPort),
 		Remote: netip.AddrPortFrom(seg.Key.DstAddr(), seg.Key.DstPort),
@@ -173,7 +170,7 @@ func (c *Capture) Add(from End, seg *parsers.Segment) (Write, bool) {
 			gap = int(way.next.Size(seq))
 		}
 		way.next = end
-		c.addNext(&w, seg.Key, gap, payload)
+		c.addNext(at, &w, seg.Key, gap, payload)
 	} else if n := int64(len(payload)); n > 0 && n <= way.missing && !way.ended {
 		// The retransmission probably fills a gap. Its bytes cost about the same out of order.
 		way.missing -= n
@@ -186,7 +183,7 @@ func (c *Capture) Add(from End, seg *parsers.Segment) (Write, bool) {
 	if closes := w.fin || w.rst; closes && len(w.data) == 0 {
 		w.after = conn.ways[1-from].written
 	}
-	if w.fin && conn.standIn != nil {
+	if w.fin && conn.isGuessed() {
 		w.data = conn.standIn.appendFarewell(w.data, from)
 	}
 	way.written += int64(len(w.data))
@@ -201,13 +198,13 @@ func (c *Capture) Add(from End, seg *parsers.Segment) (Write, bool) {
 }
 
 // findLogin gives a write the login that its data continues, if the gateways could not follow the connection otherwise.
-// They do not need one for MQTT over TCP, and could not read one inside TLS.
+// They do not need one for MQTT over TCP, and none fits a stand-in.
 func (c *Capture) findLogin(w *Write) {
 	conn := w.conn
 	if w.isOutOfStep {
 		conn.search = loginSearch{left: maxGuesses}
 	}
-	if len(w.data) == 0 || conn.isMQTT || conn.standIn != nil {
+	if len(w.data) == 0 || conn.isMQTT || conn.isGuessed() {
 		return
 	}
 
@@ -219,47 +216,23 @@ func (c *Capture) findLogin(w *Write) {
 	c.assumesLogin = c.assumesLogin || (w.login != nil && conn.resumed)
 }
 
-// mqttPort replaces the server's port of a terminated connection, so that scanners recognise its messages even if the
-// CONNECT is not in the capture.
-const mqttPort = 1883
-
 // addNext fills in w for a payload that follows all earlier ones, after a gap of the given length.
-func (c *Capture) addNext(w *Write, key parsers.FlowKey, gap int, payload []byte) {
+func (c *Capture) addNext(at time.Duration, w *Write, key parsers.FlowKey, gap int, payload []byte) {
 	conn := w.conn
 	if c.guesser != nil && conn.standIn == nil && !conn.isMQTT && tlsshape.BeginsWithRecord(payload) {
 		c.terminate(conn, w.from == Site && tlsshape.BeginsWithClientHello(payload))
 	}
-	if conn.standIn == nil {
-		if gap > 0 {
-			conn.ways[w.from].scanner.Lost()
-			conn.ways[w.from].missing += int64(gap)
-			w.isOutOfStep = true
-		}
-		c.scan(w, &key, payload)
+	if conn.standIn != nil {
+		c.addTerminated(at, w, key, gap, payload)
 		return
 	}
-	// The stand-in counts a gap at once, so the retransmission that fills it is ignored.
-	c.plaintext = conn.standIn.appendPackets(c.plaintext[:0], w.from, gap, payload)
-	w.exchange = conn.standIn.exchange
-	conn.standIn.exchange = nil
-	c.hasTerminated = c.hasTerminated || len(c.plaintext) > 0
-	if w.from == Site {
-		key.DstPort = mqttPort
-	} else {
-		key.SrcPort = mqttPort
-	}
-	c.scan(w, &key, c.plaintext)
-}
 
-// terminate replaces the rest of a connection by a stand-in.
-func (c *Capture) terminate(conn *captured, hasHandshake bool) {
-	conn.standIn = newStandIn(c.guesser, hasHandshake)
-	conn.resumed = !hasHandshake
-	conn.key.Remote = netip.AddrPortFrom(conn.key.Remote.Addr(), mqttPort)
-	for i := range conn.ways {
-		conn.ways[i].scanner = parsers.Stream{}
-		conn.ways[i].missing = 0
+	if gap > 0 {
+		conn.ways[w.from].scanner.Lost()
+		conn.ways[w.from].missing += int64(gap)
+		w.isOutOfStep = true
 	}
+	c.scan(w, &key, payload)
 }
 
 // scan fills in the data of w, without MQTT's pings.

@@ -2,6 +2,7 @@ package splitmodel
 
 import (
 	"encoding/binary"
+	"time"
 
 	"sheaf/internal/core/split/keepalive"
 	"sheaf/parsers/mqtt"
@@ -16,6 +17,8 @@ type standIn struct {
 	// exchange is set from the end of the handshake until the caller takes it.
 	exchange *exchange
 	ways     [2]standInWay
+	// hidden is nil if the records are known to have MQTT.
+	hidden *dialogue
 }
 
 type standInWay struct {
@@ -32,12 +35,16 @@ func newStandIn(g *guesser, hasHandshake bool) *standIn {
 
 // appendPackets appends the MQTT packets for a gap of the given length, and for the payload after it. The payload
 // is borrowed for the call.
-func (s *standIn) appendPackets(dst []byte, from End, gap int, payload []byte) []byte {
+func (s *standIn) appendPackets(dst []byte, at time.Duration, from End, gap int, payload []byte) []byte {
 	hadEnded, _ := s.tls.Handshake()
 	for _, w := range s.tls.Add(tlsshape.End(from), gap, payload) {
 		start := len(dst)
-		dst = s.appendPacket(dst, from, w)
-		if len(dst) > start {
+		if s.hidden != nil {
+			dst = s.appendHidden(dst, at, from, w)
+		} else {
+			dst = s.appendPacket(dst, from, w)
+		}
+		if len(dst) > start && !s.isOpaque() {
 			s.ways[from].last = mqtt.Name(dst[start] >> 4)
 			s.ways[1-from].last = 0
 		}
@@ -54,6 +61,8 @@ func (s *standIn) appendPacket(dst []byte, from End, w tlsshape.Write) []byte {
 	// The padding of a CBC cipher makes all control packets one block shorter than the Finished message.
 	isPaddedAck := size == 0 && s.ways[1-from].last == mqtt.PUBLISH
 	switch {
+	case w.MayBeTicket:
+		return dst
 	case w.IsLogin && from == Site:
 		// The session is clean, the keepalive is 60 s, the client identifier is empty, and the body is the user name.
 		const head = "\x00\x04MQTT\x04\x82\x00\x3c\x00\x00"
@@ -66,25 +75,36 @@ func (s *standIn) appendPacket(dst []byte, from End, w tlsshape.Write) []byte {
 		return s.appendPublish(dst, &s.ways[from], size)
 	case size > tlsshape.PingSize || isPaddedAck:
 		return s.ways[1-from].appendPuback(dst)
-	case from == Site:
+	}
+	return appendPing(dst, from)
+}
+
+// appendPing appends a client's ping, or a broker's answer.
+func appendPing(dst []byte, from End) []byte {
+	if from == Site {
 		return append(dst, pingRequest...)
 	}
 	return append(dst, byte(mqtt.PINGRESP)<<4, 0)
 }
 
-// appendPublish appends a message. Its QoS is 1, unless the earlier messages have had no replies.
+// appendPublish appends a message. Its QoS is 1, unless way is nil or its earlier messages have had no replies.
 func (s *standIn) appendPublish(dst []byte, way *standInWay, size int) []byte {
 	const qos1 = 1 << 1
 	first := byte(mqtt.PUBLISH) << 4
 	head := []byte("\x00\x01t")
-	unanswered := way.published - way.acknowledged
-	if unanswered == 0 || (way.hasReplies && unanswered < keepalive.AssumedLimit-1) {
+	if way != nil && way.expectsReply() {
 		way.published++
 		first = first | qos1
 		head = binary.BigEndian.AppendUint16(head, way.published)
 	}
 	body := size - 2 - len(head)
 	return s.guesser.appendBody(append(appendFixedHeader(dst, first, len(head)+body), head...), body)
+}
+
+// expectsReply reports whether the next message of this direction is likely to be acknowledged.
+func (w *standInWay) expectsReply() bool {
+	unanswered := w.published - w.acknowledged
+	return unanswered == 0 || (w.hasReplies && unanswered < keepalive.AssumedLimit-1)
 }
 
 // appendPuback appends the reply to the oldest message of this direction that has had none.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"sheaf/parsers/mqtt"
 )
@@ -66,7 +67,7 @@ func TestStandIn(t *testing.T) {
 			for i, flight := range strings.Split(c.flights, "|") {
 				var packets []byte
 				for b := bytes.NewBuffer(recordsOf(flight)); b.Len() > 0; {
-					packets = s.appendPackets(packets, End(i%2), 0, b.Next(segmentSize))
+					packets = s.appendPackets(packets, 0, End(i%2), 0, b.Next(segmentSize))
 				}
 				if e := s.exchange; e != nil {
 					got, s.exchange = append(got, map[bool]string{true: "signed", false: "resumed"}[len(e.answer) > 1]), nil
@@ -76,6 +77,34 @@ func TestStandIn(t *testing.T) {
 			if got := strings.Join(got, " "); got != c.want {
 				t.Errorf("%s in segments of %d bytes: got %q, want %q", name, segmentSize, got, c.want)
 			}
+		}
+	}
+}
+
+func TestTypicalStandInOfAHiddenProtocol(t *testing.T) {
+	s := newStandIn(newGuesser(Typical), false)
+	s.hidden = new(dialogue)
+	const overhead = 17
+	at := time.Minute
+	for _, c := range []struct {
+		pause time.Duration
+		from  End
+		size  int
+		want  string
+	}{
+		{0, Site, maxKeepalive, "ping"},
+		{0, Hub, maxKeepalive, "pong"},
+		{0, Site, maxKeepalive + 1, "qos1:17"},
+		{answerTime - 1, Hub, maxKeepalive, "ack"},
+		{0, Site, 100, "qos1:100"},
+		{0, Hub, 50, "ack qos0:50"},
+		{0, Site, 100, "qos1:100"},
+		{answerTime, Hub, 50, "qos1:50"},
+	} {
+		at += c.pause
+		packets := s.appendPackets(nil, at, c.from, 0, recordsOf(fmt.Sprint("d", c.size+overhead)))
+		if got := strings.Join(describe(packets), " "); got != c.want {
+			t.Errorf("%+v: got %q", c, got)
 		}
 	}
 }
@@ -92,25 +121,29 @@ func TestStandInCountsGaps(t *testing.T) {
 		{122, 244, "qos1:100 qos0:100 qos0:400"}, // It ends within a record, so the next header is missed.
 	} {
 		s := newStandIn(newGuesser(Typical), false)
-		packets := s.appendPackets(s.appendPackets(nil, Site, 0, b[:c.from]), Site, c.to-c.from, b[c.to:])
+		packets := s.appendPackets(s.appendPackets(nil, 0, Site, 0, b[:c.from]), 0, Site, c.to-c.from, b[c.to:])
 		if got := strings.Join(describe(packets), " "); got != c.want {
 			t.Errorf("without bytes %d to %d: got %q, want %q", c.from, c.to, got, c.want)
 		}
 	}
 	const maxRecord = 1<<14 + 2048
-	if n := len(newStandIn(newGuesser(Typical), false).appendPackets(nil, Site, 1<<30, nil)); n > maxRecord {
+	if n := len(newStandIn(newGuesser(Typical), false).appendPackets(nil, 0, Site, 1<<30, nil)); n > maxRecord {
 		t.Errorf("a long gap has become %d bytes", n)
 	}
 }
 
 // Records of any length must become whole MQTT packets.
 func FuzzStandIn(f *testing.F) {
-	f.Add(recordsOf("h300 c1 h17 d0 d1 d8"), recordsOf("d0 d3 d7"), true)
-	f.Add(recordsOf("d0 d17 d18 d24 d25"), []byte("no record"), false)
-	f.Fuzz(func(t *testing.T, up, down []byte, hasHandshake bool) {
+	f.Add(recordsOf("h300 c1 h17 d0 d1 d8"), recordsOf("d0 d3 d7"), true, false)
+	f.Add(recordsOf("d0 d17 d18 d24 d25"), []byte("no record"), false, false)
+	f.Add(recordsOf("d0 d34 d25"), recordsOf("d34 d0"), false, true)
+	f.Fuzz(func(t *testing.T, up, down []byte, hasHandshake, isHidden bool) {
 		s := newStandIn(newGuesser(Typical), hasHandshake)
+		if isHidden {
+			s.hidden = new(dialogue)
+		}
 		for i, b := range [][]byte{up, down, up, down} {
-			for _, name := range describe(s.appendPackets(nil, End(i%2), i, b)) {
+			for _, name := range describe(s.appendPackets(nil, 0, End(i%2), i, b)) {
 				if name == "" {
 					t.Error("a packet has an unexpected type")
 				}

@@ -18,6 +18,8 @@ type Broker struct {
 	// UsesTLS is set if a connection has had TLS records, and FitsMQTT if their sizes and
 	// times are those of MQTT over TCP.
 	UsesTLS, FitsMQTT bool
+	// HasKeys is set if the session keys of all its connections with TLS are known.
+	HasKeys bool
 	// IsLocal is set if the broker is in the subnet of its clients.
 	IsLocal bool
 }

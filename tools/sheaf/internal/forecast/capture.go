@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"sheaf/internal/base/linksize"
+	"sheaf/internal/core/binding"
+	"sheaf/parsers/ip"
 	"sheaf/tools/replay"
 )
 
@@ -28,7 +30,7 @@ const maxKept = 16 << 20
 // A Capture makes a forecast from the packets that would cross a site's link.
 type Capture struct {
 	cfg     Config
-	link    *replay.Replay // link takes the packets if there is no rule, and spool does otherwise.
+	link    *siteLink // link takes the packets if there is no rule, and spool does otherwise.
 	spool   *spool
 	network *network
 
@@ -81,15 +83,17 @@ const maxLinkOverhead = 170
 
 // NewCapture returns a Capture without packets. The caller must close it.
 func NewCapture(cfg Config) (*Capture, error) {
-	network := newNetwork(cfg.Replay.Lane.Registry, cfg.Replay.Broker)
-	if split := cfg.Replay.Split; split != nil {
-		cfg.Replay.Split = new(*split)
-		cfg.Replay.Split.IsAdopted = network.isAdopted
+	c := &Capture{cfg: cfg, spool: newSpool(), network: newNetwork(&cfg.Replay)}
+	if cfg.AdoptsBrokers { // The links' ports then change, but the network must not take each host on them for a broker.
+		registry, err := binding.Registry(cfg.Protocols)
+		if err != nil {
+			return nil, err
+		}
+		c.cfg.Replay.Lane.Registry = registry
 	}
-	c := &Capture{cfg: cfg, spool: newSpool(), network: network}
 	switch cfg.Rule.kind {
 	case oneLink:
-		c.link, c.err = c.newLink(cfg.Replay, &c.crossed)
+		c.link, c.err = c.newLink(c.cfg.Replay, &c.crossed)
 	case byAddress:
 	default:
 		return nil,
@@ -136,8 +140,9 @@ func (c *Capture) enqueue(p waitingPacket) {
 func (c *Capture) release(limit int) {
 	for c.err == nil && c.waitingBytes > limit {
 		if c.surveyed == 0 {
-			c.network.locateLink()
-			c.surveyed = len(c.waiting)
+			if c.err = c.survey(); c.err != nil {
+				return
+			}
 		}
 		p := c.waiting[0]
 		c.waiting[0] = waitingPacket{}
@@ -146,6 +151,16 @@ func (c *Capture) release(limit int) {
 		c.surveyed--
 		c.err = c.carry(p)
 	}
+}
+
+// survey judges the servers by all packets so far. As in a gateway, an adopted server's port becomes a broker's.
+func (c *Capture) survey() error {
+	c.network.locateLink()
+	c.surveyed = len(c.waiting)
+	if !c.cfg.AdoptsBrokers {
+		return nil
+	}
+	return binding.Apply(c.cfg.Replay.Lane.Registry, append(binding.Auto(c.network.adoption.ports()), c.cfg.Protocols...))
 }
 
 // carry gives a packet to its site's link, unless it stays within the site.
@@ -229,7 +244,6 @@ func (c *Capture) Repeat(length time.Duration, split replay.SplitConfig, progres
 		return nil, ErrTooManyPackets
 	}
 	cfg := c.cfg.Replay
-	split.IsAdopted = c.network.isAdopted
 	cfg.Split = &split
 	link, err := c.newLink(cfg, &c.crossed)
 	if err != nil {
@@ -244,10 +258,22 @@ func (c *Capture) Repeat(length time.Duration, split replay.SplitConfig, progres
 	return c.finishLink(link, length)
 }
 
-// newLink returns the replay of a link, whose packets the caller also gives to the meter.
-func (c *Capture) newLink(cfg replay.Config, m *periodMeter) (*replay.Replay, error) {
+// newLink returns a link, whose packets the caller also gives to the meter.
+func (c *Capture) newLink(cfg replay.Config, m *periodMeter) (*siteLink, error) {
 	cfg.Period = func(length time.Duration) time.Duration { return c.period(m, length) }
-	return replay.New(cfg)
+	if cfg.Split != nil {
+		cfg.Split = c.network.adoption.applyTo(*cfg.Split)
+	}
+	tunnel, err := replay.New(cfg)
+	if err != nil {
+		return nil, err
+	}
+
+	link := &siteLink{tunnel: tunnel}
+	if c.cfg.AdoptsBrokers {
+		link.adoption = &c.network.adoption
+	}
+	return link, nil
 }
 
 // Period returns the time for which a capture of the given length stands, together with its local traffic.
@@ -272,9 +298,9 @@ func (c *Capture) missingGap(length time.Duration) time.Duration {
 }
 
 // finishLink ends the replay of a single link, and returns its forecast.
-func (c *Capture) finishLink(link *replay.Replay, length time.Duration) (*Fleet, error) {
+func (c *Capture) finishLink(link *siteLink, length time.Duration) (*Fleet, error) {
 	var split splitUse
-	usage, err := split.finish(link, length)
+	usage, err := link.finish(&split, length)
 	if err != nil {
 		return nil, err
 	}
@@ -304,18 +330,26 @@ func (c *Capture) measure(site string, length time.Duration) (Usage, error) {
 		c.replayed++
 		c.cfg.report(c.replayed, c.spool.records)
 	}
-	usage, err := c.split.finish(r, length)
+	usage, err := r.finish(&c.split, length)
 	return c.cfg.toMonth(usage, c.period(&meter, length)), err
 }
 
-// Broker returns the busiest broker across the link, or nil. It must be called after Finish.
-func (c *Capture) Broker() *Broker { return c.network.broker() }
+// Brokers returns the servers to adopt. The first is the named one, or else the busiest. It must be called after Finish.
+func (c *Capture) Brokers() []Broker { return c.network.adoption.brokers }
 
 // Local returns the traffic that stays within the site. It must be called after Finish.
 func (c *Capture) Local() LocalTraffic { return c.network.local }
 
-// Other returns the bytes that cross the link, but belong to no TCP broker. It must be called after Finish.
-func (c *Capture) Other() uint64 { return c.network.other }
+// Other returns the traffic that crosses the link, but belongs to none of the Brokers. It must be called after Finish.
+func (c *Capture) Other() OtherTraffic {
+	n := c.network
+	other := OtherTraffic{Bytes: n.other, IsDirect: c.cfg.AdoptsBrokers && n.adoption.isEnough}
+	if s := n.busiestOther(); s != nil && s.proto == ip.TCP {
+		other.Busiest = new(n.describe(s))
+		other.MayHideBroker = s.usesTLS && !n.hasBroker && len(c.Brokers()) == 0
+	}
+	return other
+}
 
 // Coverage returns how much of the link's traffic the forecast has. It must be called after Finish.
 func (c *Capture) Coverage() Coverage { return c.coverage }

@@ -4,7 +4,7 @@
 //
 // Sites share neither packets nor compression state, so each needs a replay of its own. To bound the
 // memory, the traffic is first grouped by site in a spool, and the sites are then replayed in turn.
-// A capture of a single link needs no spool. A Capture also finds its busiest [Broker], and leaves out
+// A capture of a single link needs no spool. A Capture also finds each [Broker] to adopt, and leaves out
 // the [LocalTraffic].
 //
 // # From a recording to a month
@@ -18,19 +18,19 @@
 // The ends of the range assume the following:
 //
 //   - Topics and bodies shrink to 1/32 of their size at the low end, as in a typical recorded feed. At the high end,
-//     they do not compress at all.
+//     they do not compress at all. Session keys replace both guesses by the real bytes.
+//   - Keepalives stay off the link. At the high end they cross it, unless the records are decrypted or fit MQTT.
 //   - The signature of each full handshake has 64 bytes, as with Ed25519, or 512 bytes, as with RSA-4096.
 //   - Unless the user gives a keepalive, the NAT needs one every 100 s, or every 25 s.
 //
 // The low end also allows 10 % for the error of the model. The capture may have TLS 1.2 or 1.3, resumed sessions,
 // client certificates, and connections that began before it. The range has these limits:
 //
-//   - It assumes MQTT with a keepalive of about a minute, and that the site can terminate each device's TLS. Replay
+//   - It assumes a keepalive of about a minute, and that the site can terminate each device's TLS. Replay
 //     gives no range for the broker of a known cloud provider.
 //   - Pings count as messages if they are padded by TLS 1.3, or if a connection with a CBC cipher began before the
 //     capture. The low end is then too high.
-//   - It assumes that you adopt every broker in the capture. Other traffic, such as DNS or another protocol inside TLS,
-//     counts in full.
+//   - Traffic that belongs to no adopted broker, such as DNS or HTTPS, counts in full.
 //
 // # Limits
 //
@@ -70,6 +70,11 @@ const (
 type Config struct {
 	// Replay configures each site's link. If it has Split, the first of those windows applies.
 	Replay replay.Config
+	// AdoptsBrokers makes the sites adopt a capture's brokers, on any port. Other traffic then passes beside the tunnel,
+	// unless most of the saving would need a route. Without adoption, all traffic is routed through the tunnel.
+	AdoptsBrokers bool
+	// Protocols lists the bindings that the Registry of Replay has, as NAME@PORT.
+	Protocols []string
 	// Rule assigns the traffic to sites.
 	Rule Rule
 	// ClientKeepalive is the MQTT keepalive of a log's clients, or 0 for none.
@@ -111,7 +116,7 @@ type Usage struct {
 	Without uint64 `json:"bytes_without"`
 	With    uint64 `json:"bytes_with"`
 	// WithCertificate is the usage if the broker is adopted with its certificate, so that the site terminates TLS.
-	// It is zero unless a capture has TLS records that fit MQTT.
+	// It is zero unless a capture has a broker with TLS.
 	WithCertificate replay.Range `json:"with_certificate,omitzero"`
 }
 

@@ -3,9 +3,9 @@ package forecast
 import (
 	"cmp"
 	"net/netip"
+	"slices"
 	"time"
 
-	"sheaf/parsers"
 	"sheaf/parsers/ip"
 	"sheaf/tools/replay"
 )
@@ -22,6 +22,17 @@ type LocalTraffic struct {
 	Unrouted, Subnet uint64
 }
 
+// OtherTraffic is the part of a capture that crosses the link, but that an adoption does not move into the tunnel.
+type OtherTraffic struct {
+	Bytes uint64
+	// Busiest is the server with the most of those bytes. It is nil unless that server uses TCP.
+	Busiest *Broker
+	// IsDirect is set if the forecast counts those bytes in full. Otherwise a route takes them into the tunnel.
+	IsDirect bool
+	// MayHideBroker is set if the capture shows no broker at all, and Busiest uses TLS.
+	MayHideBroker bool
+}
+
 // A network decides which of a capture's conversations cross the link. Those with remote hosts always do. If no broker
 // is remote, as in a trial on a desk, the link is taken to lie in front of the most distant brokers.
 type network struct {
@@ -32,13 +43,17 @@ type network struct {
 	farthest  distance
 	hasBroker bool
 	local     LocalTraffic
-	// other counts the bytes that cross the link, but belong to no TCP broker.
+	adoption  adoption
+	// other counts the bytes that cross the link, but belong to no adopted server.
 	other uint64
 }
 
-func newNetwork(registry *parsers.Registry, named replay.Endpoint) *network {
-	servers := serverTable{registry: registry, all: map[service]*server{}, connections: map[connectionKey]*connection{}}
-	return &network{named: named, servers: servers, hops: hopTable{}}
+func newNetwork(cfg *replay.Config) *network {
+	servers := serverTable{
+		registry: cfg.Lane.Registry, secrets: cfg.Secrets,
+		all: map[service]*server{}, connections: map[connectionKey]*connection{},
+	}
+	return &network{named: cfg.Broker, servers: servers, hops: hopTable{}}
 }
 
 // add takes the next packet.
@@ -58,7 +73,7 @@ func (n *network) isNamed(s service) bool {
 
 func (n *network) isBroker(s service) bool { return n.isNamed(s) || n.servers.isBroker(s) }
 
-// locateLink brings the answers of crosses up to date with the packets so far.
+// locateLink brings the answers of crosses and the adoption up to date with the packets so far.
 func (n *network) locateLink() {
 	var ofBrokers, ofAll distance
 	n.hasBroker = false
@@ -73,6 +88,7 @@ func (n *network) locateLink() {
 	if n.hasBroker {
 		n.farthest = ofBrokers
 	}
+	n.adoption = n.chooseAdoption()
 }
 
 // crosses reports whether the packets between a client and a server cross the link.
@@ -119,7 +135,7 @@ func (n *network) admit(p packet) bool {
 		n.leaveOut(p)
 		return false
 	}
-	if p.server.proto != ip.TCP || !n.isBroker(p.server) {
+	if !n.adoption.has(p.server) {
 		n.other += uint64(p.size)
 	}
 	switch n.hops.between(p.client, p.server.Addr()) {
@@ -143,43 +159,36 @@ func (n *network) leaveOut(p packet) {
 	}
 }
 
-// isAdopted reports whether a TCP server is a broker whose bill after an adoption can be predicted.
-func (n *network) isAdopted(address netip.AddrPort) bool {
-	at := service{address, ip.TCP}
-	if s := n.servers.all[at]; s != nil && s.usesTLS {
-		return n.servers.fitsMQTT(s)
+// across returns the eligible servers across the link, from the busiest on.
+func (n *network) across(isEligible func(service) bool) (all []*server) {
+	for _, s := range n.servers.all {
+		if isEligible(s.service) && n.crosses(s.client, s.service) {
+			all = append(all, s)
+		}
 	}
-	return n.isBroker(at)
+	slices.SortFunc(all, func(a, b *server) int {
+		return cmp.Or(cmp.Compare(b.bytes, a.bytes), a.Compare(b.AddrPort), cmp.Compare(a.proto, b.proto))
+	})
+	return all
 }
 
-// broker returns the named or else the busiest TCP broker across the link, or nil. If the capture shows no broker and
-// its busiest server uses TLS, that server may be one.
-func (n *network) broker() *Broker {
-	s := cmp.Or(
-		n.busiest(func(s service) bool { return s.proto == ip.TCP && n.isNamed(s) }),
-		n.busiest(func(s service) bool { return !n.hasBroker || (s.proto == ip.TCP && n.isBroker(s)) }),
-	)
-	if s == nil || (!n.hasBroker && !s.usesTLS) {
+// busiestOther returns the busiest server across the link that is not adopted, or nil.
+func (n *network) busiestOther() *server {
+	others := n.across(func(s service) bool { return !n.adoption.has(s) })
+	if len(others) == 0 {
 		return nil
 	}
-	return &Broker{
+	return others[0]
+}
+
+// describe returns what the capture shows about a TCP server.
+func (n *network) describe(s *server) Broker {
+	return Broker{
 		Address:  s.AddrPort,
 		Name:     s.name,
 		UsesTLS:  s.usesTLS,
 		FitsMQTT: n.servers.fitsMQTT(s),
+		HasKeys:  s.hasKeys && !s.lacksKeys,
 		IsLocal:  n.distanceOf(s) <= sameSubnet,
 	}
-}
-
-// busiest returns the eligible server across the link that has the most bytes, or nil.
-func (n *network) busiest(isEligible func(service) bool) (busiest *server) {
-	for _, s := range n.servers.all {
-		if !isEligible(s.service) || !n.crosses(s.client, s.service) {
-			continue
-		}
-		if busiest == nil || cmp.Or(cmp.Compare(s.bytes, busiest.bytes), busiest.Compare(s.AddrPort)) > 0 {
-			busiest = s
-		}
-	}
-	return busiest
 }

@@ -28,7 +28,9 @@ const (
 	mqttConnect = "\x10\x0c\x00\x04MQTT\x04\x02\x00\x3c\x00\x00"
 )
 
-func emptyNetwork() *network { return newNetwork(builtin.Registry(), replay.Endpoint{}) }
+func emptyNetwork() *network {
+	return newNetwork(&replay.Config{Lane: aggregate.Config{Registry: builtin.Registry()}})
+}
 
 func (n *network) send(server netip.AddrPort, data string) {
 	n.add(0, parsePacket(testClient, segmentTo(server, data)))
@@ -39,14 +41,14 @@ func TestBusiestBroker(t *testing.T) {
 	n.send(netip.MustParseAddrPort("192.0.2.1:80"), "a long request to a web server")
 	n.add(0, parsePacket(netip.MustParseAddr("192.0.2.1"), segmentTo(netip.MustParseAddrPort("192.0.2.1:1883"), "a reply to a client's port 1883")))
 	n.locateLink()
-	if b := n.broker(); b != nil {
+	if b := n.adoption.brokers; b != nil {
 		t.Fatalf("%+v counts as a broker", b)
 	}
 	for server, data := range map[string]string{"192.0.2.2:1883": "1", "192.0.2.3:1883": "123", "192.0.2.4:1883": "123", "192.0.2.5:443": tlsRecord} {
 		n.send(netip.MustParseAddrPort(server), data)
 	}
 	n.locateLink()
-	if got := n.broker().Server(); got != "192.0.2.3:1883" {
+	if got := n.adoption.brokers[0].Server(); got != "192.0.2.3:1883" {
 		t.Errorf("the busiest broker is %s", got)
 	}
 }

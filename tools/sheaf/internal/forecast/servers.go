@@ -9,6 +9,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
 
+	"sheaf/engine/aggregate/seal"
 	"sheaf/internal/base/brokeraddr"
 	"sheaf/parsers"
 	"sheaf/parsers/ip"
@@ -33,10 +34,27 @@ type server struct {
 	client netip.Addr
 	// bytes counts its packets with data, and leftOut those of all its packets that cross no link.
 	bytes, leftOut uint64
-	// recognised counts the probed payloads that belong to an unencrypted pub-sub protocol.
-	probed, recognised int
-	usesTLS            bool
+	// probed counts its payloads up to probedPayloads. matches has their results, and is indexed by parsers.ProtocolID.
+	probed  int
+	matches []matches
+	usesTLS bool
+	// hasKeys is set if the session keys of a connection are known, and lacksKeys if those of a connection are not.
+	hasKeys, lacksKeys bool
 	records            tlsshape.Evidence
+}
+
+// matches counts the payloads of a server that fit one protocol.
+type matches struct {
+	// weak includes strong, apart from a single strong one that may follow the probed payloads.
+	weak, strong uint8
+}
+
+// areMostlyWeak reports whether nearly all probed payloads at least fit, as keepalives do.
+func (m matches) areMostlyWeak(probed int) bool { return 4*int(m.weak) >= 3*probed }
+
+// showProtocol reports whether the server speaks the protocol. A single payload of another one can match by chance.
+func (m matches) showProtocol(probed int) bool {
+	return m.strong > 0 && (4*int(m.strong) >= probed || m.areMostlyWeak(probed))
 }
 
 type connectionKey struct{ client, server netip.AddrPort }
@@ -51,6 +69,7 @@ type connection struct {
 // A serverTable finds out which protocol each server of a capture speaks.
 type serverTable struct {
 	registry    *parsers.Registry
+	secrets     seal.Source // secrets may be nil.
 	all         map[service]*server
 	connections map[connectionKey]*connection
 }
@@ -82,18 +101,49 @@ func (t *serverTable) add(at time.Duration, p packet) *server {
 func (t *serverTable) probe(s *server, data []byte) {
 	s.name = cmp.Or(s.name, serverName(data))
 	s.usesTLS = s.usesTLS || s.name != "" || tls.Probe(data) == parsers.Strong
-	if s.usesTLS || s.probed == probedPayloads {
+	if s.usesTLS {
 		return
 	}
-	s.probed++
-	for id := range t.registry.Names() {
+
+	if s.matches == nil {
+		s.matches = make([]matches, len(t.registry.Names()))
+	}
+	isCounted := s.probed < probedPayloads
+	for id := 1; id < len(s.matches); id++ {
+		m := &s.matches[id]
+		// An idle site's first message may come after many keepalives.
+		awaitsMessage := m.strong == 0 && m.areMostlyWeak(s.probed)
+		if !isCounted && !awaitsMessage {
+			continue
+		}
 		protocol := t.registry.Protocol(parsers.ProtocolID(id))
-		hasBrokers := len(protocol.Ports) > 0 && !protocol.UDP
-		if hasBrokers && protocol.Probe(data) == parsers.Strong {
-			s.recognised++
-			return
+		if protocol.UDP || protocol.Encrypted {
+			continue
+		}
+		confidence := protocol.Probe(data)
+		if confidence == parsers.Strong {
+			m.strong++
+		}
+		if confidence != parsers.None && isCounted {
+			m.weak++
 		}
 	}
+	s.probed = min(s.probed+1, probedPayloads)
+}
+
+// hasKeysFor reports whether a payload is a ClientHello whose session keys are known.
+func (t *serverTable) hasKeysFor(data []byte) (isKnown bool) {
+	random, ok := tls.ClientRandom(data)
+	if !ok || t.secrets == nil {
+		return false
+	}
+
+	s := t.secrets.Secrets(&random)
+	for _, secret := range [...][]byte{s.Master, s.ClientHandshake, s.ServerHandshake, s.ClientTraffic, s.ServerTraffic} {
+		isKnown = isKnown || len(secret) > 0
+		clear(secret)
+	}
+	return isKnown
 }
 
 // followTLS gives the new bytes of a segment to its connection's witness.
@@ -112,6 +162,9 @@ func (t *serverTable) followTLS(at time.Duration, s *server, p packet) {
 			witness: tlsshape.NewWitness(tlsshape.NewConn(tlsshape.BeginsWithClientHello(p.data)), &s.records),
 		}
 		t.connections[key] = c
+		isKnown := t.hasKeysFor(p.data)
+		s.hasKeys = s.hasKeys || isKnown
+		s.lacksKeys = s.lacksKeys || !isKnown
 	}
 	if c != nil && c.witness != nil {
 		c.add(at, p)
@@ -144,9 +197,9 @@ func (t *serverTable) isBroker(at service) bool {
 	case s == nil || at.proto != ip.TCP:
 		return false
 	case s.usesTLS:
-		return s.records.ShowsMQTT() || s.records.ShowsWebSocket() || brokeraddr.Provider(s.name) != ""
-	default: // A single payload of another protocol can match by chance.
-		return 4*s.recognised >= s.probed
+		return s.records.ShowsMQTT() || s.records.ShowsKeepalives() || brokeraddr.Provider(s.name) != ""
+	default:
+		return slices.ContainsFunc(s.matches, func(m matches) bool { return m.showProtocol(s.probed) })
 	}
 }
 

@@ -79,8 +79,8 @@ needs no root privileges and opens no sockets.
 The report begins with a verdict: the bytes of a month without sheaf, and after
 "sheaf init --metered" or with the settings of --config. If longer windows or store
 and forward would save more, it adds the better of those months, with its delay. It
-recommends the set-up that suits the busiest broker of a capture, and leaves out the
-traffic that stays within the site. The traffic of --broker always counts.
+is for the commands that it prints, which adopt each broker of a capture. It leaves out
+the traffic that stays within the site. The traffic of --broker always counts.
 
 The traffic within the site consists of broadcasts, traffic within one /24 or /64
 subnet, and traffic between private addresses that are at most one router apart. If the
@@ -139,9 +139,9 @@ packets, including transport headers, ACKs and keepalives, but not tunnel set-up
 ACKs and pings are included, but they do not count as messages. The row of a topic
 includes its share of the overhead, but not the ACKs that hosts send in reply.
 
-TLS needs no keys. If its records fit MQTT, on any port, the verdict includes the bill
-after you adopt the broker with its certificate, and with longer windows as well if
-they would save more. For other records, replay says how to find out.
+For a broker with TLS, the verdict includes a range for the bill after you adopt that
+broker with its certificate, and with longer windows as well if they would save more.
+That needs no keys, but --keylog narrows the range.
 
 --live captures from an interface until you press Ctrl-C. It sends nothing, and
 requires Linux and CAP_NET_RAW.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"sheaf/engine/aggregate/seal"
+	"sheaf/internal/core/binding"
 	"sheaf/tools/replay"
 	"sheaf/tools/replay/msglog"
 	"sheaf/tools/sheaf/internal/forecast"
@@ -31,8 +32,6 @@ type result struct {
 	undecided *openQuestion
 	// partial replaces the Verdict if a capture lacks much of the usual traffic.
 	partial *partialMonth
-	// broker is nil unless the forecast has found one in a capture.
-	broker *forecast.Broker
 	// doubts has the cause and the remedy for each ambiguity of the input. Any of them rules out a Verdict.
 	doubts []string
 	// isLogInDoubt is set if a doubt is about the records themselves, and not only about their times.
@@ -81,6 +80,9 @@ func (o *options) forecastConfig() (forecast.Config, error) {
 			return forecast.Config{}, err
 		}
 	}
+	// Without a configuration, the verdict advises an adoption. A check advises nothing, and may be for a routed broker.
+	advisesAdoption := o.path == "" && !o.check
+	site.protocols = append(binding.Auto(adoptedPorts(site.gateway)), keywords(site.protocols)...)
 	all, err := site.config()
 	if err != nil {
 		return forecast.Config{}, err
@@ -96,9 +98,7 @@ func (o *options) forecastConfig() (forecast.Config, error) {
 		link.Split.Windows = []replay.SplitWindows{{Window: window, ConfirmWindow: confirmWindow}}
 		link.Split.TerminateTLS = true
 		link.Split.Only = true
-		// Without a configuration, the verdict advises an adoption. A check advises nothing,
-		// and may be for a routed broker.
-		link.Split.Adopts = adopts(site.gateway) || (o.path == "" && !o.check)
+		link.Split.Adopts = advisesAdoption || adopts(site.gateway)
 	}
 	hasOwnKeepalive := o.given("keepalive") || site.gateway.Keepalive.Set
 	if l := link.Link; l != nil && l.Carrier == tunnel.QUIC && !hasOwnKeepalive {
@@ -108,6 +108,8 @@ func (o *options) forecastConfig() (forecast.Config, error) {
 		}
 	}
 	cfg := forecast.Config{Replay: link, ClientKeepalive: o.clientKeepalive, IsRepeated: o.offersRemedy()}
+	cfg.AdoptsBrokers = advisesAdoption
+	cfg.Protocols = site.protocols
 	cfg.IsLive = o.live != ""
 	if cfg.IsLive && !o.split {
 		cfg.MaxPackets = maxSplitPackets // The extra work would make a busy interface drop packets.

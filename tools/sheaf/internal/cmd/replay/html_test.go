@@ -49,7 +49,8 @@ func TestHTML(t *testing.T) {
 
 func TestHTMLShowsTheAnswerFirst(t *testing.T) {
 	const packetSection = "<h2>Traffic over time"
-	otherPort := exchangeCapture(t, exchange{"192.0.2.2:1999", []byte(clitest.MQTTPublish("plant/7")), nil})
+	mqtt := exchangeCapture(t, exchange{"192.0.2.2:1883", []byte(clitest.MQTTPublish("plant/7")), nil})
+	packetMode := clitest.Edited(t, meteredHub(t), "enabled = true", "enabled = false")
 	for _, c := range []struct {
 		name, input, flags  string
 		bars, ranges        int
@@ -58,7 +59,7 @@ func TestHTMLShowsTheAnswerFirst(t *testing.T) {
 		{name: "TLS", input: adoptCapture(t, "5x10s"), bars: 4, ranges: 2, isFolded: true},
 		{name: "split mode", input: sensorLog(1, 10, 1), bars: 3, isFolded: true, hasTopics: true},
 		{name: "a comparison", input: sensorLog(1, 10, 1), flags: "--compare", bars: 3, hasTopics: true},
-		{name: "packet mode", input: otherPort, bars: 2, hasTopics: true},
+		{name: "packet mode", input: mqtt, flags: "-c " + packetMode, bars: 2, hasTopics: true},
 	} {
 		path := filepath.Join(t.TempDir(), "report.html")
 		replayText(t, c.input, append(strings.Fields(c.flags), "--html", path)...)
@@ -227,7 +228,7 @@ func TestHTMLListsTheAdvice(t *testing.T) {
 		clitest.ReadText(t, captured("telemetry-40.pcap.gz")): {
 			"The month with longer windows can differ because it is for an adopted broker",
 		},
-		exchangeCapture(t, tlsExchange("192.0.2.2:443", 8, 4)): {
+		exchangeCapture(t, tlsExchange("192.0.2.2:443", 200, 900)): {
 			"<li>A month without sheaf", "<pre>sheaf peer list --bill</pre>",
 		},
 	} {

@@ -59,7 +59,8 @@ func TestTerminalGetsTheBriefReport(t *testing.T) {
 		{clitest.ReadText(t, wakers), "", "store and forward", 20},
 		{adoptCapture(t, "5x10s"), "", "with longer windows as well", 24},
 		{large, "", "--split also tries longer windows", 26},
-		{exchangeCapture(t, publish), "", "add --protocol mqtt@1999", 22},
+		{exchangeCapture(t, publish), "", "adopt+=192.0.2.2:1999", 20},
+		{exchangeCapture(t, publish), "-c " + meteredHub(t), "add --protocol mqtt@1999", 22},
 	} {
 		flags := strings.Fields(c.flags)
 		report := onTerminal(t, c.input, append(flags, "-")...)
@@ -95,8 +96,8 @@ func TestTerminalChangesNoOtherOutput(t *testing.T) {
 }
 
 func TestNoVerdictIsWrappedOnce(t *testing.T) {
-	report := onTerminal(t, exchangeCapture(t, tlsExchange("192.0.2.2:443", 8, 4)), "-")
-	if !strings.Contains(report, "that month with") {
-		t.Errorf("got a break after %q, want the line to go on:\n%s", "that month", report)
+	report := onTerminal(t, exchangeCapture(t, tlsExchange("192.0.2.2:443", 200, 900)), "-")
+	if !strings.Contains(report, "adopt it at one") {
+		t.Errorf("got a break after %q, want the line to go on:\n%s", "adopt it", report)
 	}
 }

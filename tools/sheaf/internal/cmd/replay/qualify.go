@@ -1,9 +1,13 @@
 package replay
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
+	"strings"
+	"time"
 
-	"sheaf/internal/base/brokeraddr"
+	"sheaf/tools/replay"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/forecast"
 	"sheaf/tools/sheaf/internal/view"
@@ -18,46 +22,113 @@ type openQuestion struct {
 // pilotStep says how to answer an openQuestion. lineBreak joins the halves of its long text.
 func pilotStep(lineBreak string) step {
 	return step{
-		text: "To find out, adopt the broker with its certificate at one site (see docs/existing-fleet.md), " +
-			"and compare that month" + lineBreak +
-			`with "per 30 days" in "sheaf peer list --bill". You can also replay a capture of the same clients without TLS.`,
+		text: "To find out, add --broker if that server is your broker, or --keylog with its session keys. " +
+			"You can also adopt it" + lineBreak +
+			`at one site (see docs/existing-fleet.md), and compare "per 30 days" in "sheaf peer list --bill".`,
 		quoted: "sheaf peer list --bill",
 	}
 }
 
-// qualify adds what a capture shows about its broker and its LAN to the verdict. If the verdict would recommend
-// an adoption whose bill replay cannot predict, it sets the text that says so.
+// qualify adds what a capture shows about its brokers and its LAN to the verdict. It takes the verdict back if all
+// depends on a server with TLS that need not be a broker.
 func (r *runner) qualify(res *result, capture *forecast.Capture) {
 	v := res.Verdict
-	b := capture.Broker()
-	res.broker = b
-	scope := scopeOf(b, capture.Local(), res.BytesIn)
-	v.Assumptions = append(v.Assumptions, scope...)
-	crossing := res.BytesIn - capture.Local().Bytes
-	v.isUnrouted = b == nil && 2*capture.Local().Unrouted > crossing
-	v.setBroker(b, res.Report, &r.forecast)
-	if b != nil && !b.UsesTLS && r.opts.path == "" && float64(capture.Other()) >= minSaving*float64(crossing) {
-		v.Assumptions = append(v.Assumptions, fmt.Sprintf(
-			"Other traffic than the broker's (%s of %s) uses the tunnel too, which needs a route (see docs/getting-started.md).",
-			display.Size(float64(capture.Other())), display.Size(float64(crossing))))
+	v.brokers = capture.Brokers()
+	other, local := capture.Other(), capture.Local()
+	b := v.mainBroker()
+	if other.MayHideBroker {
+		b = other.Busiest
 	}
-	recommendsCertificate := v.isEncrypted && brokeraddr.Provider(b.Name) == "" && r.opts.path == ""
-	if !recommendsCertificate || b.FitsMQTT {
+	scope := scopeOf(b, local, res.BytesIn)
+	if other.MayHideBroker && r.opts.path == "" {
+		res.Verdict = nil
+		res.NoVerdict = fmt.Sprintf(
+			"replay cannot tell what sheaf would save, because the TLS records of %s show no broker's keepalives", b.Server())
+		without := "A month without sheaf:  " + view.Priced(v.Without, r.opts.gateway.Tariff())
+		res.undecided = &openQuestion{doubt: res.NoVerdict, facts: append([]string{without}, scope...)}
 		return
 	}
-	reason := fmt.Sprintf("the TLS records of %s do not show MQTT directly over TLS", b.Server())
-	doubt := "replay cannot tell what sheaf would save, because " + reason
-	without := "A month without sheaf:  " + view.Priced(v.Without, r.opts.gateway.Tariff())
-	res.undecided = &openQuestion{doubt: doubt, facts: append([]string{without}, scope...)}
 
-	// The JSON keeps the figures for encrypted traffic. On another port they are those of packet mode,
-	// which an adoption would not use.
-	if r.forecast.Replay.Lane.Registry.IsServerPort(b.Address.Port()) {
-		v.Assumptions = append(v.Assumptions, "Replay cannot tell the bill with the certificate, because "+reason+".")
-	} else {
-		res.Verdict = nil
-		res.NoVerdict = doubt
+	crossing := res.BytesIn - local.Bytes
+	v.isUnrouted = b == nil && 2*local.Unrouted > crossing
+	v.isEncrypted = b != nil && b.UsesTLS && !hasSessionKeys(res.Report)
+	v.hidden = hiddenServers(v.encryptedBrokers(res.Report))
+	v.Assumptions = append(v.Assumptions, scope...)
+	if b != nil && r.forecast.AdoptsBrokers {
+		v.Assumptions = append(v.Assumptions, v.otherTraffic(other, crossing)...)
 	}
+	v.Assumptions = append(v.Assumptions, v.encryption(res.Report, &r.forecast)...)
+}
+
+// otherTraffic returns a sentence about the traffic that the advised commands do not move, if that matters. crossing
+// has all the bytes of the recording that cross the link.
+func (v *verdict) otherTraffic(other forecast.OtherTraffic, crossing uint64) []string {
+	share := float64(other.Bytes) / float64(crossing)
+	least := v.Without
+	if other.IsDirect { // Little of the recording can then be much of the month with sheaf.
+		least = min(least, v.With, cmp.Or(v.WithCertificate.Low, v.With))
+	}
+	if share*float64(v.Without) < minSaving*float64(least) {
+		return nil
+	}
+
+	subject := fmt.Sprintf("Other traffic than the broker's (%s of %s)",
+		display.Size(float64(other.Bytes)), display.Size(float64(crossing)))
+	if !other.IsDirect {
+		return []string{subject + " uses the tunnel too, which needs a route (see docs/getting-started.md)."}
+	}
+	sentence := subject + " passes beside the tunnel, and counts in full."
+	if b := other.Busiest; b != nil {
+		sentence += fmt.Sprintf(" To adopt %v too, add --broker %[1]v.", b.Address)
+	}
+	return []string{sentence}
+}
+
+// encryption returns the sentences that say what the verdict assumes about TLS, and what would narrow its range.
+func (v *verdict) encryption(p *replay.Report, cfg *forecast.Config) (sentences []string) {
+	switch {
+	case v.hasRange():
+	case v.isEncrypted:
+		return []string{"TLS stays encrypted. To predict the bill with decryption, replay a message log."}
+	default:
+		return nil
+	}
+
+	text := "A range runs from typical bodies to ones that do not compress"
+	if len(v.encryptedBrokers(p)) == 0 {
+		text = "A range runs from a certificate with short signatures to one with long ones"
+	}
+	if short := cfg.Replay.Split.ShortKeepalive; short > 0 {
+		text += fmt.Sprintf(", the latter with a keepalive every %d s", short/time.Second)
+	}
+	if !hasSessionKeys(p) {
+		text = "Without the certificate, TLS stays encrypted. " + text
+	}
+	sentences = append(sentences, text+".")
+
+	if len(v.hidden) > 0 {
+		sentences = append(sentences, fmt.Sprintf(
+			"TLS hides the protocol of %s, so the devices' keepalives cross the link at the high end. "+
+				"To narrow the range, capture the devices' handshakes too, and add their session keys with --keylog.",
+			strings.Join(v.hidden, " and ")))
+	}
+	return sentences
+}
+
+// encryptedBrokers returns the brokers with TLS that the replay has not decrypted entirely.
+func (v *verdict) encryptedBrokers(p *replay.Report) []forecast.Broker {
+	keysFit := p.Directions.Up.TLS.Records+p.Directions.Down.TLS.Records > 0
+	return slices.DeleteFunc(slices.Clone(v.brokers), func(b forecast.Broker) bool { return !b.UsesTLS || (b.HasKeys && keysFit) })
+}
+
+// hiddenServers returns the HOST:PORT of each broker whose TLS records do not show its protocol.
+func hiddenServers(encrypted []forecast.Broker) (all []string) {
+	for _, b := range encrypted {
+		if !b.FitsMQTT {
+			all = append(all, b.Server())
+		}
+	}
+	return all
 }
 
 // scopeOf returns the sentences that say which of a capture's bytes count. b may be nil.

@@ -75,13 +75,28 @@ func TestVerdictLeavesOutLocalTraffic(t *testing.T) {
 	clitest.WantWords(t, strings.Join(trial.Assumptions, " "), "as if it were across the link", "(846 B of 2.1 kB) is left out, such as that of 10.1.0.9:502")
 }
 
-// An adoption moves only the broker's connections into the tunnel, but the verdict compresses all traffic.
-func TestVerdictSaysThatOtherTrafficNeedsARoute(t *testing.T) {
-	mqtt := exchange{"192.0.2.2:1883", append([]byte("\x30\xb1\x06\x00\x01t"), make([]byte, 814)...), nil} // Both packets have 900 bytes.
-	for size, want := range map[int]bool{19: false, 20: true} {
-		capture := exchangeCapture(t, mqtt, exchange{"192.0.2.9:502", make([]byte, size), nil})
-		if got := strings.Join(verdictOf(t, capture).Assumptions, " "); strings.Contains(got, "needs a route") != want {
-			t.Errorf("beside %d bytes: %s", 80+size, got)
+// An adoption moves only the brokers' connections into the tunnel.
+func TestOtherTrafficCountsInFull(t *testing.T) {
+	mqtt := exchange{"192.0.2.2:1883", append([]byte("\x30\xb1\x06\x00\x01t"), make([]byte, 814)...), nil}
+	alone := verdictOf(t, exchangeCapture(t, mqtt))
+	capture := exchangeCapture(t, mqtt, exchange{"192.0.2.9:502", make([]byte, 100), nil})
+	v := verdictOf(t, capture)
+	wantNear(t, "the other traffic", v.With-alone.With, v.Without-alone.Without, 0.001)
+	clitest.WantWords(t, strings.Join(v.Assumptions, " "), "counts in full", "add --broker 192.0.2.9:502")
+
+	named := replayText(t, capture, "--broker", "192.0.2.9:502")
+	if len(adoptedIn(named)) != 2 || billOf(t, named, "after init --metered") >= v.With || strings.Contains(named, "counts in full") {
+		t.Errorf("want both servers adopted, and fewer than %d bytes, in:\n%s", v.With, verdictText(named))
+	}
+}
+
+func TestVerdictSaysThatMostTrafficNeedsARoute(t *testing.T) {
+	mqtt := exchange{"192.0.2.2:1883", append([]byte("\x30\xb1\x06\x00\x01t"), make([]byte, 814)...), nil}
+	for size, want := range map[int]bool{len(mqtt.request): false, len(mqtt.request) + 1: true} {
+		v := verdictOf(t, exchangeCapture(t, mqtt, exchange{"192.0.2.9:502", make([]byte, size), nil}))
+		isRouted := v.With < v.Without/2
+		if got := strings.Join(v.Assumptions, " "); isRouted != want || strings.Contains(got, "needs a route") != want {
+			t.Errorf("beside %d bytes: got %+v and %q, want a route: %v", size, v.Usage, got, want)
 		}
 	}
 }
@@ -95,35 +110,26 @@ func TestRangeNeedsNoUsualPort(t *testing.T) {
 	clitest.WantWords(t, replayText(t, capture), "adopted with the certificate", "adopt+=192.0.2.2:443 --certificate")
 }
 
-func TestNoVerdictForOtherProtocolsInTLS(t *testing.T) {
-	for name, e := range map[string]exchange{
-		"STOMP":                    tlsExchange("192.0.2.2:61614", 1, 1),
-		"WebSocket":                tlsExchange("192.0.2.2:443", 8, 4),
-		"WebSocket on MQTT's port": tlsExchange("192.0.2.2:8883", 8, 4),
-		"HTTPS":                    tlsExchange("192.0.2.2:443", 200, 900),
+func TestOnlyTLSWithKeepalivesGetsAVerdict(t *testing.T) {
+	for _, e := range []exchange{
+		tlsExchange("192.0.2.2:61614", 1, 1), tlsExchange("192.0.2.2:443", 8, 4), tlsExchange("192.0.2.2:8883", 8, 4),
 	} {
-		t.Run(name, func(t *testing.T) {
-			clitest.WantWords(t, replayText(t, exchangeCapture(t, e)), "No verdict: replay cannot tell", e.server, "A month without sheaf", "To find out")
-		})
+		clitest.WantWords(t, replayText(t, exchangeCapture(t, e)),
+			certificateLabel, "TLS hides the protocol of "+e.server, "adopt+="+e.server+" --certificate")
 	}
+
+	https := exchangeCapture(t, tlsExchange("192.0.2.2:443", 200, 900))
+	clitest.WantWords(t, replayText(t, https), "No verdict: replay cannot tell", "192.0.2.2:443", "A month without sheaf", "To find out")
+	clitest.WantWords(t, replayText(t, https, "--json"), `"no_verdict":"replay cannot tell`)
+	verdictOf(t, https, "--protocol", "tls@443")
 }
 
-func TestJSONKeepsTheEncryptedFiguresOfABrokersPort(t *testing.T) {
-	v := verdictOf(t, exchangeCapture(t, tlsExchange("192.0.2.2:61614", 1, 1)))
-	if v.With == 0 || v.WithCertificate.High != 0 {
-		t.Errorf("got %+v", v.Usage)
-	}
-	clitest.WantWords(t, strings.Join(v.Assumptions, " "), "TLS stays encrypted", "cannot tell")
-	webSocket := exchangeCapture(t, tlsExchange("192.0.2.2:443", 8, 4))
-	clitest.WantWords(t, replayText(t, webSocket, "--json"), `"no_verdict":"replay cannot tell`)
-	verdictOf(t, webSocket, "--protocol", "tls@443")
-}
-
-// Beside an MQTT broker, STOMP's heartbeats must not pass for pings that the site answers.
-func TestRangeCountsOtherProtocolsInFull(t *testing.T) {
+// Beside an MQTT broker, HTTPS must not pass for messages that compress.
+func TestRangeCountsHTTPSInFull(t *testing.T) {
 	mqtt := tlsExchange("192.0.2.2:8883", 80, 4)
-	before, after := verdictOf(t, exchangeCapture(t, mqtt)), verdictOf(t, exchangeCapture(t, mqtt, tlsExchange("192.0.2.2:61614", 1, 1)))
-	wantNear(t, "the heartbeats", after.WithCertificate.High-before.WithCertificate.High, after.Without-before.Without, 0.01)
+	before, after := verdictOf(t, exchangeCapture(t, mqtt)), verdictOf(t, exchangeCapture(t, mqtt, tlsExchange("192.0.2.2:443", 200, 900)))
+	wantNear(t, "HTTPS", after.WithCertificate.High-before.WithCertificate.High, after.Without-before.Without, 0.01)
+	clitest.WantWords(t, strings.Join(after.Assumptions, " "), "add --broker 192.0.2.2:443")
 }
 
 func TestVerdictNamesTrafficThatNoRouterForwards(t *testing.T) {

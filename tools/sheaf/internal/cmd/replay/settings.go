@@ -3,6 +3,8 @@ package replay
 import (
 	"fmt"
 	"io"
+	"net"
+	"strconv"
 
 	"sheaf/engine"
 	"sheaf/engine/config"
@@ -34,9 +36,20 @@ func meteredConfig() *engine.Config {
 	return &engine.Config{Profile: engine.ProfileMetered, Split: new(config.Split)}
 }
 
-// adopts reports whether a site, or the sites of a hub, adopt a server.
-func adopts(c *engine.Config) bool {
-	return len(c.Adopted) > 0 || (c.Sites != nil && len(c.Sites.Adopt) > 0)
+// adoptedPorts returns the ports of the servers that a site, or the sites of a hub, adopt.
+func adoptedPorts(c *engine.Config) (ports []uint16) {
+	for _, a := range c.Adopted {
+		ports = append(ports, a.Server.Port())
+	}
+	if c.Sites == nil {
+		return ports
+	}
+	for _, server := range c.Sites.Adopt {
+		_, text, _ := net.SplitHostPort(server) // The configuration has been checked.
+		port, _ := strconv.ParseUint(text, 10, 16)
+		ports = append(ports, uint16(port))
+	}
+	return ports
 }
 
 // applySiteSettings replaces a hub's own settings with those that it sends to its sites, because
@@ -54,3 +67,6 @@ func applySiteSettings(c *engine.Config) {
 		}
 	}
 }
+
+// adopts reports whether a site, or the sites of a hub, adopt a server.
+func adopts(c *engine.Config) bool { return len(adoptedPorts(c)) > 0 }

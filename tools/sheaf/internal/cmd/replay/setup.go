@@ -2,6 +2,7 @@ package replay
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"sheaf/internal/base/brokeraddr"
@@ -28,33 +29,53 @@ func newStep(text string, commands ...string) step { return step{text: text, com
 // String returns the step's lines in the text report.
 func (s step) String() string { return strings.Join(append([]string{s.text}, s.commands...), "\n  ") }
 
-// setupAdvice recommends a set-up for a broker. b is nil if the input shows none, as a log does.
-func setupAdvice(b *forecast.Broker) step {
-	switch {
-	case b == nil || !brokeraddr.IsRemote(b.Address.Addr()):
+// setupAdvice recommends a set-up for the brokers, from the main one on. A log shows none.
+func setupAdvice(brokers []forecast.Broker) step {
+	if len(brokers) == 0 || !brokeraddr.IsRemote(brokers[0].Address.Addr()) {
 		return newStep("Next, choose a set-up in docs/getting-started.md. "+
 			"If devices already dial your broker, begin on its host with:", initCommand)
-	case brokeraddr.Provider(b.Name) != "":
-		return cloudAdvice(b)
-	case b.UsesTLS:
-		return newStep("Next, adopt the broker with its certificate "+
-			"(see docs/existing-fleet.md, or docs/cloud.md if it is not yours):",
-			initCommand, adoptCommand(b)+" --certificate FILE --key FILE")
 	}
-	return newStep("Next, adopt the broker, so that the devices need no change (see docs/existing-fleet.md):",
-		initCommand, adoptCommand(b))
+
+	commands := []string{initCommand}
+	var clouds []string
+	needsCertificate := false
+	for _, b := range brokers {
+		adopt := "sudo sheaf set " + display.ShellQuote("adopt+="+b.Server())
+		switch {
+		case !brokeraddr.IsRemote(b.Address.Addr()):
+		case brokeraddr.Provider(b.Name) != "":
+			clouds = append(clouds, cloudURL(b))
+		case b.UsesTLS:
+			needsCertificate = true
+			commands = append(commands, adopt+" --certificate FILE --key FILE")
+		default:
+			commands = append(commands, adopt)
+		}
+	}
+	if len(clouds) > 0 {
+		slices.Sort(clouds) // One broker may have several ports.
+		commands[0] += " --broker " + display.ShellQuote(strings.Join(slices.Compact(clouds), ","))
+	}
+
+	subject := "the broker"
+	if len(brokers) > 1 {
+		subject = "each broker"
+	}
+	text := fmt.Sprintf("Next, adopt %s, so that the devices need no change (see docs/existing-fleet.md):", subject)
+	switch provider := brokeraddr.Provider(brokers[0].Name); {
+	case provider != "":
+		text = fmt.Sprintf("Next, use the cloud set-up, because the broker belongs to %s (see docs/cloud.md):", provider)
+	case needsCertificate:
+		text = fmt.Sprintf(
+			"Next, adopt %s with its certificate (see docs/existing-fleet.md, or docs/cloud.md if it is not yours):", subject)
+	}
+	return newStep(text, commands...)
 }
 
-func cloudAdvice(b *forecast.Broker) step {
-	scheme := "mqtts"
+// cloudURL returns what init --broker takes for a provider's broker.
+func cloudURL(b forecast.Broker) string {
 	if b.Address.Port() == amqpsPort {
-		scheme = "amqps"
+		return "amqps://" + b.Name
 	}
-	text := fmt.Sprintf("Next, use the cloud set-up, because the broker belongs to %s (see docs/cloud.md):",
-		brokeraddr.Provider(b.Name))
-	return newStep(text, initCommand+" --broker "+display.ShellQuote(scheme+"://"+b.Name))
-}
-
-func adoptCommand(b *forecast.Broker) string {
-	return "sudo sheaf set " + display.ShellQuote("adopt+="+b.Server())
+	return "mqtts://" + b.Name
 }

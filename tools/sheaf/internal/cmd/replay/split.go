@@ -11,6 +11,7 @@ import (
 	"sheaf/engine/config/splittimes"
 	"sheaf/tools/replay"
 	"sheaf/tools/sheaf/internal/base/display"
+	"sheaf/tools/sheaf/internal/forecast"
 )
 
 // tolerableWindow is the longest usual window that stays below the 5 s after which common clients time out.
@@ -113,8 +114,13 @@ func splitNote(p result, o *options) string {
 		return "Split mode is not predicted, because no connection goes to a server that the [split] table lists."
 	}
 	const note = "Split mode is not predicted, because no TCP connection goes to the port of a known protocol."
-	if port, ok := uncoveredBroker(p, o); ok {
+	switch port, ok := uncoveredBroker(p, o); {
+	case ok && p.adopts(port.Port, o):
+		return adoptedPortNote(port)
+	case ok:
 		return note + "\n  " + portAdvice(port)
+	case p.hasVerdict() && p.Verdict.IsSplit:
+		return "Only the verdict has split mode, because it adopts the broker."
 	}
 	return note
 }
@@ -128,8 +134,11 @@ func (o *options) listsServers() bool {
 // empty.
 func portNote(p result, o *options) string {
 	port, ok := uncoveredBroker(p, o)
-	if !ok {
+	switch {
+	case !ok, o.layout == brief && o.html == "" && p.adopts(port.Port, o): // Only the tables lack that port.
 		return ""
+	case p.adopts(port.Port, o):
+		return adoptedPortNote(port)
 	}
 	return fmt.Sprintf("Split mode leaves the traffic of port %d to packet mode.\n  %s", port.Port, portAdvice(port))
 }
@@ -141,12 +150,27 @@ func portAdvice(port replay.UnsplitPort) string {
 		port.Port, port.Protocol)
 }
 
+// adoptedPortNote says why the verdict has split mode on a port, although the other rows do not.
+func adoptedPortNote(port replay.UnsplitPort) string {
+	return fmt.Sprintf("Only the verdict has split mode on port %d, because it adopts that broker.\n"+
+		"  For a route instead, add --protocol %s@%[1]d, and the same to the gateways' protocols.", port.Port, port.Protocol)
+}
+
+// hasBrokerOn reports whether the verdict has found a broker on a port.
+func (r result) hasBrokerOn(port uint16) bool {
+	isOnPort := func(b forecast.Broker) bool { return b.Address.Port() == port }
+	return r.Verdict != nil && slices.ContainsFunc(r.Verdict.brokers, isOnPort)
+}
+
+// adopts reports whether the verdict is for the adoption of a broker on a port.
+func (r result) adopts(port uint16, o *options) bool { return o.path == "" && r.hasBrokerOn(port) }
+
 // uncoveredBroker returns the busiest port that split mode does not cover, although it carries a broker's protocol.
 // Other ports get no advice, because split mode can raise the bill of their traffic.
 func uncoveredBroker(p result, o *options) (replay.UnsplitPort, bool) {
 	for _, port := range p.UnsplitPorts {
 		isBusy := float64(port.Bytes) >= minUncovered*float64(p.BytesIn)
-		mayBeHTTPS := port.Protocol == "tls" && (p.broker == nil || p.broker.Address.Port() != port.Port)
+		mayBeHTTPS := port.Protocol == "tls" && !p.hasBrokerOn(port.Port)
 		if isBusy && !mayBeHTTPS && !o.listsServers() {
 			return port, true
 		}

@@ -45,8 +45,9 @@ type verdict struct {
 	MoneyWith    float64       `json:"money_with,omitempty"`
 	Assumptions  []string      `json:"assumptions"`
 
-	broker      *forecast.Broker    // broker is nil if the input shows none.
-	isEncrypted bool                // isEncrypted is set if the broker's TLS was not decrypted.
+	brokers     []forecast.Broker   // brokers has the servers to adopt, from the main one on.
+	hidden      []string            // hidden names the brokers whose TLS hides their protocol.
+	isEncrypted bool                // isEncrypted is set if the main broker's TLS was not decrypted.
 	isUnrouted  bool                // isUnrouted is set if no router would forward most of the traffic.
 	windows     replay.SplitWindows // windows applies if the Fleet uses split mode.
 	remedy      *remedy             // remedy is nil unless a delay would save more.
@@ -64,31 +65,19 @@ func newVerdict(fleet *forecast.Fleet, res result, cfg *forecast.Config, tariff 
 	return v
 }
 
-// setBroker records the broker of a capture, which may be nil.
-func (v *verdict) setBroker(b *forecast.Broker, p *replay.Report, cfg *forecast.Config) {
-	v.broker = b
-	v.isEncrypted = b != nil && b.UsesTLS && !hasSessionKeys(p)
-	switch {
-	case v.hasRange():
-		text := "A range runs from typical bodies to ones that do not compress"
-		if short := cfg.Replay.Split.ShortKeepalive; short > 0 {
-			text += fmt.Sprintf(", the latter with a keepalive every %d s", short/time.Second)
-		}
-		if v.isEncrypted {
-			text = "Without the certificate, TLS stays encrypted. " + text
-		}
-		v.Assumptions = append(v.Assumptions, text+".")
-	case v.isEncrypted:
-		v.Assumptions = append(v.Assumptions,
-			"TLS stays encrypted. To predict the bill with decryption, replay a message log.")
+// mainBroker returns the named or else the busiest broker, or nil if the input shows none.
+func (v *verdict) mainBroker() *forecast.Broker {
+	if len(v.brokers) == 0 {
+		return nil
 	}
+	return &v.brokers[0]
 }
 
 // hasRange reports whether the verdict shows the month after an adoption with the certificate. A cloud provider does
 // not hand out the key of its certificate.
 func (v *verdict) hasRange() bool {
-	b := v.broker
-	return b != nil && b.FitsMQTT && brokeraddr.Provider(b.Name) == "" && v.WithCertificate.High > 0
+	hasCertificate := func(b forecast.Broker) bool { return b.UsesTLS && brokeraddr.Provider(b.Name) == "" }
+	return v.WithCertificate.High > 0 && slices.ContainsFunc(v.brokers, hasCertificate)
 }
 
 func hasSessionKeys(p *replay.Report) bool { return p.Secrets != nil && p.Secrets.Met > 0 }
@@ -128,7 +117,7 @@ func assumptions(fleet *forecast.Fleet, res result, cfg *forecast.Config) (all [
 		"Clients have a keepalive of %d s, with and without sheaf (--client-keepalive).",
 		cfg.ClientKeepalive/time.Second)
 	add(isLog && cfg.ClientKeepalive == 0, "Clients send no pings, with or without sheaf (--client-keepalive).")
-	add(hasSessionKeys(p), "The hub gets the TLS session keys, as this replay did; see docs/tls.md.")
+	add(hasSessionKeys(p), "Without the certificate, the hub gets the TLS session keys, as this replay did; see docs/tls.md.")
 	if l := cfg.Replay.Link; l != nil && l.Carrier == tunnel.QUIC {
 		add(l.Keepalive > 0, "UDP passes, and the tunnel needs a keepalive every %d s (--keepalive).",
 			l.Keepalive/time.Second)
@@ -208,16 +197,22 @@ func (r result) assumed() []string {
 	return all
 }
 
+// helpsAt reports whether the verdict has a range, and sheaf helps at the given end of it.
+func (v *verdict) helpsAt(bytes uint64) bool {
+	return v.hasRange() && helps(forecast.Usage{Without: v.Without, With: bytes})
+}
+
 func (v *verdict) answer() string {
-	helpsAt := func(bytes uint64) bool { return v.hasRange() && helps(forecast.Usage{Without: v.Without, With: bytes}) }
 	switch {
-	case v.isEncrypted && helpsAt(v.WithCertificate.High):
+	case (v.isEncrypted || !v.Helps) && v.helpsAt(v.WithCertificate.High):
 		return "sheaf would help if you adopt the broker with its certificate."
 	case v.Helps && v.isUnrouted:
 		return "sheaf would help if this traffic went to a host across the link. As it is, it stays local."
 	case v.Helps:
 		return "sheaf would help."
-	case helpsAt(v.WithCertificate.Low):
+	case v.helpsAt(v.WithCertificate.Low) && len(v.hidden) > 0:
+		return "sheaf would probably help if you adopt the broker with its certificate."
+	case v.helpsAt(v.WithCertificate.Low):
 		return "sheaf would help if you adopt the broker with its certificate, and if the messages compress."
 	case v.remedy != nil && v.hasRange():
 		return "sheaf would help with the broker's certificate, if messages compress and may be late."
@@ -252,9 +247,9 @@ func nextSteps(v *verdict, o *options) []step {
 		text := fmt.Sprintf(`Next: "%s" shows and changes the settings; see docs/lower-the-bill.md.`, set)
 		return []step{{text: text, quoted: set}}
 	case v.remedy != nil:
-		return []step{setupAdvice(v.broker), v.remedy.step()}
-	case v.Helps || v.isEncrypted:
-		return []step{setupAdvice(v.broker)}
+		return []step{setupAdvice(v.brokers), v.remedy.step()}
+	case v.Helps || v.isEncrypted || v.helpsAt(v.WithCertificate.Low):
+		return []step{setupAdvice(v.brokers)}
 	}
 	return []step{newStep("Next: docs/reference/guarantees.md describes the traffic that gains little, and why.")}
 }
