@@ -140,7 +140,8 @@ func (c *Capture) enqueue(p waitingPacket) {
 func (c *Capture) release(limit int) {
 	for c.err == nil && c.waitingBytes > limit {
 		if c.surveyed == 0 {
-			if c.err = c.survey(); c.err != nil {
+			c.err = c.survey()
+			if c.err != nil {
 				return
 			}
 		}
