@@ -31,7 +31,10 @@ func (n *network) chooseAdoption() adoption {
 	a := adoption{servers: make(map[netip.AddrPort]Broker)}
 	hasRoom := true
 	for _, s := range slices.Concat(n.across(n.isNamed), candidates) {
-		if s.proto == ip.TCP && !a.add(n.describe(s)) {
+		if s.proto != ip.TCP || a.hasOtherCloud(s.name) {
+			continue
+		}
+		if !a.add(n.describe(s)) {
 			hasRoom = false
 		}
 	}
@@ -52,6 +55,13 @@ func (n *network) isMostlyIn(a *adoption) bool {
 		}
 	}
 	return adopted >= rest
+}
+
+// hasOtherCloud reports whether a name and that of another broker both belong to cloud providers. The hub relays only one
+// of them, because their clients would need the same port.
+func (a *adoption) hasOtherCloud(name string) bool {
+	isOtherCloud := func(b Broker) bool { return b.Name != name && brokeraddr.Provider(b.Name) != "" }
+	return brokeraddr.Provider(name) != "" && slices.ContainsFunc(a.brokers, isOtherCloud)
 }
 
 // add adopts a broker, and reports whether there was room for it.

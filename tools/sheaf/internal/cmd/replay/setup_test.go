@@ -62,6 +62,13 @@ func TestVerdictRecommendsASetUp(t *testing.T) {
 	}
 }
 
+// init refuses two cloud brokers whose clients would share a port of the hub.
+func TestOnlyOneCloudBrokerIsAdvised(t *testing.T) {
+	const fileHeader = 24
+	report := replayText(t, helloCapture("a.hivemq.cloud", 8883)+helloCapture("b.hivemq.cloud", 8884)[fileHeader:])
+	clitest.WantWords(t, report, "--broker mqtts://a.hivemq.cloud ", "counts in full")
+}
+
 func TestIPv6BrokerIsQuoted(t *testing.T) {
 	clitest.WantWords(t, replayText(t, clitest.ReadText(t, captured("fanout-10-ipv6.pcap.gz"))), "set 'adopt+=[", "]:1883'")
 }
