@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -103,13 +104,6 @@ func TestBounds(t *testing.T) {
 		{1024, func(n int) string { return "payload,topic\n1,a" + strings.Repeat(",", n-2) }, "line 2: more than 1024 columns"},
 		{maxTopic, func(n int) string { return strings.Repeat("x", n) + " 1" }, "line 1: the topic has 65536 bytes"},
 		{maxClientName, func(n int) string { return from(strings.Repeat("x", n)) }, "line 1: the client name has 257 bytes"},
-		{maxClients, func(n int) string {
-			var b strings.Builder
-			for i := range n {
-				b.WriteString(from(fmt.Sprint(i)))
-			}
-			return b.String() + from("0")
-		}, "line 1048577: more than 1048576 clients"},
 	} {
 		if _, err := readAll(NewReader(strings.NewReader(c.log(c.limit)), 1)); err != nil {
 			t.Errorf("at the limit: %v", err)
@@ -117,6 +111,18 @@ func TestBounds(t *testing.T) {
 		if _, err := readAll(NewReader(strings.NewReader(c.log(c.limit+1)), 1)); !strings.HasPrefix(fmt.Sprint(err), c.want) {
 			t.Errorf("got %v, want %s", err, c.want)
 		}
+	}
+}
+
+func TestClientLimit(t *testing.T) {
+	r := NewReader(strings.NewReader("client,topic,payload\na,t,1\na,t,2\nb,t,3"), 1)
+	r.clients = make(map[string]bool, maxClients)
+	for i := range maxClients - 1 { // To read these from a log would take many times as long.
+		r.clients[strconv.Itoa(i)] = true
+	}
+	const want = "line 4: more than 1048576 clients"
+	if all, err := readAll(r); len(all) != 2 || fmt.Sprint(err) != want {
+		t.Errorf("got %d messages and %v, want 2 and %s", len(all), err, want)
 	}
 }
 
