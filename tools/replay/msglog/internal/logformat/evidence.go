@@ -14,19 +14,31 @@ const (
 	evidenceSample = 100
 	// readingsPerLabel is how many numbers a row of measurements has for each of its other values, at least.
 	readingsPerLabel = 3
+	// maxNested is how much of a nested JSON value is searched for keys.
+	maxNested = 1 << 10
 )
 
 // sensorWords occur in the names of fields that have a sensor or what it measures.
 var sensorWords = strings.Fields("sensor device dev eui deveui imei node mote station meter machine probe tag room " +
 	"measurement reading readings metric metrics telemetry signal rssi snr battery " +
-	"temp temperature temperatur celsius hum humidity moisture pressure druck co pm ppm lux wind rain flow rpm speed " +
-	"vibration accel voltage volt volts current power energy kw kwh lat latitude lon longitude")
+	"tank pump valve door temp temperature celsius hum humidity moisture pressure co pm wind rain flow speed " +
+	"vibration accel voltage volt volts current power energy lat latitude lon longitude " +
+	"messstelle messwert raum temperatur feuchte luftfeuchte druck spannung leistung " +
+	"capteur mesure température humidité pression temperatura humedad presión")
+
+// measuredUnits are the same in every language. Those that are also common words or abbreviations are left out.
+var measuredUnits = strings.Fields("°c °f ℃ %rh hpa kpa mbar ppm lux rpm dbm mv kw kwh cm m/s km/h m³ µg/m³")
 
 // sensorNames are like sensorWords, but count only as a whole name, because "unit price" is no measurement.
 var sensorNames = strings.Fields("unit value values data payload fields wert valeur valor")
 
 // numberedInput matches the names that data loggers give their inputs, such as T1 and AI_02.
 var numberedInput = lazyregexp.New(`^[A-Za-z]{1,2}[ _-]?\d{1,2}$`)
+
+// fraction matches a number with decimal places, unless it has two, like a price.
+var fraction = lazyregexp.New(`^[-+]?\d+[.,](\d|\d{3,})$`)
+
+var jsonKey = lazyregexp.New(`"[^"]+"\s*:`)
 
 // evidence judges whether a file has messages. Almost any table or log has a time, and so can be replayed.
 type evidence struct {
@@ -80,15 +92,17 @@ func isProse(text string) bool {
 	return unicode.IsLetter(first) && strings.Contains(text, " ")
 }
 
-// hasReadings reports whether a record names a sensor or a measurement, or consists mostly of numbers.
+// hasReadings reports whether a record names a sensor, a measurement or a unit, or consists mostly of numbers.
 func (f *fields) hasReadings() bool {
 	var readings, labels int
 	for _, m := range f.members {
 		text := strings.ToLower(strings.Trim(m.text, `" `))
 		switch {
-		case namesSensor(m.name):
+		case namesSensor(m.name), nestsSensor(m.text), endsWithUnit(text):
 			return true
 		case m.role == roleTime, m.role == roleDate, text == "", text == "null":
+		case fraction().MatchString(text): // A whole number may be a count or a code, but a fraction has been measured.
+			readings += readingsPerLabel
 		case isReading(text):
 			readings++
 		default:
@@ -98,12 +112,31 @@ func (f *fields) hasReadings() bool {
 	return readings > 0 && readings >= readingsPerLabel*labels
 }
 
+// namesSensor reports whether the name of a field has a sensor, a measurement or a unit.
 func namesSensor(name string) bool {
 	isSensorWord := func(w string) bool {
-		return slices.Contains(sensorWords, strings.TrimRightFunc(strings.ToLower(w), unicode.IsDigit))
+		w = strings.TrimRightFunc(strings.ToLower(w), unicode.IsDigit)
+		return slices.Contains(sensorWords, w) || slices.Contains(measuredUnits, w)
 	}
-	return slices.Contains(sensorNames, strings.ToLower(name)) || numberedInput().MatchString(name) ||
+	lower := strings.ToLower(name)
+	return slices.Contains(sensorNames, lower) || numberedInput().MatchString(name) || endsWithUnit(lower) ||
 		slices.ContainsFunc(word().FindAllString(name, -1), isSensorWord)
+}
+
+// nestsSensor reports whether a value is JSON with a key that names a sensor.
+func nestsSensor(text string) bool {
+	keys := jsonKey().FindAllString(text[:min(len(text), maxNested)], -1)
+	return slices.ContainsFunc(keys, func(key string) bool { return namesSensor(strings.Trim(key, `": `)) })
+}
+
+// endsWithUnit reports whether a text in lower case ends with one of measuredUnits, which may be in brackets.
+func endsWithUnit(text string) bool {
+	text = strings.TrimRight(text, ")] ")
+	return slices.ContainsFunc(measuredUnits, func(unit string) bool {
+		before, ok := strings.CutSuffix(text, unit)
+		last, _ := utf8.DecodeLastRuneInString(before)
+		return ok && !unicode.IsLetter(last)
+	})
 }
 
 // isReading reports whether a text in lower case is a number, the state of a switch, or an array that begins with one.
