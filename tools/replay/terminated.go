@@ -28,6 +28,9 @@ type terminatedTrials struct {
 	direct uint64
 }
 
+// guesses has those of the trials, in order.
+var guesses = [...]splitmodel.Guess{splitmodel.Typical, splitmodel.Incompressible}
+
 type terminatedTrial struct {
 	capture *splitmodel.Capture
 	model   *splitmodel.Model
@@ -71,7 +74,7 @@ func (t *splitTrials) adopts(f *flow) bool {
 
 // startTerminated creates the trials with TLS termination. Their gateways have the first of the windows.
 func (t *splitTrials) startTerminated() error {
-	for _, guess := range []splitmodel.Guess{splitmodel.Typical, splitmodel.Incompressible} {
+	for _, guess := range guesses {
 		model, link, err := t.newModel(t.cfg.Windows[0], nil, true)
 		if err != nil {
 			return err
@@ -79,7 +82,7 @@ func (t *splitTrials) startTerminated() error {
 		if guess == splitmodel.Incompressible {
 			link.Keepalive = cmp.Or(t.cfg.ShortKeepalive, link.Keepalive)
 		}
-		capture := splitmodel.NewCapture(t.replay.registry())
+		capture := t.cfg.newCapture(t.replay.registry())
 		capture.TerminateTLS(splitmodel.Termination{
 			Guess: guess, Secrets: t.replay.cfg.Secrets, HidesProtocol: t.cfg.HidesProtocol,
 		})
@@ -98,16 +101,39 @@ func (t *terminatedTrials) try(step func(*terminatedTrial) error) error {
 	return nil
 }
 
+// costs returns the cost of each guess.
+func (t *terminatedTrials) costs() []cost {
+	costs := make([]cost, len(guesses))
+	for i, trial := range t.trials {
+		costs[i] = trial.link.divide()
+	}
+	return costs
+}
+
 // result returns the bytes on the link, or zero if no TLS connection has got past its handshake.
 func (t *terminatedTrials) result() Range {
 	if len(t.trials) == 0 || !t.trials[0].capture.HasTerminated() {
 		return Range{}
 	}
-	typical := t.trials[splitmodel.Typical].link.total().BytesWire
-	incompressible := t.trials[splitmodel.Incompressible].link.total().BytesWire
+	total := func(g splitmodel.Guess) uint64 { return t.trials[g].link.total().BytesWire }
+	return t.additions().apply(total(splitmodel.Typical), total(splitmodel.Incompressible))
+}
+
+// rangeAdditions says what a range has beyond the bytes of the guesses' links.
+type rangeAdditions struct {
+	direct      uint64
+	isDecrypted bool
+}
+
+func (t *terminatedTrials) additions() rangeAdditions {
+	return rangeAdditions{t.direct, len(t.trials) > 0 && t.trials[0].capture.HasDecrypted()}
+}
+
+// apply returns the range for the bytes of the two guesses' links.
+func (a rangeAdditions) apply(typical, incompressible uint64) Range {
 	low, high := min(typical, incompressible), max(typical, incompressible)
-	if t.trials[0].capture.HasDecrypted() {
+	if a.isDecrypted {
 		high += uint64(decryptedMargin * float64(high))
 	}
-	return Range{Low: t.direct + low, High: t.direct + high}
+	return Range{Low: a.direct + low, High: a.direct + high}
 }

@@ -14,7 +14,7 @@ import (
 	"sheaf/tools/replay"
 )
 
-// ErrTooManyPackets reports that a capture has exceeded Config.MaxPackets, or is too large to be repeated.
+// ErrTooManyPackets reports that a capture has exceeded Config.MaxPackets.
 var ErrTooManyPackets = errors.New("the capture has too many packets")
 
 // A packet waits until lookahead bytes have followed it, because only later ones show what its server is. Each packet
@@ -23,9 +23,6 @@ const (
 	lookahead      = 8 << 20
 	packetOverhead = 64
 )
-
-// maxKept bounds the bytes that are kept for Repeat, which are counted in the same way. At the bound, all are dropped.
-const maxKept = 16 << 20
 
 // A Capture makes a forecast from the packets that would cross a site's link.
 type Capture struct {
@@ -37,9 +34,6 @@ type Capture struct {
 	// waiting has the packets within the lookahead. The first surveyed ones had arrived when the link was last located.
 	waiting                []waitingPacket
 	waitingBytes, surveyed int
-	// kept has the packets that have crossed the link, unless keptBytes exceeds maxKept.
-	kept      []waitingPacket
-	keptBytes int
 
 	// gaps and captured follow all packets, and crossed those that cross a link.
 	gaps              gapMeter
@@ -174,7 +168,6 @@ func (c *Capture) carry(p waitingPacket) error {
 	c.crossing++
 	c.crossed.add(p.at, p.data)
 	if c.link != nil {
-		c.keep(p)
 		return c.link.Add(p.at, p.data)
 	}
 	site, ok := c.cfg.Rule.siteOfAddress(p.client)
@@ -200,18 +193,6 @@ func (c *Capture) count(p packet) {
 	c.attempts.add(p, c.network.isBroker(p.server), c.network.hops.between(p.client, p.server.Addr()))
 }
 
-// keep stores a packet for Repeat.
-func (c *Capture) keep(p waitingPacket) {
-	if !c.cfg.IsRepeated || c.keptBytes > maxKept {
-		return
-	}
-	c.kept = append(c.kept, p)
-	c.keptBytes += len(p.data) + packetOverhead
-	if c.keptBytes > maxKept {
-		c.kept = nil
-	}
-}
-
 // Finish returns the forecast for a capture of the given length. It may be called only once.
 func (c *Capture) Finish(length time.Duration) (*Fleet, error) {
 	for total := c.waitingBytes; c.err == nil && c.waitingBytes > 0; {
@@ -224,7 +205,7 @@ func (c *Capture) Finish(length time.Duration) (*Fleet, error) {
 		return nil, err
 	}
 	if link := c.link; link != nil {
-		c.link = nil // Repeat needs the memory of its models.
+		c.link = nil // Fleet.Repeat needs the memory of its models.
 		return c.finishLink(link, length)
 	}
 	fleet, err := measureFleet(c.spool, func(site string) (Usage, error) {
@@ -236,27 +217,6 @@ func (c *Capture) Finish(length time.Duration) (*Fleet, error) {
 	fleet.Unassigned = c.unassigned
 	c.split.describe(fleet)
 	return fleet, nil
-}
-
-// Repeat is like Finish, which it must follow, but takes other settings for split mode. It returns ErrTooManyPackets
-// unless the packets were kept. Several calls may run at the same time.
-func (c *Capture) Repeat(length time.Duration, split replay.SplitConfig, progress Progress) (*Fleet, error) {
-	if c.kept == nil {
-		return nil, ErrTooManyPackets
-	}
-	cfg := c.cfg.Replay
-	cfg.Split = &split
-	link, err := c.newLink(cfg, &c.crossed)
-	if err != nil {
-		return nil, err
-	}
-	for i, p := range c.kept {
-		if err := link.Add(p.at, p.data); err != nil {
-			return nil, err
-		}
-		progress(uint64(i), uint64(len(c.kept)))
-	}
-	return c.finishLink(link, length)
 }
 
 // newLink returns a link, whose packets the caller also gives to the meter.
@@ -301,12 +261,13 @@ func (c *Capture) missingGap(length time.Duration) time.Duration {
 // finishLink ends the replay of a single link, and returns its forecast.
 func (c *Capture) finishLink(link *siteLink, length time.Duration) (*Fleet, error) {
 	var split splitUse
-	usage, err := link.finish(&split, length)
+	runs, err := link.finish(&split, length)
 	if err != nil {
 		return nil, err
 	}
 	period := c.period(&c.crossed, length)
-	fleet := newFleet([]Site{{Records: c.crossing, Usage: c.cfg.toMonth(usage, period)}})
+	fleet := newFleet([]Site{{Records: c.crossing, Usage: c.cfg.toMonth(sum(runs), period)}})
+	fleet.basis = &basis{&c.cfg, runs, period}
 	fleet.Interval = max(period-length, 0)
 	split.describe(fleet)
 	return fleet, nil
@@ -331,8 +292,8 @@ func (c *Capture) measure(site string, length time.Duration) (Usage, error) {
 		c.replayed++
 		c.cfg.report(c.replayed, c.spool.records)
 	}
-	usage, err := r.finish(&c.split, length)
-	return c.cfg.toMonth(usage, c.period(&meter, length)), err
+	runs, err := r.finish(&c.split, length)
+	return c.cfg.toMonth(sum(runs), c.period(&meter, length)), err
 }
 
 // Brokers returns the servers to adopt. The first is the named one, or else the busiest. It must be called after Finish.

@@ -68,7 +68,8 @@ const (
 
 // Config describes the sites and their gateways.
 type Config struct {
-	// Replay configures each site's link. If it has Split, the first of those windows applies.
+	// Replay configures each site's link. If it has Split, the first of those windows applies. Without a Rule, Sampled
+	// allows [Fleet.Repeat].
 	Replay replay.Config
 	// AdoptsBrokers makes the sites adopt a capture's brokers, on any port. Other traffic then passes beside the tunnel,
 	// unless most of the saving would need a route. Without adoption, all traffic is routed through the tunnel.
@@ -81,8 +82,6 @@ type Config struct {
 	ClientKeepalive time.Duration
 	// MaxPackets, unless it is zero, abandons the forecast for a capture with more packets.
 	MaxPackets int
-	// IsRepeated makes a Capture without a Rule keep its packets for Repeat.
-	IsRepeated bool
 	// Pause, if set, is called by Finish. It returns the length of the longest gap if that gap is not usual, or else 0.
 	Pause func() time.Duration
 	// IsLive is set if the length of a capture includes the silences before its first packet and after its last.
@@ -141,6 +140,8 @@ type Fleet struct {
 	AssumesLogin bool `json:"-"`
 	// Interval is the time that the month has between two repetitions of the recording.
 	Interval time.Duration `json:"-"`
+
+	basis *basis // basis is nil with a Rule.
 }
 
 // Median returns the site in the middle of Sites. Of two, it returns the more expensive one.
@@ -219,20 +220,25 @@ func (s splitUse) describe(f *Fleet) {
 	f.AssumesLogin = s.assumesLogin
 }
 
-// finish ends a replay at the given time, adds it to the use, and returns its usage.
-func (s *splitUse) finish(r *replay.Replay, end time.Duration) (u Usage, err error) {
+// finish ends a replay at the given time, and adds it to the use.
+func (s *splitUse) finish(r *replay.Replay, end time.Duration) (run, error) {
 	if err := r.FinishAt(end); err != nil {
-		return u, err
+		return run{}, err
 	}
 	p := r.Report("", nil)
 	if !p.Exact() {
-		return u, fmt.Errorf("a packet was rebuilt incorrectly: %s", p.Difference)
+		return run{}, fmt.Errorf("a packet was rebuilt incorrectly: %s", p.Difference)
 	}
-	u = Usage{Without: p.BytesIn, With: p.BytesWire, WithCertificate: p.Terminated}
+	return run{Usage: s.count(p), weight: 1, sample: r.Sample()}, nil
+}
+
+// count adds a replay's report to the use, and returns its usage.
+func (s *splitUse) count(p *replay.Report) Usage {
+	u := Usage{Without: p.BytesIn, With: p.BytesWire, WithCertificate: p.Terminated}
 	if len(p.Split) > 0 {
 		u.With = p.Split[0].BytesWire
 	}
 	s.isSplit = s.isSplit || len(p.Split) > 0
 	s.assumesLogin = s.assumesLogin || p.AssumesLogin
-	return u, nil
+	return u
 }

@@ -24,14 +24,12 @@ func (l *siteLink) Add(at time.Duration, packet []byte) error {
 	return l.tunnel.Add(at, packet)
 }
 
-// finish ends the link at the given time, adds it to the use, and returns its usage.
-func (l *siteLink) finish(use *splitUse, end time.Duration) (Usage, error) {
-	u, err := use.finish(l.tunnel, end)
-	u.Without += l.direct
-	u.With += l.direct
-	if r := &u.WithCertificate; r.High > 0 {
-		r.Low += l.direct
-		r.High += l.direct
+// finish ends the link at the given time, adds it to the use, and returns the runs of the tunnel and of the other traffic.
+func (l *siteLink) finish(use *splitUse, end time.Duration) ([]run, error) {
+	tunnel, err := use.finish(l.tunnel, end)
+	direct := run{Without: l.direct, With: l.direct, weight: 1}
+	if tunnel.WithCertificate.High > 0 {
+		direct.WithCertificate = replay.Range{Low: l.direct, High: l.direct}
 	}
-	return u, err
+	return []run{tunnel, direct}, err
 }

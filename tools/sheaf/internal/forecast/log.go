@@ -55,12 +55,16 @@ func (l *Log) Finish(span time.Duration) (*Fleet, error) {
 		return nil, err
 	}
 	length := l.Period(span)
-	fleet, err := measureFleet(l.spool, func(site string) (Usage, error) {
-		usage, err := l.measure(site, length)
-		return l.cfg.toMonth(usage, length), err
+	var runs []run
+	fleet, err := measureFleet(l.spool, func(site string) (u Usage, err error) {
+		runs, err = l.measure(site, length)
+		return l.cfg.toMonth(sum(runs), length), err
 	})
 	if err != nil {
 		return nil, err
+	}
+	if l.cfg.Rule.kind == oneLink {
+		fleet.basis = &basis{&l.cfg, runs, length}
 	}
 	fleet.Unassigned = l.unassigned
 	l.split.describe(fleet)
@@ -71,17 +75,6 @@ func (l *Log) Finish(span time.Duration) (*Fleet, error) {
 // Period returns the time for which a log stands whose first and last messages are the given time apart.
 func (l *Log) Period(span time.Duration) time.Duration {
 	return span + l.gaps.usual(span, l.cfg.unusualPause())
-}
-
-// Repeat is like Finish, which it must follow, but takes other settings for split mode. Several calls may run at the
-// same time.
-func (l *Log) Repeat(span time.Duration, split replay.SplitConfig, progress Progress) (*Fleet, error) {
-	again := *l // The copies share the spool, which they only read.
-	again.cfg.Replay.Split = &split
-	again.cfg.Progress = progress
-	again.replayed = 0
-	again.split = splitUse{}
-	return again.Finish(span)
 }
 
 // checkRule returns an error if the rule has matched no message.
@@ -98,54 +91,46 @@ func (l *Log) checkRule() error {
 // Close removes the temporary file, if there is one.
 func (l *Log) Close() { l.spool.close() }
 
-// measure returns the usage of one site, without the lead-in.
-func (l *Log) measure(site string, length time.Duration) (Usage, error) {
+// measure returns the runs of one site, whose sum leaves out the lead-in.
+func (l *Log) measure(site string, length time.Duration) ([]run, error) {
 	clients, err := l.clientsOf(site)
 	if err != nil {
-		return Usage{}, err
+		return nil, err
 	}
 	leadIn, err := l.replay(clients, new(cursor), 0, new(silenceCutter))
 	if err != nil {
-		return Usage{}, err
+		return nil, err
 	}
+	leadIn.weight = -1
+
 	var silences silenceCutter
 	if l.cfg.SampleSilence {
 		silences.keepalive = l.leadIn()
 	}
 	total, err := l.replay(clients, l.spool.open(site), length, &silences)
 	if err != nil {
-		return Usage{}, err
+		return nil, err
 	}
 	idle, err := l.measureSilence(clients, &silences)
-	if err != nil {
-		return Usage{}, err
-	}
-	total.Without += idle.Without
-	total.With += idle.With
-	return total.minus(leadIn), nil
+	return append([]run{total, leadIn}, idle...), err
 }
 
-// minus returns the usage after an earlier part of the same traffic.
-func (u Usage) minus(part Usage) Usage {
-	return Usage{Without: u.Without - part.Without, With: u.With - min(part.With, u.With)}
-}
-
-// measureSilence returns the usage of idle clients in the time that was cut out.
-func (l *Log) measureSilence(clients []client, s *silenceCutter) (Usage, error) {
+// measureSilence returns the runs whose sum is the usage of idle clients in the time that was cut out.
+func (l *Log) measureSilence(clients []client, s *silenceCutter) ([]run, error) {
 	if s.cut == 0 {
-		return Usage{}, nil
+		return nil, nil
 	}
 	settled, err := l.replay(clients, new(cursor), s.kept(), new(silenceCutter))
 	if err != nil {
-		return Usage{}, err
+		return nil, err
 	}
 	total, err := l.replay(clients, new(cursor), s.kept()+s.sample(), new(silenceCutter))
 	if err != nil {
-		return Usage{}, err
+		return nil, err
 	}
-	sample := total.minus(settled)
-	scale := float64(s.cut) / float64(s.sample())
-	return Usage{Without: uint64(float64(sample.Without) * scale), With: uint64(float64(sample.With) * scale)}, nil
+	total.weight = float64(s.cut) / float64(s.sample())
+	settled.weight = -total.weight
+	return []run{total, settled}, nil
 }
 
 // leadIn returns the length of the lead-in.
@@ -177,8 +162,8 @@ func (l *Log) clientsOf(site string) ([]client, error) {
 	return clients, nil
 }
 
-// replay returns the usage of the lead-in and of the given time after it, apart from what is cut out of its silences.
-func (l *Log) replay(clients []client, records *cursor, length time.Duration, silences *silenceCutter) (Usage, error) {
+// replay replays the lead-in and the given time after it, apart from what is cut out of its silences.
+func (l *Log) replay(clients []client, records *cursor, length time.Duration, silences *silenceCutter) (run, error) {
 	var packets *msglog.Synthesiser
 	packets = msglog.NewSynthesiser(func() (msglog.Message, error) {
 		if records.more() {
@@ -194,7 +179,7 @@ func (l *Log) replay(clients []client, records *cursor, length time.Duration, si
 	}
 	r, err := replay.New(l.cfg.Replay)
 	if err != nil {
-		return Usage{}, err
+		return run{}, err
 	}
 	for {
 		p, err := packets.Next()
@@ -202,10 +187,10 @@ func (l *Log) replay(clients []client, records *cursor, length time.Duration, si
 			return l.split.finish(r, packets.End.Sub(origin))
 		}
 		if err != nil {
-			return Usage{}, err
+			return run{}, err
 		}
 		if err := r.Add(p.Time.Sub(origin), p.Data); err != nil {
-			return Usage{}, err
+			return run{}, err
 		}
 	}
 }

@@ -143,26 +143,6 @@ func TestLookaheadIsBounded(t *testing.T) {
 	}
 }
 
-func TestKeptPacketsAreBounded(t *testing.T) {
-	const size, headers = 1 << 15, 40
-	packet := segmentTo(netip.MustParseAddrPort("192.0.2.2:502"), string(make([]byte, size-packetOverhead-headers)))
-	for packets, want := range map[int]int{maxKept / size: maxKept / size, maxKept/size + 1: 0, maxKept/size + 2: 0} {
-		c := Capture{cfg: Config{IsRepeated: true}}
-		for range packets {
-			c.keep(waitingPacket{data: packet})
-		}
-		if len(c.kept) != want {
-			t.Errorf("%d of %d packets were kept", len(c.kept), packets)
-		}
-		if want > 0 {
-			continue
-		}
-		if _, err := c.Repeat(time.Minute, replay.SplitConfig{}, func(_, _ uint64) {}); err != ErrTooManyPackets {
-			t.Errorf("with %d packets: got %v", packets, err)
-		}
-	}
-}
-
 func FuzzNetwork(f *testing.F) {
 	f.Add(segmentTo(netip.MustParseAddrPort("192.0.2.2:1883"), "data"))
 	f.Add(segmentTo(netip.MustParseAddrPort("192.0.2.2:443"), tlsRecord))

@@ -87,10 +87,10 @@ subnet, and traffic between private addresses that are at most one router apart.
 capture has no more distant broker, as in a trial on a desk, the local traffic counts,
 and the verdict says so. The tables include all traffic.
 
-The month with longer windows or store and forward is left out with --sites or -c,
-and for a capture of more than about 16 MB. Trying windows takes most of replay's
-time. It needs --split if the file has more than 50,000 packets, or consists mostly of
-messages of more than about 6 kB, which gain little from a window.
+The month with longer windows or store and forward is left out with --sites or -c.
+For a long recording, it is estimated from a sample of all its parts. The table of modes
+needs --split if the file has more than 50,000 packets, or consists mostly of messages
+of more than about 6 kB, which gain little from a window.
 
 Replay assumes a server's CPU: on a router's slow CPU, large messages beside other
 traffic can bypass the body model and cost more bytes.

@@ -54,7 +54,6 @@ func (r result) isTypical() bool {
 // A forecaster is a *forecast.Log or a *forecast.Capture.
 type forecaster interface {
 	Finish(length time.Duration) (*forecast.Fleet, error)
-	Repeat(length time.Duration, split replay.SplitConfig, progress forecast.Progress) (*forecast.Fleet, error)
 	Close()
 }
 
@@ -64,10 +63,6 @@ type noForecast struct{}
 var errNoForecast = errors.New("no forecast was asked for")
 
 func (noForecast) Finish(time.Duration) (*forecast.Fleet, error) { return nil, errNoForecast }
-
-func (noForecast) Repeat(time.Duration, replay.SplitConfig, forecast.Progress) (*forecast.Fleet, error) {
-	return nil, errNoForecast
-}
 
 func (noForecast) Close() {}
 
@@ -88,6 +83,7 @@ func (o *options) forecastConfig() (forecast.Config, error) {
 		return forecast.Config{}, err
 	}
 	link := replay.Config{Lane: all.Lane, Link: all.Link, Overhead: all.Overhead, Broker: all.Broker}
+	link.Sampled = o.offersRemedy()
 	link.SkipDecoding = true // The main replay checks every packet.
 	if site.gateway.Split != nil {
 		gateway := *site.gateway
@@ -107,7 +103,7 @@ func (o *options) forecastConfig() (forecast.Config, error) {
 			link.Split.ShortKeepalive = tunnel.DefaultKeepAlive
 		}
 	}
-	cfg := forecast.Config{Replay: link, ClientKeepalive: o.clientKeepalive, IsRepeated: o.offersRemedy()}
+	cfg := forecast.Config{Replay: link, ClientKeepalive: o.clientKeepalive}
 	cfg.AdoptsBrokers = advisesAdoption
 	cfg.Protocols = site.protocols
 	cfg.IsLive = o.live != ""
@@ -229,7 +225,7 @@ func (r *runner) conclude(res result, month forecaster, bar *progress) (result, 
 			r.qualify(&res, capture)
 		}
 		if res.hasVerdict() {
-			res.Verdict.remedy = r.findRemedy(res, month, length, bar)
+			res.Verdict.remedy = r.findRemedy(res.Verdict, bar)
 		}
 	case r.opts.sites != "" && !errors.Is(err, errNoForecast):
 		return res, r.opts.sitesError(err)

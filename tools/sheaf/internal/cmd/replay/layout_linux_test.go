@@ -58,7 +58,7 @@ func TestTerminalGetsTheBriefReport(t *testing.T) {
 		{log, captured("telemetry-40.pcap.gz"), "2 files: ", 50},
 		{clitest.ReadText(t, wakers), "", "store and forward", 20},
 		{adoptCapture(t, "5x10s"), "", "with longer windows as well", 24},
-		{large, "", "--split also tries longer windows", 26},
+		{large, "", "sheaf would help.", 25},
 		{exchangeCapture(t, publish), "", "adopt+=192.0.2.2:1999", 20},
 		{exchangeCapture(t, publish), "-c " + meteredHub(t), "add --protocol mqtt@1999", 22},
 	} {

@@ -284,8 +284,9 @@ func (d *document) timeline(res result, o *options) {
 func (d *document) windows(res result) {
 	d.beginSection(res, "Savings versus delay")
 	d.add(`<p>The window is the maximum batching delay for a message. The capture was replayed with each window below.
-The delays include ACKs and pings, which have their own limits.</p>
-`)
+The delays include ACKs and pings, which have their own limits.`)
+	d.addIf(res.Survey.IsSampled, " The capture is long, so the figures of the other windows are estimated from a sample.")
+	d.add("</p>\n")
 	d.charts(windowCharts(res.Survey.Windows))
 	d.beginTable("Windows")
 	d.add("<thead><tr><th>window<th>with sheaf<th>difference<th>mean delay<th>max delay<th>projected month</thead>\n")

@@ -73,52 +73,64 @@ func (v *verdict) candidates() []remedy {
 
 // findRemedy returns the remedy that saves most, or nil. A larger change must save more than replay's error. A range is
 // judged by its low end, which stands for typical bodies.
-func (r *runner) findRemedy(res result, month forecaster, length time.Duration, bar *progress) *remedy {
-	v := res.Verdict
+func (r *runner) findRemedy(v *verdict, bar *progress) *remedy {
 	candidates := v.candidates()
-	if !r.opts.offersRemedy() || res.SplitOmitted || len(candidates) == 0 {
+	if !r.opts.offersRemedy() || len(candidates) == 0 {
 		return nil
 	}
 
 	runtime.GC() // The next models then reuse the memory of the earlier ones.
-	fleets := make([]*forecast.Fleet, len(candidates))
 	parts := bar.divide(tryingWindows, len(candidates))
-	parallel.Do(len(candidates), func(i int) {
-		// A remedy that cannot be forecast, as for a large capture, is not offered.
-		fleets[i], _ = month.Repeat(length, candidates[i].apply(*r.forecast.Replay.Split), parts[i])
-	})
+	try := func(i int) {
+		if f, err := v.Repeat(candidates[i].trial(), parts[i]); err == nil { // Otherwise the remedy is not offered.
+			candidates[i].bytes = candidates[i].monthIn(f)
+		}
+	}
 
+	// The shortest windows cost at least as much as the longer ones, so they cannot win where store and forward does.
+	larger := candidates[1:]
+	parallel.Do(len(larger), func(i int) { try(1 + i) })
+	if m := v.bestOf(larger); m != nil && m.isBridged && m.saves(larger[0].bytes.Low) {
+		return m
+	}
+	try(0)
+	return v.bestOf(candidates)
+}
+
+// bestOf returns the last of the remedies that saves on all before it, or nil.
+func (v *verdict) bestOf(tried []remedy) (best *remedy) {
 	least := min(v.Without, v.With)
 	if v.hasRange() {
 		least = min(least, v.WithCertificate.Low)
 	}
-	var best *remedy
-	for i, m := range candidates {
-		bytes, ok := m.monthIn(fleets[i])
-		if ok && helps(forecast.Usage{Without: least, With: bytes.Low}) {
-			m.bytes = bytes
-			least = bytes.Low
+	for _, m := range tried {
+		if m.saves(least) {
+			least = m.bytes.Low
 			best = &m
 		}
 	}
 	return best
 }
 
-// monthIn returns the month of the remedy's forecast. It reports false if f is nil or the remedy applied to no traffic.
-func (m *remedy) monthIn(f *forecast.Fleet) (bytes replay.Range, ok bool) {
-	switch {
-	case f == nil:
-		return replay.Range{}, false
-	case m.hasCertificate:
-		return f.WithCertificate, f.WithCertificate.High > 0
-	}
-	return exactly(f.With), f.IsSplit
+// saves reports whether the remedy has a month, which is below the given one by more than replay's error.
+func (m *remedy) saves(month uint64) bool {
+	return m.bytes.Low > 0 && helps(forecast.Usage{Without: month, With: m.bytes.Low})
 }
 
-// apply returns the settings of split mode with the remedy.
-func (m *remedy) apply(split replay.SplitConfig) replay.SplitConfig {
-	split.Windows = []replay.SplitWindows{{Window: m.window, ConfirmWindow: m.window}}
-	split.StoreAndForward = m.isBridged
-	split.TerminateTLS = m.hasCertificate
-	return split
+// monthIn returns the month of the remedy's forecast, or zero if the remedy applied to no traffic.
+func (m *remedy) monthIn(f *forecast.Fleet) replay.Range {
+	switch {
+	case m.hasCertificate:
+		return f.WithCertificate
+	case f.IsSplit:
+		return exactly(f.With)
+	}
+	return replay.Range{}
+}
+
+// trial returns the setting of split mode with the remedy.
+func (m *remedy) trial() replay.Trial {
+	return replay.Trial{
+		Window: m.window, ConfirmWindow: m.window, StoreAndForward: m.isBridged, TerminateTLS: m.hasCertificate,
+	}
 }

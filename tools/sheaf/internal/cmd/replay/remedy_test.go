@@ -2,6 +2,8 @@ package replay
 
 import (
 	"fmt"
+	"io"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -10,6 +12,7 @@ import (
 
 	"sheaf/internal/testbed/results"
 	"sheaf/internal/testbed/sites"
+	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 
@@ -97,5 +100,47 @@ func TestVerdictThatNeedsTheRemedy(t *testing.T) {
 	clitest.WantWords(t, replayText(t, log.String(), "--carrier-overhead", "200"), "sheaf would help if messages may be late.", "sudo sheaf init --metered")
 	if verdictOf(t, log.String(), "--carrier-overhead", "200").Helps {
 		t.Error("helps must describe the month after init --metered")
+	}
+}
+
+// longLog returns the log of twenty sensors that together publish four messages a second.
+func longLog(messages int) string {
+	var log strings.Builder
+	for i := range messages {
+		fmt.Fprintf(&log, `{"t":%v,"topic":"s/%d","payload":"%d"}`, float64(i)/4, i%20, i*7%50)
+	}
+	return log.String()
+}
+
+// The long log has more packets than the table of modes takes. Its month is lower, because the codec has learnt more.
+func TestLongRecordingGetsTheSameRemedy(t *testing.T) {
+	const label = "with store and forward"
+	short := billOf(t, replayText(t, longLog(2400)), label)
+	long := billOf(t, replayText(t, longLog(maxSplitPackets/2+1)), label)
+	if long > short || long < short*2/3 {
+		t.Errorf("the month %s is %d bytes for the long log, want a little less than the short one's %d", label, long, short)
+	}
+}
+
+// BenchmarkReport measures whole commands. The long log is beyond the bound of the trials' sample.
+func BenchmarkReport(b *testing.B) {
+	for _, c := range []struct {
+		name, stdin string
+		args        []string
+	}{
+		{"small", "", []string{captured("telemetry-40.pcap.gz")}},
+		{"html", "", []string{captured("telemetry-40.pcap.gz"), "--html", filepath.Join(b.TempDir(), "report.html")}},
+		{"keys", "", []string{captured("recorded/mqtt-mtls13-telemetry-20-qos1.pcapng.gz")}},
+		{"long", longLog(80_000), []string{"-"}},
+	} {
+		b.Run(c.name, func(b *testing.B) {
+			for b.Loop() {
+				var stderr strings.Builder
+				args := append([]string{"replay"}, c.args...)
+				if code := cli.Execute(newRoot(), args, strings.NewReader(c.stdin), io.Discard, &stderr); code != cli.ExitOK {
+					b.Fatalf("exit code %d: %s", code, &stderr)
+				}
+			}
+		})
 	}
 }

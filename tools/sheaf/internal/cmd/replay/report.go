@@ -289,9 +289,6 @@ func writeBriefHints(w io.Writer, res result, o *options) {
 		writeHints(w, res.Report)
 	}
 	fmt.Fprintln(w, "\n--verbose adds tables by mode, message type and topic.")
-	if res.SplitOmitted && res.hasVerdict() {
-		fmt.Fprintln(w, "--split also tries longer windows, which is slow for this file.")
-	}
 }
 
 // writeHints suggests how to improve the savings or the capture.
