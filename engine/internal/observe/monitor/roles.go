@@ -12,22 +12,22 @@ import (
 )
 
 const (
-	// maxHighServers limits the servers that [Roles] remembers. A further one evicts the oldest.
-	maxHighServers = 16
+	// maxKnownServers limits the servers that [Roles] remembers. A further one evicts the oldest.
+	maxKnownServers = 16
 	// firstUserPort follows the system ports, which no client picks by chance (RFC 6335 section 6).
 	firstUserPort = 1024
 )
 
 // Roles tells the client of a packet from its server. It is safe for concurrent use, and takes no lock.
 //
-// The client usually has the higher port, because ephemeral ports are high (RFC 6335 section 6). The exceptions
-// are a server that has answered a SYN from such a port, and a broker's port.
+// The client usually has the higher port, because ephemeral ports are high (RFC 6335 section 6). A broker's port
+// overrides that guess, and a TCP handshake overrides both.
 type Roles struct {
 	// IsBroker reports whether pub-sub servers listen on a port. It may be nil.
 	IsBroker func(port uint16) bool
 
-	// highServers lists the servers whose port was not below their client's. The slice is replaced, but never modified.
-	highServers atomic.Pointer[[]netip.AddrPort]
+	// servers lists the servers that the ports alone might misjudge. The slice is replaced, but never modified.
+	servers atomic.Pointer[[]netip.AddrPort]
 }
 
 // ClientOf returns src or dst, which are the packet's addresses as this side's hosts know them. If nothing decides, it
@@ -58,7 +58,7 @@ func (r *Roles) clientOfTCP(flags header.TCPFlags, from, to netip.AddrPort) (cli
 		r.forget(from)
 		return from.Addr(), true
 	case syn | ack:
-		if from.Port() >= to.Port() {
+		if from.Port() >= to.Port() || r.isHighBroker(from.Port(), to.Port()) {
 			r.remember(from)
 		}
 		return to.Addr(), true
@@ -75,12 +75,17 @@ func (r *Roles) clientOfTCP(flags header.TCPFlags, from, to netip.AddrPort) (cli
 		return high.Addr(), true
 	}
 	// The connection may be older than this gateway.
-	isHighBroker := r.IsBroker != nil && low.Port() >= firstUserPort && !r.IsBroker(low.Port()) && r.IsBroker(high.Port())
-	return low.Addr(), isHighBroker
+	return low.Addr(), r.isHighBroker(low.Port(), high.Port())
+}
+
+// isHighBroker reports whether the higher port of a connection looks like its server's. A client may also have picked
+// that port by chance.
+func (r *Roles) isHighBroker(low, high uint16) bool {
+	return r.IsBroker != nil && low >= firstUserPort && !r.IsBroker(low) && r.IsBroker(high)
 }
 
 func (r *Roles) load() []netip.AddrPort {
-	if servers := r.highServers.Load(); servers != nil {
+	if servers := r.servers.Load(); servers != nil {
 		return *servers
 	}
 	return nil
@@ -89,14 +94,14 @@ func (r *Roles) load() []netip.AddrPort {
 // remember adds a server to the list. Of two changes at once, one may be lost until the next handshake.
 func (r *Roles) remember(server netip.AddrPort) {
 	if servers := r.load(); !slices.Contains(servers, server) {
-		kept := servers[max(len(servers)+1-maxHighServers, 0):]
-		r.highServers.Store(new(append(slices.Clone(kept), server)))
+		kept := servers[max(len(servers)+1-maxKnownServers, 0):]
+		r.servers.Store(new(append(slices.Clone(kept), server)))
 	}
 }
 
 func (r *Roles) forget(server netip.AddrPort) {
 	servers := r.load()
 	if i := slices.Index(servers, server); i >= 0 {
-		r.highServers.Store(new(slices.Delete(slices.Clone(servers), i, i+1)))
+		r.servers.Store(new(slices.Delete(slices.Clone(servers), i, i+1)))
 	}
 }

@@ -23,6 +23,7 @@ func TestServerOnAHighPortIsNoDevice(t *testing.T) {
 		"an old connection to a broker":   {40000, 61613, false},
 		"a client on a broker's port":     {61613, 1883, false},
 		"such a client of another server": {61613, 443, false},
+		"such a client of a user port":    {61613, 8086, true},
 	} {
 		r := Roles{IsBroker: func(port uint16) bool { return port == 1883 || port == 61613 }}
 		client, server := netip.AddrPortFrom(device.Addr(), c.client), netip.AddrPortFrom(broker.Addr(), c.server)
@@ -44,9 +45,9 @@ func TestRolesForgetServers(t *testing.T) {
 	var r Roles
 	server := func(i int) netip.AddrPort { return netip.AddrPortFrom(broker.Addr(), uint16(50000+i)) }
 	isServer := func(i int) bool { return clientOf(&r, server(i), device, header.TCPFlagAck) == device.Addr() }
-	for i := range maxHighServers + 1 {
+	for i := range maxKnownServers + 1 {
 		clientOf(&r, server(i), device, header.TCPFlagSyn|header.TCPFlagAck)
-		if got, want := isServer(0), i < maxHighServers; got != want || !isServer(i) {
+		if got, want := isServer(0), i < maxKnownServers; got != want || !isServer(i) {
 			t.Errorf("of %d servers, the first is known: %v, want %v; the last: %v, want true", i+1, got, want, isServer(i))
 		}
 	}
