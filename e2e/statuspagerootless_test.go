@@ -79,6 +79,7 @@ func TestPageInBrowserBehindProxy(t *testing.T) {
 	pageKeepsTheFocus(b, f)
 	pageShowsAdvice(b)
 	pageNoticesAFrozenHub(b, f)
+	pageAllowsForASlowLink(b)
 
 	// Another path may lead to another gateway, which must not get this one's token.
 	b.do("/url", jsonObject{"url": proxy + "/b/"}, nil)
@@ -141,4 +142,56 @@ func pageNoticesAFrozenHub(b *browser, f *rootlessFleet) {
 
 	f.Lab.OrFatal(f.hub.Cmd.Process.Signal(syscall.SIGCONT))
 	lab.Eventually(b.t, lab.HangGuard, func() string { return lab.MissingUnless(b.lacks(notice) != "", "the notice has stayed") })
+}
+
+// slowAnswers gives a page a manual clock, on which each answer takes answerTime. It notes in wasMarked whether the
+// data was marked as old before that answer.
+const slowAnswers = `{
+	const timers = new Set(), realFetch = fetch;
+	let now = 0;
+	window.answerTime = 5000;
+	performance.now = () => now;
+	window.clearTimeout = timer => timers.delete(timer);
+	window.setTimeout = (run, wait, ...values) => {
+		const timer = {at: now + wait, run: () => run(...values)};
+		timers.add(timer);
+		return timer;
+	};
+	window.fetch = (...request) => {
+		now += answerTime;
+		for (const timer of timers) if (timer.at <= now && timers.delete(timer)) timer.run();
+		window.wasMarked = document.getElementById("all").classList.contains("stale");
+		return realFetch(...request);
+	};
+}`
+
+// pageAllowsForASlowLink checks which answers are late. The page no longer polls afterwards.
+func pageAllowsForASlowLink(b *browser) {
+	wantMark := func(answer string, want bool) {
+		var got bool
+		b.eval("wasMarked", &got)
+		if got != want {
+			b.t.Errorf("before %s, the data is marked as old: %v, want %v", answer, got, want)
+		}
+	}
+	b.devtools("Page.addScriptToEvaluateOnNewDocument", jsonObject{"source": slowAnswers}, nil)
+	b.do("/refresh", jsonObject{}, nil)
+	b.shows("plant-8 is down")
+	wantMark("a slow first answer", false)
+
+	for _, step := range []struct {
+		answer       string
+		milliseconds int
+		want         bool
+	}{
+		{"an equally slow answer", 5000, false},
+		{"a much slower answer", 14000, true},
+		{"a fast answer", 0, false},
+		{"an answer just in time", 3999, false},
+		{"another fast answer", 0, false},
+		{"a late answer", 4000, true},
+	} {
+		b.eval(fmt.Sprintf("(answerTime = %d, onhashchange())", step.milliseconds), nil) // The handler asks the gateway.
+		wantMark(step.answer, step.want)
+	}
 }

@@ -1,6 +1,5 @@
 
 const pollInterval = 2000; // The times are in milliseconds.
-const staleAfter = 2 * pollInterval; // A request that takes this long has made the page miss three polls.
 const requestTimeout = 60000; // The page may be viewed over the slow link itself.
 
 // These sections serve both views. s is the gateway's status.
@@ -172,8 +171,10 @@ function show(s, asked) {
 const notResponding = "The gateway is not responding.";
 const tokenKey = "token " + location.pathname; // A proxy can serve several gateways from one origin.
 
-// overdue is the timer that marks the data as old. It runs from the first question that has no answer yet.
-let last, timer, overdue, questions = 0, paused = false;
+let last, timer, questions = 0, paused = false;
+// overdue is the timer that marks the data as old. It runs from the first question that has no answer yet, for two
+// rounds of polling. A round includes the time that the last answer took, so that a slow link is not taken for a fault.
+let overdue, answerTime = 0;
 const timeOf = s => Date.parse(s.since) + s.uptime_ns / 1e6;
 
 // notice says why the numbers are not of now; "" if they are.
@@ -185,8 +186,8 @@ function notice(why) {
 
 async function ask() {
   clearTimeout(timer);
-  overdue ??= setTimeout(notice, staleAfter, notResponding);
-  const question = ++questions, token = sessionStorage[tokenKey], peer = readURL();
+  if (last) overdue ??= setTimeout(notice, 2 * (pollInterval + answerTime), notResponding);
+  const question = ++questions, askedAt = performance.now(), token = sessionStorage[tokenKey], peer = readURL();
   const answer = await fetch(`status?${new URLSearchParams({ ...query, limit: listRows, fleet: true, peer })}`, {
     headers: token ? { Authorization: "Bearer " + token } : {}, signal: AbortSignal.timeout(requestTimeout),
   }).catch(() => null);
@@ -203,6 +204,7 @@ async function ask() {
   if (answer?.status === 400 && location.hash.startsWith("#?")) return location.replace("#"); // The URL has an invalid query.
   if (!paused && !document.hidden) timer = setTimeout(ask, pollInterval);
   if (!s?.peers) return notice(notResponding);
+  answerTime = performance.now() - askedAt;
   show(s, peer);
   if (!last) performance.mark("shown");
   last = s;
