@@ -165,3 +165,12 @@ func TestSurveyOfALongCapture(t *testing.T) {
 		wantWithin(t, w.Window.String(), w.BytesWire, replayPhases(t, cfg, phases...).Total().BytesWire, 0.05)
 	}
 }
+
+func TestMostSimilarGuess(t *testing.T) {
+	guesses := []sampledCost{{all: cost{content: 300, encoded: 100}}, {all: cost{content: 10_000, encoded: 100}}}
+	for perPacket, want := range map[float64]int{2: 0, 10: 0, 90: 1, 200: 1} {
+		if got := mostSimilar(guesses, &cost{content: 5000 * perPacket, encoded: 5000}); got != want {
+			t.Errorf("with %v bytes for each packet: got guess %d, want %d", perPacket, got, want)
+		}
+	}
+}
