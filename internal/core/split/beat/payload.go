@@ -7,7 +7,7 @@ import "slices"
 const (
 	// nonceLen is the length of the random payloads with which Python's websockets matches its pongs to its pings.
 	nonceLen = 4
-	// A byte jumps if it lies more than maxDrift from where its last step would have taken it.
+	// A byte jumps if it lies more than maxDrift from where its last step would have taken it (see jumps).
 	maxDrift = 8
 	// A byte's score rises by jumpScore if it jumps, and falls by one otherwise. It stays within maxScore of zero.
 	jumpScore, maxScore = 2, 8
@@ -67,11 +67,11 @@ func (w *payloadWatch) followNonce(token string) meaning {
 	w.hasStep = mayBeRandom
 
 	for i, score := range w.scores {
-		switch drift := int8(step[i] - before[i]); {
+		switch {
 		case !w.hasLast, mayBeRandom && !hadStep:
 		case !mayBeRandom:
 			score = min(score, 0) - jumpScore
-		case drift > maxDrift || drift < -maxDrift:
+		case jumps(before[i], step[i]):
 			score += jumpScore
 		default:
 			score--
@@ -108,6 +108,10 @@ func (w *payloadWatch) stepTo(token string) (step [nonceLen]byte, mayBeRandom bo
 	}
 	return step, still < 2 && !isText && !returns
 }
+
+// jumps reports whether two successive steps of a byte differ by more than maxDrift. The top bit does not count, because
+// it may be the sign of a float.
+func jumps(before, step byte) bool { return (step-before+maxDrift)&0x7f > 2*maxDrift }
 
 func isPrintable(b byte) bool { return ' ' <= b && b <= '~' }
 

@@ -57,6 +57,22 @@ func TestPongsWithDataCross(t *testing.T) {
 	}
 }
 
+// A pong that closely follows a message sets no pace, but its payload still counts.
+func TestPayloadThatChangesRightAfterAMessage(t *testing.T) {
+	p := newPair(pingingClient("", "", ""))
+	p.beat[client] = frame(client, opPong, "idle")
+	p.idle(5)
+
+	before := p.ends[server].answers
+	for i := range 10 {
+		p.send(client, frame(client, 1, "{}")+frame(client, opPong, fmt.Sprint("job ", i)))
+		p.wait(10 * time.Second)
+	}
+	if got := p.ends[server].answers - before; got != 10 {
+		t.Errorf("the server got %d pongs, want the 10 real ones", got)
+	}
+}
+
 // A repeated pong would pass for the answer to a ping, and confirm messages that have not arrived.
 func TestNoPongIsRepeatedAfterAPing(t *testing.T) {
 	for side := range 2 {
