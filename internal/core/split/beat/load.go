@@ -12,19 +12,31 @@ const startMargin, keepMargin = 1.5, 1.25
 // A Load counts what the beats of all hosts at one end of a link would cost if they crossed it. Beats stay off the link
 // only if that exceeds the cost of the gateways' own heartbeat. The zero value is ready for use.
 type Load struct {
+	sent frameCost
+	// received estimates the other gateway's Load from the beats that arrive or are repeated. It only explains crossings.
+	received frameCost
+}
+
+// Add counts a beat that waits, or would wait, for the given time before it crosses.
+func (l *Load) Add(now, wait time.Duration) { l.sent.add(now, wait) }
+
+// addReceived counts a beat of a host at the other end. Beats that come together have shared a frame.
+func (l *Load) addReceived(now time.Duration) { l.received.add(now, minQuiet) }
+
+// A frameCost sums the cost of the beats in one direction.
+type frameCost struct {
 	cost     int64
 	leavesAt time.Duration // leavesAt is when the frame with the latest beat would leave.
 }
 
-// Add counts a beat that waits, or would wait, for the given time before it crosses.
-func (l *Load) Add(now, wait time.Duration) {
-	if now < l.leavesAt {
-		l.cost++
-		l.leavesAt = min(l.leavesAt, now+wait)
+func (f *frameCost) add(now, wait time.Duration) {
+	if now < f.leavesAt {
+		f.cost++
+		f.leavesAt = min(f.leavesAt, now+wait)
 		return
 	}
-	l.cost += exchangeCost
-	l.leavesAt = now + wait
+	f.cost += exchangeCost
+	f.leavesAt = now + wait
 }
 
 // usageDecay is the weight that a usage keeps with each further period.

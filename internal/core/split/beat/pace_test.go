@@ -26,7 +26,7 @@ func TestBeatsThatShareAFrameCountLess(t *testing.T) {
 	for _, at := range []time.Duration{10, 11, 13, 14} {
 		l.Add(at*time.Second, 4*time.Second)
 	}
-	if want := int64(2*exchangeCost + 2); l.cost != want {
-		t.Errorf("cost of four beats in two frames = %d, want %d", l.cost, want)
+	if want := int64(2*exchangeCost + 2); l.sent.cost != want {
+		t.Errorf("cost of four beats in two frames = %d, want %d", l.sent.cost, want)
 	}
 }

@@ -147,7 +147,7 @@ func (p *pair) send(side int, text string) {
 			e.crossed += len(r.Cross)
 			e.isBroken = e.isBroken || r.Outcome == Broken
 			if r.Outcome == Taken || r.Outcome == Crosses {
-				e.load.Add(p.now, 0)
+				e.Conn.load.Add(p.now, 0)
 			}
 		}
 	}

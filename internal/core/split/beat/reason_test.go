@@ -39,3 +39,42 @@ func TestBothGatewaysFindTheReason(t *testing.T) {
 		}
 	}
 }
+
+// Each of these hosts is too rare on its own, but a longer heartbeat would change nothing.
+func TestBeatsAreRareOnlyIfAllOfTheLinkAre(t *testing.T) {
+	unknown := pingingClient("", "", "")
+	p, q := newPair(unknown), newPair(unknown)
+	for side := range p.ends {
+		p.ends[side].heartbeat = 14 * time.Second
+		q.ends[side].heartbeat = 14 * time.Second
+		q.ends[side].Conn.load = p.ends[side].Conn.load
+	}
+	p.beat[client] = frame(client, opPong, "")
+	p.ends[server].lacksFlag = true
+
+	for range 10 {
+		for _, sender := range []*pair{p, q} {
+			sender.send(client, sender.beat[client])
+			for range 5 * time.Second / tick {
+				p.wait(tick)
+				q.wait(tick)
+			}
+		}
+	}
+	for side, e := range p.ends {
+		if want := [Reasons]int{First: 3, Other: 7}; e.reasons != want {
+			t.Errorf("gateway %d counted the reasons %v, want %v", side, e.reasons, want)
+		}
+	}
+}
+
+func TestHeartbeatOfTwiceTheIntervalCuresRareBeats(t *testing.T) {
+	p := newPair(pingingClient("", "", ""))
+	p.ends[client].heartbeat = 14 * time.Second
+	before := p.idle(10)
+	p.ends[client].heartbeat = 20 * time.Second
+	p.idle(1)
+	if after := p.idle(10); before == 0 || after != 0 {
+		t.Errorf("%d bytes crossed with the short heartbeat and %d with the long one, want some and then 0", before, after)
+	}
+}

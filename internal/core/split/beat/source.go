@@ -71,7 +71,7 @@ func (s *source) usageUntil(now time.Duration, load *Load) usage {
 	if s.size == 0 {
 		return usage{}
 	}
-	return s.recent.extend(load.cost-s.load, now-s.beatAt)
+	return s.recent.extend(load.sent.cost-s.load, now-s.beatAt)
 }
 
 // isWorthIt reports whether the recent beats of all hosts have cost clearly more than the heartbeat would.
@@ -93,7 +93,7 @@ func (s *source) record(now time.Duration, size int, load *Load) (silence time.D
 	s.rest = now - s.answeredAt
 	s.beatAt = now
 	s.size = size
-	s.load = load.cost
+	s.load = load.sent.cost
 	s.hasSent = false
 	return silence
 }

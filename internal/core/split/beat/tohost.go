@@ -141,6 +141,7 @@ func (c *Conn) repeat(now time.Duration, l layer) {
 	d := c.rules(&c.received, l)
 	c.owed = c.received.appendBeat(c.owed, d, e.opcode, e.token)
 	e.gave(now)
+	c.load.addReceived(now)
 	if d.hasPings() {
 		e.ask(now)
 	}
