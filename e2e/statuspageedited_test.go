@@ -43,7 +43,7 @@ func pageCountsWays(b *browser) {
 
 // pageExplainsKeepalives shows a site in split mode whose pings cross.
 func pageExplainsKeepalives(b *browser) {
-	split := status.Split{Active: true, PingsAssumed: 1200, CrossedPayload: 30}
+	split := status.Split{Active: true, PingsAssumed: 1200, CrossedPayload: 28, CrossedTLS: 2}
 	split.Keepalives = split.Summarise(map[string]uint64{"crossed_payload": 5})
 	text, err := json.Marshal(split)
 	if err != nil {
@@ -52,7 +52,7 @@ func pageExplainsKeepalives(b *browser) {
 
 	undo := editStatus(b, "s.peers[0].split = "+string(text))
 	defer undo()
-	b.shows("Keepalives about 1,200 stayed local", "30 crossed, lately mainly because "+split.Keepalives.Why, "To save more: "+split.Keepalives.Cure)
+	b.shows("Keepalives about 1,200 stayed local", "about 30 crossed, lately mainly because "+split.Keepalives.Why, "To save more: "+split.Keepalives.Cure)
 }
 
 // pageShowsAdvice shows advice, which a gateway gives only after five minutes. It also shows a saving of 4 %.

@@ -4,7 +4,7 @@ package status
 type Keepalives struct {
 	// Local is the sum of PingsAnswered and PingsAssumed, and therefore an estimate.
 	Local uint64 `json:"local"`
-	// Crossed is the sum of [SplitCounters.Crossings].
+	// Crossed is the sum of [SplitCounters.Crossings]. Those inside TLS or compression are estimated.
 	Crossed uint64 `json:"crossed"`
 	// Reason names the most frequent reason of those that have crossed lately. If none has, it is the most frequent
 	// reason of all. Why says the same in a clause that can follow "because".

@@ -26,11 +26,9 @@ func writeKeepalives(w io.Writer, peers []engine.PeerStatus, all *status.Split) 
 		return
 	}
 
-	local := display.Number(k.Local)
-	if all.PingsAssumed > 0 {
-		local = "about " + local
-	}
-	writeField(w, "keepalives", fmt.Sprintf("%s stayed local, %s crossed", local, display.Number(k.Crossed)))
+	local := describeKeepalives(k.Local, all.PingsAssumed)
+	crossed := describeKeepalives(k.Crossed, all.CrossedTLS+all.CrossedCompression)
+	writeField(w, "keepalives", fmt.Sprintf("%s stayed local, %s crossed", local, crossed))
 	switch {
 	case k.IsRecent:
 		writeCrossing(w, "lately mainly because "+k.Why, k.Cure)
@@ -45,6 +43,14 @@ func writeKeepalives(w io.Writer, peers []engine.PeerStatus, all *status.Split) 
 			writeCrossing(w, "at "+sites+" lately because "+c.Why, c.Cure)
 		}
 	}
+}
+
+// describeKeepalives returns a number of keepalives, of which so many are estimated.
+func describeKeepalives(count, estimated uint64) string {
+	if estimated > 0 {
+		return "about " + display.Number(count)
+	}
+	return display.Number(count)
 }
 
 func writeCrossing(w io.Writer, why, cure string) {

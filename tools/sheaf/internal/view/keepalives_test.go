@@ -32,6 +32,7 @@ func TestSummarySaysWhyKeepalivesCross(t *testing.T) {
 	clitest.WantWords(t, summary(append(fleet, siteWithPayloads("e", 9))...), "at e, c, d and 1 other site lately "+why)
 
 	clitest.WantWords(t, summary(engine.PeerStatus{Name: "a", Split: &status.Split{PingsAnswered: 3}}), "keepalives 3 stayed local, 0 crossed")
+	clitest.WantWords(t, summary(engine.PeerStatus{Name: "a", Split: &status.Split{CrossedTLS: 3}}), "keepalives 0 stayed local, about 3 crossed")
 	if text := summary(engine.PeerStatus{Name: "a", Split: &status.Split{Active: true}}); strings.Contains(text, "keepalives") {
 		t.Errorf("want no line without keepalives in:\n%s", text)
 	}
