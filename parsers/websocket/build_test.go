@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"sheaf/internal/base/wsframe"
 	"sheaf/parsers"
 	"sheaf/parsers/mqtt"
 	"sheaf/parsers/parsertest"
@@ -59,7 +60,7 @@ func masked(key uint32, b []byte) []byte {
 		panic("no frame")
 	}
 	m := append([]byte(nil), b[:h.size]...)
-	m[1] |= flagMasked
+	m[1] |= wsframe.FlagMasked
 	m = binary.BigEndian.AppendUint32(m, key)
 	return parsers.Mask(m, b[h.size:], key, 0)
 }

@@ -3,6 +3,7 @@ package websocket
 import (
 	"testing"
 
+	"sheaf/internal/base/wsframe"
 	"sheaf/parsers"
 	"sheaf/parsers/parsertest"
 )
@@ -57,7 +58,7 @@ func FuzzParse(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var h header
-		if bad := parseHeader(b, &h); bad == short && len(b) >= maxHeader {
+		if bad := parseHeader(b, &h); bad == short && len(b) >= wsframe.MaxSize {
 			t.Fatalf("%d bytes are not enough", len(b))
 		}
 		m, n, err := Parse(b)

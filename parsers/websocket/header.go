@@ -1,15 +1,11 @@
 package websocket
 
-import "encoding/binary"
+import "sheaf/internal/base/wsframe"
 
 const (
-	flagFin        = 0x80
 	flagCompressed = 0x40 // RSV1, used by permessage-deflate (RFC 7692, 6)
 	flagReserved   = 0x30
-	flagMasked     = 0x80
 
-	// maxHeader is the size of the longest frame header: two bytes, an extended length and a masking key.
-	maxHeader = 2 + 8 + 4
 	// maxFrame is the largest accepted frame.
 	maxFrame = 1 << 30
 )
@@ -32,7 +28,7 @@ func (n Name) control() bool { return n == Close || n == Ping || n == Pong }
 
 // firstByte parses the flags and opcode in a frame's first byte into h.
 func firstByte(b byte, h *header) fault {
-	*h = header{name: opcodes[b&15], fin: b&flagFin != 0, compressed: b&flagCompressed != 0}
+	*h = header{name: opcodes[b&wsframe.MaskOpcode], fin: b&wsframe.FlagFin != 0, compressed: b&flagCompressed != 0}
 	switch {
 	case h.name == Upgrade:
 		return faultOpcode
@@ -44,8 +40,8 @@ func firstByte(b byte, h *header) fault {
 	return ok
 }
 
-// parseHeader parses a frame header (5.2) into h. It returns short if it needs more bytes; maxHeader bytes are
-// always enough.
+// parseHeader parses a frame header (5.2) into h. It returns short if it needs more bytes; [wsframe.MaxSize] bytes
+// are always enough.
 func parseHeader(b []byte, h *header) fault {
 	if len(b) == 0 {
 		return short
@@ -56,42 +52,25 @@ func parseHeader(b []byte, h *header) fault {
 	if len(b) < 2 {
 		return short
 	}
-	h.masked = b[1]&flagMasked != 0
-	h.size = 2
-	h.len = int(b[1] &^ flagMasked)
-	if h.len > 125 && h.name.control() {
+
+	// A wrong length is reported as soon as it is known, even if the masking key has yet to come.
+	frame, size, err := wsframe.ParseHeader(b)
+	switch form := b[1] & wsframe.MaskLength; {
+	case form >= wsframe.Length16 && h.name.control():
 		return faultControl
+	case !frame.HasLength:
+		return short
+	case form == wsframe.Length16 && frame.Length < wsframe.Length16, form == wsframe.Length64 && frame.Length < 1<<16:
+		return faultLength
+	case frame.Length > maxFrame:
+		return faultSize
+	case err != nil:
+		return short
 	}
-	switch h.len {
-	case 126:
-		if len(b) < 4 {
-			return short
-		}
-		h.size = 4
-		h.len = int(binary.BigEndian.Uint16(b[2:]))
-		if h.len < 126 {
-			return faultLength
-		}
-	case 127:
-		if len(b) < 10 {
-			return short
-		}
-		n := binary.BigEndian.Uint64(b[2:])
-		switch {
-		case n < 1<<16:
-			return faultLength
-		case n > maxFrame:
-			return faultSize
-		}
-		h.size = 10
-		h.len = int(n)
-	}
-	if h.masked {
-		if len(b) < h.size+4 {
-			return short
-		}
-		h.key = binary.BigEndian.Uint32(b[h.size:])
-		h.size += 4
-	}
+
+	h.masked = b[1]&wsframe.FlagMasked != 0
+	h.key = frame.Key
+	h.size = size
+	h.len = int(frame.Length)
 	return ok
 }

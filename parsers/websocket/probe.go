@@ -3,6 +3,7 @@ package websocket
 import (
 	"unicode/utf8"
 
+	"sheaf/internal/base/wsframe"
 	"sheaf/parsers"
 )
 
@@ -86,8 +87,8 @@ func fits(p []byte) bool {
 	if len(p) < 2 {
 		return false
 	}
-	n := int(p[1] &^ flagMasked)
-	return n >= 126 || n <= len(p)-2
+	n := int(p[1] & wsframe.MaskLength)
+	return n >= wsframe.Length16 || n <= len(p)-2
 }
 
 // A chain is the result of trying to parse bytes as consecutive frames.

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"sheaf/internal/base/wsframe"
 	"sheaf/parsers"
 	"sheaf/parsers/parsertest"
 )
@@ -68,7 +69,7 @@ func TestProbeRandom(t *testing.T) {
 		b[0] = []byte{0x82, 0x81, 0x02, 0x80}[i/2%4]
 		b[1] = byte(len(b) - 2)
 		if i%4 == 0 {
-			b[1] = byte(len(b)-6) | flagMasked
+			b[1] = byte(len(b)-6) | wsframe.FlagMasked
 		}
 	}
 	parsertest.ProbeRandom(t, 200_000, Over(inner).Probe, disguise)

@@ -1,6 +1,9 @@
 package websocket
 
-import "sheaf/parsers"
+import (
+	"sheaf/internal/base/wsframe"
+	"sheaf/parsers"
+)
 
 // state is a Scanner's position in the flow between two calls of Scan.
 type state uint8
@@ -18,12 +21,12 @@ const (
 type Scanner struct {
 	protocol      parsers.ProtocolID
 	state         state
-	rescanning    bool              // true during Rescan, which must not change the inner scanner
-	newline       bool              // in state inUpgrade: a line has just ended
-	have          uint8             // bytes in carry
-	carry         [maxHeader]byte   // the start of a split frame header
-	innerProtocol *parsers.Protocol // nil if there is no inner protocol
-	inner         parsers.Scanner   // nil if there is no inner protocol
+	rescanning    bool                  // true during Rescan, which must not change the inner scanner
+	newline       bool                  // in state inUpgrade: a line has just ended
+	have          uint8                 // bytes in carry
+	carry         [wsframe.MaxSize]byte // the start of a split frame header
+	innerProtocol *parsers.Protocol     // nil if there is no inner protocol
+	inner         parsers.Scanner       // nil if there is no inner protocol
 
 	// These fields describe the current frame.
 	header

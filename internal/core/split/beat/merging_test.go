@@ -6,11 +6,13 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"sheaf/internal/base/wsframe"
 )
 
 // Some devices close their connection at a ping whose payload they do not expect.
 func TestRepeatedPingsHaveTheRealPayload(t *testing.T) {
-	for _, token := range []string{"", "12:00", strings.Repeat("x", length16-1)} {
+	for _, token := range []string{"", "12:00", strings.Repeat("x", wsframe.Length16-1)} {
 		s := samples["mqtt in websocket"].withPings()
 		s.beat = [2]string{server: frame(server, opPing, token)}
 		p := newPair(s)

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"sheaf/internal/base/wsframe"
 )
 
 func bigEndian(width, n int) string {
@@ -114,7 +116,7 @@ func (b burst) inWebSocket(mayEnd bool) burst {
 			rest = rest[n:]
 			opcode = opBinary
 			if rest != "" && (!mayEnd || r.IntN(2) == 0) {
-				f[0] &^= flagFin
+				f[0] &^= wsframe.FlagFin
 				opcode = 0
 			}
 			frames = append(frames, string(f))

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"sheaf/internal/base/wsframe"
 )
 
 func be32(n uint32) string { return string(binary.BigEndian.AppendUint32(nil, n)) }
@@ -31,7 +33,7 @@ func TestPayloadsWithoutDataStayLocal(t *testing.T) {
 	for name, payload := range map[string]func(uint32) string{
 		"a word":            func(uint32) string { return "keepalive" },
 		"four equal bytes":  func(uint32) string { return "\x01\x02\x03\x04" },
-		"the longest":       func(uint32) string { return strings.Repeat("x", length16-1) },
+		"the longest":       func(uint32) string { return strings.Repeat("x", wsframe.Length16-1) },
 		"four random bytes": func(uint32) string { return be32(random.Uint32()) },
 	} {
 		p := newPair(pingingClient("", "", ""))

@@ -1,6 +1,10 @@
 package beat
 
-import "time"
+import (
+	"time"
+
+	"sheaf/internal/base/wsframe"
+)
 
 // This file has the direction towards the host: the other host's bytes, and the beats and answers between them.
 
@@ -35,7 +39,7 @@ func (c *Conn) ToHost(now time.Duration, b []byte) (n int) {
 // No ping is repeated inside that message, and the other gateway may just have taken one out.
 func (c *Conn) bringsPingForward(now time.Duration, next byte) bool {
 	e := &c.echoes[outer]
-	isFragment := next&flagFin == 0 && c.dialect(outer) == webSocket && c.received.hasRoom(outer)
+	isFragment := next&wsframe.FlagFin == 0 && c.dialect(outer) == webSocket && c.received.hasRoom(outer)
 	return isFragment && e.dueAt() != Never && now-e.givenAt >= minPace.duration() && !c.isMidMessage(&c.received)
 }
 
@@ -78,7 +82,7 @@ func (c *Conn) passBeat(now time.Duration, e event) {
 	if e.isWhole {
 		echo.gave(now)
 		echo.size = int(e.size)
-		echo.opcode = c.received.frame.first & maskOpcode
+		echo.opcode = c.received.frame.first & wsframe.MaskOpcode
 		c.countReceived(now, e.layer)
 	}
 }

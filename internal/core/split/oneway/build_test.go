@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"strings"
 
+	"sheaf/internal/base/wsframe"
 	"sheaf/parsers"
 )
 
@@ -93,17 +94,17 @@ const (
 func wsFrame(first byte, payload string, from side) string {
 	var b []byte
 	switch {
-	case len(payload) < length16:
+	case len(payload) < wsframe.Length16:
 		b = []byte{first, byte(len(payload))}
 	case len(payload) < 1<<16:
-		b = binary.BigEndian.AppendUint16([]byte{first, length16}, uint16(len(payload)))
+		b = binary.BigEndian.AppendUint16([]byte{first, wsframe.Length16}, uint16(len(payload)))
 	default:
-		b = binary.BigEndian.AppendUint64([]byte{first, length64}, uint64(len(payload)))
+		b = binary.BigEndian.AppendUint64([]byte{first, wsframe.Length64}, uint64(len(payload)))
 	}
 	if from == server {
 		return string(b) + payload
 	}
 	const key = 0x5a01c377
-	b[1] |= flagMasked
+	b[1] |= wsframe.FlagMasked
 	return string(parsers.Mask(binary.BigEndian.AppendUint32(b, key), []byte(payload), key, 0))
 }

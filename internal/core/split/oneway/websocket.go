@@ -3,14 +3,12 @@ package oneway
 import (
 	"bytes"
 	"math"
+
+	"sheaf/internal/base/wsframe"
 )
 
-// These are the parts of a frame's first two bytes (RFC 6455 section 5.2).
-const (
-	maskReserved, flagControl = 0x70, 0x08
-	flagMasked, maskLength    = 0x80, 0x7f
-	length16, length64        = 126, 127
-)
+// flagControl is set in the opcodes of control frames (RFC 6455 section 5.5).
+const flagControl = 0x08
 
 // webSocket is the dialect of WebSocket. The payloads of its data frames form the bytes of the inner layer.
 type webSocket struct {
@@ -24,32 +22,19 @@ func (w *webSocket) read(head []byte, from side) unit {
 		return u
 	}
 
-	c := cursor{rest: head}
-	first, second := c.number(1), c.number(1)
-	length := second & maskLength
-	switch length {
-	case length16:
-		length = c.number(2)
-	case length64:
-		length = c.number(8)
-	}
-	var key uint32
-	if second&flagMasked != 0 {
-		key = uint32(c.number(4))
-	}
-
-	size := int64(len(head) - len(c.rest))
+	h, n, err := wsframe.ParseHeader(head)
+	size := int64(n)
 	switch {
-	case c.isShort:
+	case err != nil:
 		return unit{}
-	case first&maskReserved != 0, length > math.MaxUint32: // An extension such as permessage-deflate sets those bits.
+	case h.First&wsframe.MaskReserved != 0, h.Length > math.MaxUint32: // An extension such as permessage-deflate sets those bits.
 		return unit{kind: unreadable}
-	case first&flagControl != 0:
-		return unit{kind: other, size: size + int64(length)}
-	case length == 0:
+	case h.First&flagControl != 0:
+		return unit{kind: other, size: size + int64(h.Length)}
+	case h.Length == 0:
 		return unit{kind: trailer, size: size}
 	}
-	return unit{kind: envelope, size: size, payload: int64(length), key: key}
+	return unit{kind: envelope, size: size, payload: int64(h.Length), key: h.Key}
 }
 
 // readUpgrade reads the HTTP request or its response.
