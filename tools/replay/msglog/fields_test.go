@@ -142,6 +142,7 @@ func TestDoubts(t *testing.T) {
 		{"two numbers for a label", "time,a,b,c\n" + rows(2, "@,ok,1,2"), "nothing shows", "topic=", "2: "},
 		{"a fraction for a label", "time;датчик;уровень\n" + rows(2, "@;цех;-21,5"), "", "", "2: "},
 		{"a fraction in JSON", rows(2, `{"ts":@,"id":"a","h":0.125}`), "", "", "2: "},
+		{"an exponent", "time,a,b\n" + rows(2, "@,north,2.15E+01"), "", "", "2: "},
 		{"a fraction for two labels", rows(2, `{"time":@,"from":"192.0.2.1","method":"GET","status":200,"took":0.013}`), "nothing shows", "topic=", "2: "},
 		{"prices", "date,customer,amount\n" + rows(2, "@,c1,13.50"), "nothing shows", "topic=", "2: "},
 		{"prices with a currency", "date,amount\n" + rows(2, "@,13.5 EUR"), "nothing shows", "topic=", "2: "},

@@ -36,7 +36,7 @@ var sensorNames = strings.Fields("unit value values data payload fields wert val
 var numberedInput = lazyregexp.New(`^[A-Za-z]{1,2}[ _-]?\d{1,2}$`)
 
 // fraction matches a number with decimal places, unless it has two, like a price.
-var fraction = lazyregexp.New(`^[-+]?\d+[.,](\d|\d{3,})$`)
+var fraction = lazyregexp.New(`^[-+]?\d+[.,](\d|\d{3,}|\d+e[-+]?\d+)$`)
 
 var jsonKey = lazyregexp.New(`"[^"]+"\s*:`)
 
