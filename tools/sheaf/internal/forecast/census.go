@@ -39,8 +39,8 @@ func (c *Census) Add(m msglog.Message) error {
 	case c.clients == maxFleetClients:
 		return fmt.Errorf("the sites have more than %d clients in all; replay a part of the fleet", maxFleetClients)
 	case len(clients) == maxSiteClients && c.rule.kind == oneLink:
-		return fmt.Errorf("there are more than %d clients on one link; if they belong to several sites, add --sites",
-			maxSiteClients)
+		return fmt.Errorf("there are more than %d clients on one link; if they belong to several sites, run replay "+
+			"with --sites", maxSiteClients)
 	case len(clients) == maxSiteClients:
 		return fmt.Errorf("the site %q has more than %d clients; check that it is only one site", site, maxSiteClients)
 	case clients == nil:
