@@ -77,7 +77,7 @@ var formats = []struct{ name, text, want string }{
 		`0 a 1.5 | 500 a "x" | the recorder dropped payloads that were not JSON, and left blank lines for 1;... | the recorder reformatted...`},
 	{"code page 850", `{"tst":1e9,"topic":"a","payloadlen":2,"payload":"├Â"}`, `0 a ├Â | some payloads are longer than "payloadlen" says...`},
 	{"JSON in a code page", `{"t":1e9,"topic":"a/` + "\xf2\xee\xea" + `","payloadlen":8,"payload":"\"` + "\xe4" + `\ud834\udd1e\\n"}`,
-		"0 a/\xf2\xee\xea \"\xe4𝄞\\n | some topics or client names are not UTF-8..."},
+		"0 a/òîê \"\xe4𝄞\\n | some topics or client names are not UTF-8..."},
 
 	{"CSV", "time,topic,payload\r\n1767600000,a/b," + cellA + "\r\n,,\r\n1767600001.5,a/c,x y\r\n", two},
 	{"unquoted JSON", "time,topic,payload\n1767600000,a/b,{\"v\":1,\"w\":2}\n1767600001.5,a/c,x y", two},
@@ -88,9 +88,9 @@ var formats = []struct{ name, text, want string }{
 	{"UTF-16 without a mark", wide(binary.LittleEndian, "t,topic,hex\n1e9,a,78"), unmarked},
 	{"UTF-16 without a mark, big-endian", wide(binary.BigEndian, jsonA), unmarked},
 	{"UTF-16 without a mark, below a title", wide(binary.LittleEndian, "Журнал\r\nt,topic,hex\r\n1e9,a,78"), unmarked},
-	{"Windows-1252", "t,topic,payload\n1e9,K\xf6ln,\"1\n2\"", "0 K\xf6ln 1\n2 | some topics or client names are not UTF-8..."},
+	{"Windows-1252", "t,topic,payload\n1e9,K\xf6ln,\"1\n2\"", "0 Köln 1\n2 | some topics or client names are not UTF-8..."},
 	{"Windows-1251", "t,topic,payload\n1e9,a,\xf2\xee\xea", "0 a \xf2\xee\xea"},
-	{"code page without a header", "1767600000;a/K\xf6ln;1", "0 a/K\xf6ln 1 | the lines were... | some topics..."},
+	{"code page without a header", "1767600000;a/K\xf6ln;1", "0 a/Köln 1 | the lines were... | some topics..."},
 	{"MQTTX CSV", "client_id,connection_name,topic,payload,qos,retain,direction,createAt,response_topic\n" +
 		"c,n,old,1,0,true,received,2026-01-05 09:00:00:100,\nc,n,a,1,0,true,publish,2026-01-05 09:00:00:200,r", "0 a 1"},
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"unicode/utf8"
 
 	"golang.org/x/text/transform"
 
@@ -16,8 +17,8 @@ import (
 
 var errTooLong = fmt.Errorf("longer than %d MiB", MaxRecord>>20)
 
-// A text reads a log with line feeds, and counts its lines. Bytes that are not UTF-8 stay as they are, because a file
-// does not name its code page.
+// A text reads a log with line feeds, and counts its lines. It converts no code page, because a file does not name
+// its own.
 type text struct {
 	in    *bufio.Reader
 	line  int // line is the number of the line that the next byte belongs to.
@@ -132,4 +133,21 @@ func (t *text) startRecord() (string, error) {
 			return line, err
 		}
 	}
+}
+
+// name returns a copy of a topic or a client's name, so that it does not keep its whole line in memory.
+//
+// MQTT allows only UTF-8 there (MQTT 3.1.1 section 1.5.3), so each byte of other text becomes the character with that
+// number. Different names stay different, and a Latin, Greek or Cyrillic letter gets the size that it has in UTF-8.
+func (t *text) name(s string) string {
+	if utf8.ValidString(s) {
+		return strings.Clone(s)
+	}
+	t.notes.add("some topics or client names are not UTF-8, and may show wrong letters; save the log as UTF-8")
+
+	var name []byte
+	for _, b := range []byte(s) {
+		name = utf8.AppendRune(name, rune(b))
+	}
+	return string(name)
 }

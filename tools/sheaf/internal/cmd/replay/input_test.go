@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/klauspost/compress/zstd"
+
+	"sheaf/tools/sheaf/internal/clitest"
 )
 
 func TestMessageLogs(t *testing.T) {
@@ -51,19 +53,21 @@ func TestMessageLogs(t *testing.T) {
 	}
 }
 
-// The sites' names differ only in bytes that are not UTF-8.
+// The sites' names differ only in bytes that are not UTF-8, which MQTT does not allow in a name.
 func TestCodePageKeepsTheMonth(t *testing.T) {
 	table := func(sites ...string) string {
 		log := "time;client;topic;qos;payload\r\n"
 		for i := range 60 {
-			log += fmt.Sprintf("%d;pump %s;plant/%[2]s/state;1;%[2]s %d\r\n", 1790000000+5*i, sites[i%2], i)
+			log += fmt.Sprintf("%d;pump %s;plant/%[2]s/state;1;%d\r\n", 1790000000+5*i, sites[i%2], i)
 		}
 		return log
 	}
-	clean := verdictOf(t, table("tok", "gaz"), "--sites", "topic:2")
-	legacy := verdictOf(t, table("\xf2\xee\xea", "\xe3\xe0\xe7"), "--sites", "topic:2")
-	if len(legacy.Sites) != 2 || legacy.Without != clean.Without {
-		t.Errorf("got %d sites and %d bytes without sheaf, want 2 and %d", len(legacy.Sites), legacy.Without, clean.Without)
+	windows1251 := table("\xf2\xee\xea", "\xe3\xe0\xe7")
+	clean := verdictOf(t, table("ток", "газ"), "--sites", "topic:2")
+	legacy := verdictOf(t, windows1251, "--sites", "topic:2")
+	if len(legacy.Sites) != 2 || legacy.Sites[0].Name == legacy.Sites[1].Name || legacy.Without != clean.Without {
+		t.Errorf("got the sites %+v, want two names, and %d bytes without sheaf in all", legacy.Sites, clean.Without)
 	}
 	wantNear(t, "the month with sheaf", legacy.With, clean.With, 0.02)
+	clitest.WantWords(t, replayText(t, windows1251), "A month with store and forward", "mqtt PUBLISH 60 ")
 }
