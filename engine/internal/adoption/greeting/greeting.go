@@ -6,6 +6,7 @@ import (
 	"errors"
 	"strings"
 
+	"sheaf/internal/base/mqttvarint"
 	"sheaf/parsers"
 	"sheaf/parsers/mqtt"
 	"sheaf/parsers/tls"
@@ -107,30 +108,22 @@ func scanClientHello(b []byte) (length int) {
 
 // scanMQTTConnect leaves the fields to the broker, so that a CONNECT with a quirk is still recognised.
 func scanMQTTConnect(b []byte) int {
-	// MQTT 5.0 section 1.5.5.
-	const (
-		maxLengthBytes = 4
-		continues      = 0x80
-	)
 	if mqtt.Name(b[0]>>4) != mqtt.CONNECT || b[0]&0x0f != 0 {
 		return 0
 	}
-	remaining := 0
-	for i := range maxLengthBytes {
-		if 1+i == len(b) {
-			return len(b)
-		}
-		remaining |= int(b[1+i]&^continues) << (7 * i)
-		if b[1+i]&continues != 0 {
-			continue
-		}
-		body := b[2+i:]
-		if !startsLike(body, "\x00\x04MQTT") && !startsLike(body, "\x00\x06MQIsdp") {
-			return 0
-		}
-		return min(2+i+remaining, len(b))
+	remaining, n, err := mqttvarint.Parse(b[1:])
+	if errors.Is(err, mqttvarint.ErrShort) {
+		return len(b)
 	}
-	return 0
+	if err != nil {
+		return 0
+	}
+
+	body := b[1+n:]
+	if !startsLike(body, "\x00\x04MQTT") && !startsLike(body, "\x00\x06MQIsdp") {
+		return 0
+	}
+	return min(1+n+remaining, len(b))
 }
 
 // scanAMQPHeader accepts the protocol header of AMQP 0-9-1 and 1.0.
