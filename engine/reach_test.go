@@ -15,7 +15,6 @@ import (
 	"sheaf/engine/internal/packet/packettest"
 	"sheaf/engine/internal/routing/peers"
 	"sheaf/internal/base/hostpoll"
-	"sheaf/internal/core/split/stream"
 	"sheaf/netstack"
 	"sheaf/parsers"
 	"sheaf/parsers/ip"
@@ -274,7 +273,7 @@ func TestLatePacketsOfSplitConnectionPassReach(t *testing.T) {
 		eventually(t, "the client has a stream", func() bool {
 			for port := range 1 << 16 {
 				client = netip.AddrPortFrom(netip.MustParseAddr("10.99.0.1"), uint16(port))
-				if p.Split.HasStream(stream.Key{Local: client, Remote: server}) {
+				if p.Split.HasStream(client, server) {
 					return true
 				}
 			}

@@ -56,8 +56,9 @@ func (p *Peer) Health() Health {
 	return h
 }
 
-// HasStream reports whether a connection is still being relayed. The key has the addresses on the link.
-func (p *Peer) HasStream(key stream.Key) bool {
+// HasStream reports whether a connection is still being relayed. The addresses are those on the link.
+func (p *Peer) HasStream(local, remote netip.AddrPort) bool {
+	key := stream.Key{Local: local, Remote: remote}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.conns[p.link.Session.Lookup(key)] != nil

@@ -9,7 +9,6 @@ import (
 
 	"sheaf/engine/internal/observe/probe"
 	"sheaf/engine/internal/observe/reply"
-	"sheaf/internal/core/split/stream"
 	"sheaf/parsers"
 	"sheaf/parsers/mqtt"
 	"sheaf/parsers/tls"
@@ -96,21 +95,18 @@ type conn struct {
 	drop    drop // drop describes the server's close, while closing is dropSuspected.
 }
 
-// streamKey returns the connection's hosts as they appear on the link.
-func (c *conn) streamKey() stream.Key {
-	return stream.Key{
-		Local:  netip.AddrPortFrom(c.key.SrcAddr(), c.key.SrcPort),
-		Remote: netip.AddrPortFrom(c.key.DstAddr(), c.key.DstPort),
-	}
+// addresses returns the connection's hosts as they appear on the link.
+func (c *conn) addresses() (local, remote netip.AddrPort) {
+	return netip.AddrPortFrom(c.key.SrcAddr(), c.key.SrcPort), netip.AddrPortFrom(c.key.DstAddr(), c.key.DstPort)
 }
 
-// endpoints returns the same hosts as streamKey, ordered by their roles.
+// endpoints returns the same hosts as addresses, ordered by their roles.
 func (c *conn) endpoints() (client, server netip.AddrPort) {
-	key := c.streamKey()
+	local, remote := c.addresses()
 	if c.direction == tunnel.Sent {
-		return key.Local, key.Remote
+		return local, remote
 	}
-	return key.Remote, key.Local
+	return remote, local
 }
 
 func (c *conn) isConnected() bool { return c.login == loginAccepted && c.closing.isOpen() }

@@ -135,7 +135,7 @@ func (t *Table) Report(now time.Duration) Report {
 		return Report{}
 	}
 	for _, c := range t.conns {
-		if c.isSplit && now-c.heardAt >= closingTime && !t.cfg.HasStream(c.streamKey()) {
+		if c.isSplit && now-c.heardAt >= closingTime && !t.cfg.HasStream(c.addresses()) {
 			t.remove(now, c)
 		}
 	}

@@ -17,7 +17,6 @@ import (
 	"sheaf/engine/internal/datapath/topics"
 	"sheaf/engine/internal/health/verdict"
 	"sheaf/engine/internal/observe/logins"
-	"sheaf/internal/core/split/stream"
 	"sheaf/parsers"
 	"sheaf/parsers/builtin"
 	"sheaf/tunnel"
@@ -61,7 +60,8 @@ func newRig(t testing.TB, f framing) *rig {
 		registry := r.registry
 		g.table.Init(logins.Config{
 			Registry: registry, Clock: func() time.Duration { return r.now }, IsBroker: registry.IsServerPort,
-			HasStream: func(stream.Key) bool { return !r.hasLostStreams }, Translate: func(a netip.Addr) netip.Addr { return a },
+			HasStream: func(_, _ netip.AddrPort) bool { return !r.hasLostStreams },
+			Translate: func(a netip.Addr) netip.Addr { return a },
 		})
 		g.scanner = topics.NewScanner(new(topics.Counter), registry, nil)
 		g.scanner.OnSpans = func(a *codec.Arrival, payload []byte, spans []parsers.Span, more bool) {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"sheaf/engine/internal/observe/reply"
-	"sheaf/internal/core/split/stream"
+	"sheaf/internal/base/splitmark"
 	"sheaf/parsers"
 	"sheaf/parsers/ip"
 	"sheaf/parsers/mqtt"
@@ -46,7 +46,7 @@ type Config struct {
 	IsBroker func(port uint16) bool
 	// HasStream reports whether split mode still has a connection. An idle one sends nothing,
 	// and a reset session ends it silently.
-	HasStream func(stream.Key) bool
+	HasStream func(local, remote netip.AddrPort) bool
 	// Translate returns the address under which this end's hosts know a host behind the peer.
 	Translate func(netip.Addr) netip.Addr
 }
@@ -92,7 +92,7 @@ func (t *Table) SetNoCertificate(client, server netip.AddrPort, reason error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, c := range t.conns {
-		if c.streamKey() == (stream.Key{Local: server, Remote: client}) {
+		if local, remote := c.addresses(); local == server && remote == client {
 			c.noCertificate = reason
 		}
 	}
@@ -182,7 +182,7 @@ func (t *Table) open(now time.Duration, p *Packet) *conn {
 	c := &conn{
 		key:       p.localKey(),
 		direction: direction,
-		isSplit:   stream.IsSegment(p.Segment.Packet),
+		isSplit:   splitmark.IsSegment(p.Segment.Packet),
 		login:     login,
 		askedAt:   now,
 	}
