@@ -69,7 +69,7 @@ func explain(why reply.Reason, fixAuthorization string) (string, remedy) {
 
 	e, isKnown := explanations[why.Protocol][why.Code]
 	switch {
-	case !isKnown && why.IsHTTP() && why.Code < 400:
+	case !isKnown && why.IsHTTP() && why.Code < 300:
 		e.fix = fixURL + ", and check that any proxy passes the headers Upgrade and Connection on"
 	case !isKnown:
 		e.fix = fixReadLog

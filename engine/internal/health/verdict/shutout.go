@@ -15,13 +15,18 @@ func (e Reachability) isShutOut() bool {
 	hasFailed := len(e.Lockouts) > 0 ||
 		e.Bypass.isTurnedAway() ||
 		slices.ContainsFunc(e.Attempts, e.isFailureAtBroker) ||
-		slices.ContainsFunc(e.Logins.Clients, func(c logins.Client) bool {
-			return c.Result.Failed() && !e.isForbiddenInTunnel(c)
-		})
+		slices.ContainsFunc(e.Logins.Clients, e.isRefusedByBroker)
 	if !hasFailed || e.Logins.IsPartial || e.Bypass.mayHaveClients() {
 		return false
 	}
 	return !slices.ContainsFunc(e.Logins.Clients, e.mayBeIn) && !slices.ContainsFunc(e.Attempts, e.isUnfollowedSuccess)
+}
+
+// isRefusedByBroker reports whether a client's failed login counts against its site. A WebSocket on another port than a
+// broker's may be that of a browser.
+func (e Reachability) isRefusedByBroker(c logins.Client) bool {
+	mayBeBrowser := c.IsOnlyWebSocket && !e.Access.isBroker(c.Server)
+	return c.Result.Failed() && !mayBeBrowser && !e.isForbiddenInTunnel(c)
 }
 
 // isForbiddenInTunnel reports whether an adopted server has refused a client as it refuses an unknown address. The

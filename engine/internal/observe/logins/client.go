@@ -223,6 +223,7 @@ func (t *Table) record(now time.Duration, c *conn, r Result) {
 	cl.Transport = c.transport
 	cl.At = now
 	cl.IsSilent = !c.fromClient.hasBytes
+	cl.IsOnlyWebSocket = c.isWebSocket && c.connect == connectAwaited
 	cl.touch(now)
 	if r.Failed() {
 		cl.NoCertificate = c.noCertificate

@@ -58,6 +58,8 @@ type conn struct {
 	isSplit   bool
 	transport Transport
 	level     uint8 // level is the MQTT protocol level, or 0 if it is unknown.
+	// isWebSocket is set from the request for an upgrade until a login of another protocol than MQTT begins inside.
+	isWebSocket bool
 
 	login   loginState
 	wait    waitState
@@ -329,7 +331,8 @@ func (t *Table) isTurnedAway(now time.Duration, c *conn) bool {
 func (t *Table) suspectDrop(now time.Duration, c *conn, why reply.Reason) {
 	c.closing = dropSuspected
 	c.drop = drop{reason: why, unacknowledged: c.publishes(math.MaxUint32), rival: t.rivalOf(c)}
-	if now-c.spokeAt < t.answerTimeout() || isComplaint(why) {
+	mayBeKeepalive := why == reply.Reason{Protocol: reply.WebSocket, Code: closeInternalError}
+	if now-c.spokeAt < t.answerTimeout() || (isComplaint(why) && !mayBeKeepalive) {
 		t.confirmDrop(now, c)
 	}
 }

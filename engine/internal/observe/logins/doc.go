@@ -18,6 +18,7 @@
 //   - Only the TCP connection is seen of other protocols. Of TLS that stays encrypted, the handshake is seen too.
 //   - A WebSocket with a program's own messages, or with compressed NATS or AMQP, counts as let in unless the server
 //     closes it at once. Only an error code in that close shows a refusal. With compressed MQTT, the login is unseen.
+//   - A client whose WebSocket upgrade is redirected counts as unseen, whether or not it follows the redirect.
 //   - Only MQTT's acknowledgements are followed. The errors after a login are not read in AMQP 1.0, nor in NATS, AMQP
 //     or STOMP inside WebSocket.
 //   - On a port that is not a broker's, a connection is followed from its login, so TLS is not noticed there.

@@ -17,6 +17,9 @@ const (
 	closeRestart   = 1012
 )
 
+// closeInternalError is also the code with which some servers close the WebSocket of a client that has vanished.
+const closeInternalError = 1011
+
 // isComplaint reports whether a server's reason for closing a connection is a problem even if it occurs only once.
 func isComplaint(why reply.Reason) bool {
 	switch why.Protocol {

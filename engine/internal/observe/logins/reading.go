@@ -63,6 +63,9 @@ func (t *Table) readPiece(now time.Duration, c *conn, from host, m *piece) {
 		r.Server(b)
 	}
 	t.held += r.Held()
+	if r.Protocol() != reply.Unknown {
+		c.isWebSocket = r.Protocol() == reply.WebSocket
+	}
 
 	isBareMQTT := r.Protocol() == reply.MQTT && !r.IsFramed()
 	switch {
@@ -120,6 +123,9 @@ func (t *Table) followRefusal(now time.Duration, c *conn, why reply.Reason) {
 		t.stopReading(c)
 	case isDenial(why): // The client has sent a request together with its login, and only that is refused.
 		t.settle(now, c, Accepted)
+	case why.IsRedirect(): // The client may get in at a server whose connections are not followed.
+		t.stopReading(c)
+		t.settle(now, c, Unseen)
 	default:
 		t.refuse(now, c, why)
 	}

@@ -62,7 +62,9 @@ type Login struct {
 	Transport Transport
 	// IsSilent is set if none of the client's bytes came before the result. Unencrypted is then only an assumption.
 	IsSilent bool
-	At       time.Duration
+	// IsOnlyWebSocket is set if the client has asked for a WebSocket, and has shown no pub-sub protocol inside it.
+	IsOnlyWebSocket bool
+	At              time.Duration
 	// NoCertificate says why the hub had no certificate for a broker that asked for one, and then failed the login.
 	NoCertificate error
 	// Acknowledged counts the messages that the broker has accepted.
@@ -163,8 +165,10 @@ func (t *Table) addConnection(now time.Duration, row *Client, c *conn) {
 	if c.login == loginHidden && row.Result == Unseen {
 		row.HeardAt = max(row.HeardAt, c.heardAt)
 	}
-	// Any other result stands until an opened connection has lasted.
-	isOpened := c.login == loginOpened && (row.Result == Pending || row.Result == Accepted)
+	// Some clients send their credentials only after the status 401, so a later upgrade ends such a refusal at once.
+	// Any other failure stands until an opened connection has lasted.
+	isUpgradedSince := row.Reason.IsHTTP() && row.At <= c.askedAt
+	isOpened := c.login == loginOpened && (row.Result == Pending || row.Result == Accepted || isUpgradedSince)
 	if c.login != loginAccepted && !isOpened {
 		return
 	}
@@ -176,6 +180,7 @@ func (t *Table) addConnection(now time.Duration, row *Client, c *conn) {
 	// is better evidence, because the broker has accepted it.
 	if row.Result == Unseen || isOpened {
 		row.Result = Accepted
+		row.Reason = reply.Reason{}
 	}
 	if n, oldest := t.overdue(now, c); n > row.Unacknowledged {
 		row.Unacknowledged = n

@@ -21,6 +21,9 @@ var Forbidden = Reason{WebSocket, 403}
 // IsHTTP reports whether the reason is the status of a refused upgrade.
 func (r Reason) IsHTTP() bool { return r.Protocol == WebSocket && r.Code < FirstCloseCode }
 
+// IsRedirect reports whether the reason is an HTTP status that sends the client to another URL (RFC 9110 section 15.4).
+func (r Reason) IsRedirect() bool { return r.IsHTTP() && r.Code/100 == 3 }
+
 // CloseReason returns the reason in the payload of a Close frame, or zero if it has none (RFC 6455 section 5.5.1).
 func CloseReason(payload []byte) Reason {
 	if len(payload) < 2 || binary.BigEndian.Uint16(payload) < FirstCloseCode {
