@@ -202,13 +202,10 @@ func measureFleet(s *spool, measure func(site string) (Usage, error)) (*Fleet, e
 
 // checkLength returns an error if a recording cannot be scaled to a month.
 func checkLength(length time.Duration) error {
-	switch {
-	case length < time.Second:
+	if length < time.Second {
 		return errors.New("the traffic lasts less than a second; record several minutes")
-	case length > maxLength:
-		return errors.New("the traffic lasts more than a year; check its times")
 	}
-	return nil
+	return CheckSpan(length)
 }
 
 // A splitUse says what split mode has done in one or more replays.

@@ -144,7 +144,7 @@ func (r *runner) startForecast(main *replay.Config, in *input, bar *progress) (f
 			main.Link.Keepalive = 0
 		}
 	}
-	if r.framesOnly || (r.opts.check && !r.opts.hasBudgetCheck()) {
+	if !r.makesForecast() {
 		if in != nil && in.log != nil {
 			in.synthesise(keepalive, func(msglog.Message) {})
 		}
