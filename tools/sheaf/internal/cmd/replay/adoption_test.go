@@ -149,9 +149,12 @@ func TestRangeOfAHiddenProtocolContainsTheLiveBills(t *testing.T) {
 			}
 			const certificate, sensors = "adopted with the certificate", "5 sensors, every 10 s"
 			idle := verdictOf(t, captureOf(t, s.of(t, "idle30")))
-			// Each of the three commands opens a stream, which a long-running gateway has already.
-			const coldStart = 500_000
-			idle.WithCertificate.Low -= coldStart
+			if name == "NATS" {
+				// Each of the three commands opens a stream, which a long-running gateway has already. Only NATS,
+				// which confirms nothing, costs so little that this shows.
+				const coldStart = 500_000
+				idle.WithCertificate.Low -= coldStart
+			}
 			wantInRange(t, "the idle site", live(sites.LoadNamed("idle30").Title, certificate), idle.WithCertificate)
 
 			pings := tlsExchange(s.server, s.ping, s.pong).repeatedBy(5, 30*time.Second, time.Second)
