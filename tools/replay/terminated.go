@@ -40,13 +40,15 @@ type terminatedTrial struct {
 // addTerminated gives a packet of the given flow, which is borrowed for the call, to the trials with TLS termination.
 func (t *splitTrials) addTerminated(at time.Duration, f *flow, packet []byte) error {
 	all := &t.terminated
-	if !t.adopts(f) || !t.decode(packet) {
+	isAdopted := t.adopts(f) && t.decode(packet)
+	if !isAdopted && !t.cfg.RoutesOthers {
 		all.direct += uint64(len(packet))
 		return nil
 	}
 	if len(all.trials) == 0 {
 		expectsTLS := t.cfg.ExpectsTLS != nil && t.cfg.ExpectsTLS()
-		if !expectsTLS && !tlsshape.BeginsWithRecord(t.segment.Payload()) {
+		isRecord := isAdopted && tlsshape.BeginsWithRecord(t.segment.Payload())
+		if !expectsTLS && !isRecord {
 			all.direct += uint64(len(packet))
 			return nil
 		}
@@ -56,8 +58,10 @@ func (t *splitTrials) addTerminated(at time.Duration, f *flow, packet []byte) er
 	}
 	from := splitmodel.End(f.dir)
 	return all.try(func(trial *terminatedTrial) error {
-		if w, ok := trial.capture.Add(at, from, &t.segment); ok {
-			return trial.model.Add(at, w)
+		if isAdopted {
+			if w, ok := trial.capture.Add(at, from, &t.segment); ok {
+				return trial.model.Add(at, w)
+			}
 		}
 		return trial.model.AddPacket(at, from, packet)
 	})

@@ -9,13 +9,18 @@ import (
 	"sheaf/tools/replay"
 )
 
+// maxRoutes bounds the addresses that are routed one by one. More of them need a subnet, which only the user knows.
+const maxRoutes = 16
+
 // An adoption is the set of servers that a site would move into the tunnel. The zero value has none.
 type adoption struct {
 	// brokers has one entry for each HOST:PORT that the hub adopts. The first is the named one, or else the busiest.
 	brokers []Broker
 	// servers has each of their addresses.
 	servers map[netip.AddrPort]Broker
-	// isEnough is set if the site needs no route besides.
+	// routes has the addresses that need a route besides, from the busiest on.
+	routes []netip.Addr
+	// isEnough is set if the brokers and the routes are all that the site needs. Otherwise all its traffic uses the tunnel.
 	isEnough bool
 	usesTLS  bool
 }
@@ -29,32 +34,48 @@ func (n *network) chooseAdoption() adoption {
 	}
 
 	a := adoption{servers: make(map[netip.AddrPort]Broker)}
-	hasRoom := true
+	var surplus []*server
 	for _, s := range slices.Concat(n.across(n.isNamed), candidates) {
 		if s.proto != ip.TCP || a.hasOtherCloud(s.name) {
 			continue
 		}
 		if !a.add(n.describe(s)) {
-			hasRoom = false
+			surplus = append(surplus, s)
 		}
 	}
-	a.isEnough = hasRoom && len(a.brokers) > 0 && n.isMostlyIn(&a)
+
+	// The rest that sheaf may shrink can be a protocol over UDP, or one that sheaf does not know.
+	rest := n.across(func(s service) bool {
+		isSupport := slices.Contains(supportPorts, s.Port()) && !n.isBroker(s)
+		return !a.has(s) && !n.servers.all[s].usesTLS && !isSupport
+	})
+	a.isEnough = len(surplus) == 0 && len(a.brokers) > 0 && bytesOf(n.across(a.has)) >= bytesOf(rest)
+	if !a.isEnough {
+		a.routes = n.routesTo(slices.Concat(surplus, rest))
+		a.isEnough = len(a.routes) > 0
+	}
 	return a
 }
 
-// isMostlyIn reports whether an adoption has at least half of the traffic across the link that sheaf may shrink. The
-// rest can be a protocol over UDP, or one that sheaf does not know.
-func (n *network) isMostlyIn(a *adoption) bool {
-	var adopted, rest uint64
-	for _, s := range n.servers.all {
-		switch {
-		case a.has(s.service):
-			adopted += s.bytes
-		case !s.usesTLS && !slices.Contains(supportPorts, s.Port()) && n.crosses(s.client, s.service):
-			rest += s.bytes
-		}
+func bytesOf(servers []*server) (sum uint64) {
+	for _, s := range servers {
+		sum += s.bytes
 	}
-	return adopted >= rest
+	return sum
+}
+
+// routesTo returns the addresses of the servers. It returns nil if they are too many, or if a route cannot lead to one.
+func (n *network) routesTo(servers []*server) (routes []netip.Addr) {
+	for _, s := range servers {
+		if slices.Contains(routes, s.Addr()) {
+			continue
+		}
+		if len(routes) == maxRoutes || n.distanceOf(s) <= sameSubnet || !brokeraddr.IsRemote(s.Addr()) {
+			return nil
+		}
+		routes = append(routes, s.Addr())
+	}
+	return routes
 }
 
 // hasOtherCloud reports whether a name and that of another broker both belong to cloud providers. The hub relays only one
@@ -84,15 +105,18 @@ func (a *adoption) has(s service) bool {
 	return ok && s.proto == ip.TCP
 }
 
-// takes reports whether a packet, which is borrowed for the call, is from or to an adopted server.
+// moves reports whether a server is adopted or routed.
+func (a *adoption) moves(s service) bool { return a.has(s) || slices.Contains(a.routes, s.Addr()) }
+
+// takes reports whether a packet, which is borrowed for the call, is from or to an adopted or routed server.
 func (a *adoption) takes(packet []byte) bool {
 	var h ip.Header
 	if h.ParseShallow(packet) != nil {
 		return false
 	}
 	sourcePort, destinationPort := h.Ports()
-	return a.has(service{netip.AddrPortFrom(h.Src(), sourcePort), h.Proto}) ||
-		a.has(service{netip.AddrPortFrom(h.Dst(), destinationPort), h.Proto})
+	return a.moves(service{netip.AddrPortFrom(h.Src(), sourcePort), h.Proto}) ||
+		a.moves(service{netip.AddrPortFrom(h.Dst(), destinationPort), h.Proto})
 }
 
 // ports returns the ports of the adopted servers.

@@ -224,6 +224,7 @@ func (c *Capture) newLink(cfg replay.Config, m *periodMeter) (*siteLink, error) 
 	cfg.Period = func(length time.Duration) time.Duration { return c.period(m, length) }
 	if cfg.Split != nil {
 		cfg.Split = c.network.adoption.applyTo(*cfg.Split)
+		cfg.Split.RoutesOthers = c.cfg.AdoptsBrokers // The siteLink keeps the traffic without a route from the tunnel.
 	}
 	tunnel, err := replay.New(cfg)
 	if err != nil {
@@ -305,10 +306,19 @@ func (c *Capture) Local() LocalTraffic { return c.network.local }
 // Other returns the traffic that crosses the link, but belongs to none of the Brokers. It must be called after Finish.
 func (c *Capture) Other() OtherTraffic {
 	n := c.network
-	other := OtherTraffic{Bytes: n.other, IsDirect: c.cfg.AdoptsBrokers && n.adoption.isEnough}
-	if s := n.busiestOther(); s != nil && s.proto == ip.TCP {
+	other := OtherTraffic{Bytes: n.other}
+	if c.cfg.AdoptsBrokers && n.adoption.isEnough {
+		other.Direct = n.other - n.routed
+		other.Routes = n.adoption.routes
+	}
+
+	s := n.busiestOther(n.adoption.has)
+	other.MayHideBroker = s != nil && s.usesTLS && !n.hasBroker && len(c.Brokers()) == 0
+	if !other.MayHideBroker {
+		s = n.busiestOther(n.adoption.moves)
+	}
+	if s != nil && s.proto == ip.TCP {
 		other.Busiest = new(n.describe(s))
-		other.MayHideBroker = s.usesTLS && !n.hasBroker && len(c.Brokers()) == 0
 	}
 	return other
 }

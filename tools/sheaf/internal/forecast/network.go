@@ -25,11 +25,14 @@ type LocalTraffic struct {
 // OtherTraffic is the part of a capture that crosses the link, but that an adoption does not move into the tunnel.
 type OtherTraffic struct {
 	Bytes uint64
-	// Busiest is the server with the most of those bytes. It is nil unless that server uses TCP.
+	// Direct is the part of those bytes that the forecast counts in full. Routes take the rest into the tunnel.
+	Direct uint64
+	// Routes has the addresses of those routes. It is nil if the capture does not show which routes the site needs.
+	Routes []netip.Addr
+	// Busiest is the server with the most bytes, apart from those in Routes. It is nil unless that server uses TCP.
 	Busiest *Broker
-	// IsDirect is set if the forecast counts those bytes in full. Otherwise a route takes them into the tunnel.
-	IsDirect bool
-	// MayHideBroker is set if the capture shows no broker at all, and Busiest uses TLS.
+	// MayHideBroker is set if the capture shows no broker at all, and its busiest server uses TLS.
+	// Busiest is then that server.
 	MayHideBroker bool
 }
 
@@ -44,8 +47,8 @@ type network struct {
 	hasBroker bool
 	local     LocalTraffic
 	adoption  adoption
-	// other counts the bytes that cross the link, but belong to no adopted server.
-	other uint64
+	// other counts the bytes that cross the link, but belong to no adopted server. routed has those of them with a route.
+	other, routed uint64
 }
 
 func newNetwork(cfg *replay.Config) *network {
@@ -137,6 +140,9 @@ func (n *network) admit(p packet) bool {
 	}
 	if !n.adoption.has(p.server) {
 		n.other += uint64(p.size)
+		if n.adoption.moves(p.server) {
+			n.routed += uint64(p.size)
+		}
 	}
 	switch n.hops.between(p.client, p.server.Addr()) {
 	case unrouted:
@@ -172,9 +178,9 @@ func (n *network) across(isEligible func(service) bool) (all []*server) {
 	return all
 }
 
-// busiestOther returns the busiest server across the link that is not adopted, or nil.
-func (n *network) busiestOther() *server {
-	others := n.across(func(s service) bool { return !n.adoption.has(s) })
+// busiestOther returns the busiest server across the link that is not excluded, or nil.
+func (n *network) busiestOther(isExcluded func(service) bool) *server {
+	others := n.across(func(s service) bool { return !isExcluded(s) })
 	if len(others) == 0 {
 		return nil
 	}

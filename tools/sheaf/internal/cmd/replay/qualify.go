@@ -54,34 +54,39 @@ func (r *runner) qualify(res *result, capture *forecast.Capture) {
 	v.isEncrypted = b != nil && b.UsesTLS && !hasSessionKeys(res.Report)
 	v.hidden = hiddenServers(v.encryptedBrokers(res.Report))
 	v.Assumptions = append(v.Assumptions, scope...)
-	if b != nil && r.forecast.AdoptsBrokers {
+	v.routes = other.Routes
+	if r.forecast.AdoptsBrokers {
 		v.Assumptions = append(v.Assumptions, v.otherTraffic(other, crossing)...)
 	}
 	v.Assumptions = append(v.Assumptions, v.encryption(res.Report, &r.forecast)...)
 }
 
-// otherTraffic returns a sentence about the traffic that the advised commands do not move, if that matters. crossing
-// has all the bytes of the recording that cross the link.
-func (v *verdict) otherTraffic(other forecast.OtherTraffic, crossing uint64) []string {
-	share := float64(other.Bytes) / float64(crossing)
-	least := v.Without
-	if other.IsDirect { // Little of the recording can then be much of the month with sheaf.
-		least = min(least, v.With, cmp.Or(v.WithCertificate.Low, v.With))
+// otherTraffic returns the sentences about the traffic that no adoption moves, if that matters. crossing has all the
+// bytes of the recording that cross the link.
+func (v *verdict) otherTraffic(other forecast.OtherTraffic, crossing uint64) (sentences []string) {
+	describe := func(bytes uint64) string {
+		return fmt.Sprintf("(%s of %s)", display.Size(float64(bytes)), display.Size(float64(crossing)))
 	}
-	if share*float64(v.Without) < minSaving*float64(least) {
-		return nil
+	matters := func(bytes, month uint64) bool {
+		return bytes > 0 && float64(bytes)/float64(crossing)*float64(v.Without) >= minSaving*float64(month)
 	}
 
-	subject := fmt.Sprintf("Other traffic than the broker's (%s of %s)",
-		display.Size(float64(other.Bytes)), display.Size(float64(crossing)))
-	if !other.IsDirect {
-		return []string{subject + " uses the tunnel too, which needs a route (see docs/getting-started.md)."}
+	routed := other.Bytes - other.Direct
+	if len(v.brokers) > 0 && (len(other.Routes) > 0 || matters(routed, v.Without)) {
+		sentences = append(sentences, fmt.Sprintf(
+			"Other traffic than the broker's %s uses the tunnel too, which needs a route (see docs/getting-started.md).",
+			describe(routed)))
 	}
-	sentence := subject + " passes beside the tunnel, and counts in full."
+
+	// Little of the recording can be much of the month with sheaf.
+	if !matters(other.Direct, min(v.Without, v.With, cmp.Or(v.WithCertificate.Low, v.With))) {
+		return sentences
+	}
+	sentence := "Traffic with other servers " + describe(other.Direct) + " passes beside the tunnel, and counts in full."
 	if b := other.Busiest; b != nil {
-		sentence += fmt.Sprintf(" To adopt %v too, add --broker %[1]v.", b.Address)
+		sentence += fmt.Sprintf(" If %v is a broker, add --broker %[1]v.", b.Address)
 	}
-	return []string{sentence}
+	return append(sentences, sentence)
 }
 
 // encryption returns the sentences that say what the verdict assumes about TLS, and what would narrow its range.

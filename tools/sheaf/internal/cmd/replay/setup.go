@@ -2,6 +2,7 @@ package replay
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -29,8 +30,28 @@ func newStep(text string, commands ...string) step { return step{text: text, com
 // String returns the step's lines in the text report.
 func (s step) String() string { return strings.Join(append([]string{s.text}, s.commands...), "\n  ") }
 
-// setupAdvice recommends a set-up for the brokers, from the main one on. A log shows none.
-func setupAdvice(brokers []forecast.Broker) step {
+// setupAdvice recommends a set-up for the brokers, from the main one on, and for the servers that need a route.
+// A log shows neither.
+func setupAdvice(brokers []forecast.Broker, routes []netip.Addr) step {
+	s := adoptionAdvice(brokers)
+	if len(routes) == 0 {
+		return s
+	}
+
+	if len(brokers) == 0 {
+		s.text = "Next, route the traffic through the tunnel (see docs/getting-started.md):"
+	}
+	// A route takes every port of an address, so the hub must permit them all.
+	var addresses []string
+	for _, a := range routes {
+		addresses = append(addresses, a.String())
+	}
+	s.commands = append(s.commands, "sudo sheaf set "+display.ShellQuote("reach+="+strings.Join(addresses, ",")))
+	return s
+}
+
+// adoptionAdvice is setupAdvice without the routes.
+func adoptionAdvice(brokers []forecast.Broker) step {
 	if len(brokers) == 0 || !brokeraddr.IsRemote(brokers[0].Address.Addr()) {
 		return newStep("Next, choose a set-up in docs/getting-started.md. "+
 			"If devices already dial your broker, begin on its host with:", initCommand)
