@@ -106,6 +106,7 @@ func (s *Sample) measure(t Trial, progress func(done, total uint64)) (*Report, [
 	split.StoreAndForward = t.StoreAndForward
 	split.TerminateTLS = t.TerminateTLS
 	split.Only = true
+	split.MaxLargeBytes = 0 // The sample is bounded already, and may have a higher share of large messages than the capture.
 	split.onlyTerminated = t.TerminateTLS
 	split.hasCuts = !s.isComplete
 	cfg := s.cfg

@@ -6,6 +6,7 @@ import (
 	"io"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -173,4 +174,41 @@ func TestMostSimilarGuess(t *testing.T) {
 			t.Errorf("with %v bytes for each packet: got guess %d, want %d", perPacket, got, want)
 		}
 	}
+}
+
+// A sample can consist mostly of large messages although its capture does not.
+func TestSampleIsNotAbandoned(t *testing.T) {
+	const small, large = 350, 10
+	cfg := splitConfig(20 * time.Millisecond)
+	cfg.Split.Only = true
+	cfg.Split.MaxLargeBytes = 1
+	cfg.Sampled = true
+	cfg.SkipDecoding = true
+	r, err := New(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := 0
+	_, _, err = r.Run(msglog.NewSynthesiser(func() (msglog.Message, error) {
+		n++
+		size := 2000
+		switch {
+		case n > small+large:
+			return msglog.Message{}, io.EOF
+		case n > small:
+			size = 100_000
+		}
+		return msglog.Message{Time: time.Unix(int64(n), 0), Client: "camera", Topic: "site", Payload: make([]byte, size)}, nil
+	}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.sampler.blocks = slices.Delete(r.sampler.blocks, 1, 5) // These blocks have most of the small messages.
+	r.sampler.thinned = 1
+
+	got, err := r.Sample().Try(Trial{SplitWindows: cfg.Split.Windows[0]}, nil)
+	if err != nil || len(got.Split) != 1 {
+		t.Fatalf("got %+v and the error %v, want one result", got, err)
+	}
+	wantWithin(t, "the replay's own setting", got.Split[0].BytesWire, r.Report("", nil).Split[0].BytesWire, 0.05)
 }
