@@ -283,9 +283,13 @@ func (d *document) timeline(res result, o *options) {
 
 func (d *document) windows(res result) {
 	d.beginSection(res, "Savings versus delay")
-	d.add(`<p>The window is the maximum batching delay for a message. The capture was replayed with each window below.
+	d.add(`<p>The window is the maximum batching delay for a message.
 The delays include ACKs and pings, which have their own limits.`)
-	d.addIf(res.Survey.IsSampled, " The capture is long, so the figures of the other windows are estimated from a sample.")
+	if res.Survey.IsSampled {
+		d.add(" The capture is long, so only the window of the other sections was replayed in full. The rest are estimated from a sample.")
+	} else {
+		d.add(" The capture was replayed with each window below.")
+	}
 	d.add("</p>\n")
 	d.charts(windowCharts(res.Survey.Windows))
 	d.beginTable("Windows")
