@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/userhost"
-	"sheaf/netstack/certtest"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/userhost"
+	"sheaf/internal/testbed/certtest"
 )
 
 // A brokerLab has a device that dials its broker's public address. The hub's firewall drops all that

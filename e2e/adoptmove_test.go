@@ -8,7 +8,7 @@ import (
 	"regexp"
 	"testing"
 
-	"sheaf/internal/testbed/lab/deployment"
+	"sheaf/e2e/internal/lab/deployment"
 )
 
 // awaitGoneAtBroker waits until the broker has noticed the end of the clients' connections.

@@ -5,7 +5,7 @@ package e2e
 import (
 	"testing"
 
-	"sheaf/internal/testbed/lab/userhost"
+	"sheaf/e2e/internal/lab/userhost"
 )
 
 // listenAsNobody runs a broker of another user on the bridge's port, and prints whether a client gets through to it.

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/userhost"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/userhost"
 )
 
 // This file sends everything that MQTT offers through the tunnel alone and through the bridge, in both directions,

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 	"sheaf/internal/testbed/pubsub"
 )
 

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/deployment"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/deployment"
+	"sheaf/internal/testbed/certtest"
 	"sheaf/internal/testbed/pubsub"
-	"sheaf/netstack/certtest"
 )
 
 // Clients without TLS reach a real broker that init knows only by its URL.

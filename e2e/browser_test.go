@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 )
 
 // A browser is a session of Chromium on a node, driven by W3C WebDriver.

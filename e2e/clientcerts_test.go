@@ -15,10 +15,10 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/deployment"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/deployment"
+	"sheaf/internal/testbed/certtest"
 	"sheaf/internal/testbed/mqttclient"
-	"sheaf/netstack/certtest"
 )
 
 // A certifiedDevice has an address and a client certificate of its own.

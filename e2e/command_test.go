@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/e2e/internal/lab"
 	"sheaf/engine"
-	"sheaf/internal/testbed/lab"
 )
 
 // TestCommands runs the administrative subcommands against a running gateway.

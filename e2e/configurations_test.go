@@ -15,10 +15,10 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 
-	"sheaf/engine"
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/userhost"
-	"sheaf/netstack/certtest"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/userhost"
+	"sheaf/engine/config"
+	"sheaf/internal/testbed/certtest"
 )
 
 // readOnlyCommands change nothing, and depend on the configuration or on its gateway. PEER stands for the peer's name.
@@ -133,7 +133,7 @@ func documentedSamples(t *testing.T) map[string]map[string]string {
 	groups := map[string]map[string]string{"minimal-broker": {}, "minimal-clients": {}, "userspace-broker": {}, "userspace-clients": {}}
 	add := func(name, fragment, example string) bool {
 		merged := mergeTOML(t, lab.RepositoryFile(t, "examples/"+example+".toml"), fragment)
-		cfg, err := engine.ParseConfig([]byte(merged))
+		cfg, err := config.Parse([]byte(merged))
 		fits := err == nil && (cfg.Listen == "") != (cfg.Peers[0].Endpoint == "") && (cfg.Listen == "" || len(cfg.Forward) == 0)
 		if fits {
 			groups[example][name] = merged
@@ -211,7 +211,7 @@ func newSampleHosts(t *testing.T) (dialler, listener *userhost.Host) {
 
 // trySample gives a sample to one host, and a matching example to the other.
 func trySample(t *testing.T, sample string) {
-	cfg, err := engine.ParseConfig([]byte(sample))
+	cfg, err := config.Parse([]byte(sample))
 	if err != nil {
 		t.Fatal(err)
 	}

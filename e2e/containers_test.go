@@ -7,8 +7,8 @@ import (
 	"net/netip"
 	"testing"
 
-	"sheaf/internal/testbed/lab/deployment"
-	"sheaf/internal/testbed/lab/userhost"
+	"sheaf/e2e/internal/lab/deployment"
+	"sheaf/e2e/internal/lab/userhost"
 )
 
 // addContainer gives the site's host a bridge for 172.N.0.0/16 with one container. It adds the rules that Docker would,

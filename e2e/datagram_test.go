@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine"
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
+	"sheaf/engine/status"
 )
 
 // Sparse traffic travels in thin datagrams. Those that a link loses, reorders or blocks are
@@ -16,7 +16,7 @@ import (
 func TestThinDatagrams(t *testing.T) {
 	lab.ParallelUnlimited(t)
 	const delay = 25 * time.Millisecond
-	type counts = engine.DatagramStatus
+	type counts = status.Datagrams
 	repaired := func(d counts) bool { return d.Losses > 0 && d.Repeated > 0 && d.Sent > d.Repeated }
 	for _, c := range []struct {
 		name string

@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"testing"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/userhost"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/userhost"
 )
 
 const (

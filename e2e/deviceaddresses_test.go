@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/userhost"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/userhost"
+	"sheaf/internal/testbed/certtest"
 	"sheaf/internal/testbed/mqttclient"
-	"sheaf/netstack/certtest"
 )
 
 // A sourceLab is a brokerLab whose broker has TLS, and belongs to the hub's host.

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/deployment"
-	"sheaf/internal/testbed/lab/userhost"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/deployment"
+	"sheaf/e2e/internal/lab/userhost"
 )
 
 // These are the first bytes of an MQTT client and of a TLS client, as printf takes them.

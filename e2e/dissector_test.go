@@ -21,8 +21,8 @@ import (
 	"github.com/google/gopacket/layers"
 	"github.com/google/gopacket/pcapgo"
 
+	"sheaf/e2e/internal/lab"
 	format "sheaf/engine/wire"
-	"sheaf/internal/testbed/lab"
 )
 
 // dissect returns the values that tshark finds of the dissector's fields in a capture.

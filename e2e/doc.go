@@ -1,5 +1,5 @@
 // Package e2e tests the built program with real brokers and clients, in network namespaces.
-// Package sheaf/internal/testbed/lab describes the network and the rules for a test.
+// Package sheaf/e2e/internal/lab describes the network and the rules for a test.
 //
 // The tests here cover packet mode, split mode, faults, hostile traffic, the commands and the
 // manual. Other subjects have their own folders:

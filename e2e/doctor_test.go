@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 )
 
 // noProblems matches the summary of a run without warnings or failures.

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/userhost"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/userhost"
 )
 
 // enrolLab returns gateways with closed firewalls and no configuration, on a poor cellular link

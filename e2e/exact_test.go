@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 )
 
 // Captures on both TUN interfaces contain the same packets, flow by flow.

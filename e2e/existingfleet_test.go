@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/userhost"
-	"sheaf/netstack/certtest"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/userhost"
+	"sheaf/internal/testbed/certtest"
 )
 
 // A fleetSite is a router with NAT, and a subscriber in its LAN that was there before sheaf.

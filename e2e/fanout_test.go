@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 )
 
 // TestFanOut compares the link bytes and latency of a fan-out to 100 subscribers with and without the tunnel.

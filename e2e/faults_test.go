@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/tools/checker/check"
+	"sheaf/e2e/internal/lab"
+	"sheaf/internal/testbed/check"
 )
 
 // These tests inject a failure while the checker's clients run both with and without the tunnel. The tunnel

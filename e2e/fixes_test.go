@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/deployment"
-	"sheaf/internal/testbed/lab/userhost"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/deployment"
+	"sheaf/e2e/internal/lab/userhost"
 )
 
 // A fixLab is an enrolled hub and site behind closed firewalls. The broker is on the hub, and the devices are in a LAN.

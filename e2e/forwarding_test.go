@@ -5,7 +5,7 @@ package e2e
 import (
 	"testing"
 
-	"sheaf/internal/testbed/lab/userhost"
+	"sheaf/e2e/internal/lab/userhost"
 )
 
 // Two hosts that did not forward join their LANs. Each is also the other's neighbour on the uplink.

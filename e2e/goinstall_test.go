@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 )
 
 // After "go install", the demo's program is named "demo". sheaf must start it, but no other program of that name.

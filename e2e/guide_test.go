@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/userhost"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/userhost"
 )
 
 var (

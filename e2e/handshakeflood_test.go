@@ -16,7 +16,7 @@ import (
 	"github.com/quic-go/quic-go"
 	"golang.org/x/net/ipv4"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 	"sheaf/tunnel"
 )
 

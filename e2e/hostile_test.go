@@ -17,12 +17,13 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/e2e/internal/lab"
 	"sheaf/engine"
 	"sheaf/engine/aggregate/codec"
 	"sheaf/engine/aggregate/forge"
 	"sheaf/engine/aggregate/seal"
+	"sheaf/engine/status"
 	format "sheaf/engine/wire"
-	"sheaf/internal/testbed/lab"
 	"sheaf/tunnel"
 )
 
@@ -36,15 +37,15 @@ type attack struct {
 	// cores overrides the peer's share of CPU time. The charge for one frame has a cap, so a slow machine cannot exceed the default.
 	cores float64
 	// struck reports whether the gateway's status shows the attack's full effect.
-	struck func(p *engine.PeerStatus) bool
+	struck func(p *status.Peer) bool
 }
 
-func holds(mib int64, epochs uint64) func(*engine.PeerStatus) bool {
-	return func(p *engine.PeerStatus) bool { return p.Memory.Received >= mib<<20 && p.Lanes[0].Epochs >= epochs }
+func holds(mib int64, epochs uint64) func(*status.Peer) bool {
+	return func(p *status.Peer) bool { return p.Memory.Received >= mib<<20 && p.Lanes[0].Epochs >= epochs }
 }
 
-func endedFor(why string) func(*engine.PeerStatus) bool {
-	return func(p *engine.PeerStatus) bool {
+func endedFor(why string) func(*status.Peer) bool {
+	return func(p *status.Peer) bool {
 		return p.Lanes[0].Epochs > 2 && strings.Contains(p.Lanes[0].Ended, why)
 	}
 }
@@ -62,15 +63,15 @@ var attacks = []attack{
 	{name: "TLS records", struck: endedFor("exceed the memory limit"), seals: true, write: func(p *forge.Peer, _ format.Limits) { p.Records(2000, 16000) }},
 	{name: "decisions", struck: endedFor("work of a frame"), write: func(p *forge.Peer, _ format.Limits) { p.Decisions(200, false) }},
 	{
-		name: "decisions paid for", cores: 0.1, struck: func(p *engine.PeerStatus) bool { return p.Received.Frames > 2 && p.Throttled > 0 },
+		name: "decisions paid for", cores: 0.1, struck: func(p *status.Peer) bool { return p.Received.Frames > 2 && p.Throttled > 0 },
 		write: func(p *forge.Peer, _ format.Limits) { p.Decisions(codec.MaxWork/forge.DecisionsWork, true) },
 	},
 	{
-		name: "packets and sets", struck: func(p *engine.PeerStatus) bool { return p.Received.Packets > 100_000 },
+		name: "packets and sets", struck: func(p *status.Peer) bool { return p.Received.Packets > 100_000 },
 		write: func(p *forge.Peer, _ format.Limits) { p.Sets(300) },
 	},
 	{
-		name: "packets past a rate", rate: 5000, struck: func(p *engine.PeerStatus) bool { return p.Refusals.Rate > 409_500 },
+		name: "packets past a rate", rate: 5000, struck: func(p *status.Peer) bool { return p.Refusals.Rate > 409_500 },
 		write: func(p *forge.Peer, _ format.Limits) { p.Sets(300) },
 	},
 	{name: "epochs", struck: endedFor("malformed"), write: func(*forge.Peer, format.Limits) {}},

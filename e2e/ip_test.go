@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 )
 
 // The tunnel carries IPv4 and IPv6 over either IP version.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 )
 
 // Neither the tests nor their commands have a way to the host's network, also after a download.

@@ -9,8 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/e2e/internal/lab"
 	"sheaf/engine"
-	"sheaf/internal/testbed/lab"
+	"sheaf/engine/config"
 )
 
 var idleLength = flag.Duration("length", 2*time.Minute, "how long the cost of an idle tunnel is measured")
@@ -29,7 +30,7 @@ func TestIdleTunnelCost(t *testing.T) {
 		late, repeated = 3*time.Second, 0.05
 	}
 	pairs := []*struct {
-		profile  engine.Profile
+		profile  config.Profile
 		nat      time.Duration
 		most     float64
 		lab      *lab.Lab

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 )
 
 // countWays counts the IP bytes that the first two gateways receive from the WAN. The returned function reads

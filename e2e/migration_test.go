@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 )
 
 // openConnection opens a TCP connection from a client to the broker's host and returns both ends.

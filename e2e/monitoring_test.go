@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 )
 
 // monitoringExample returns the path of a file in examples/watching.

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/tools/checker/check"
+	"sheaf/e2e/internal/lab"
+	"sheaf/internal/testbed/check"
 )
 
 // narrow is the reduced path MTU. The initial one is 1500.

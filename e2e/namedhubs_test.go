@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"testing"
 
-	"sheaf/internal/testbed/lab/userhost"
+	"sheaf/e2e/internal/lab/userhost"
 )
 
 // The second hub takes over the sites and the enrolment, whether the first one is running or lost.

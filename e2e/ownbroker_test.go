@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/userhost"
-	"sheaf/netstack/certtest"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/userhost"
+	"sheaf/internal/testbed/certtest"
 )
 
 // TestAdviceForABrokerInUse pastes the commands of init on hosts whose mosquitto has users and an ACL. The broker

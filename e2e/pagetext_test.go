@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/userhost"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/userhost"
 )
 
 // guides lists the pages whose commands TestPages runs, in order. The first sets up the hosts

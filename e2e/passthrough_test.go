@@ -13,10 +13,10 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/deployment"
-	"sheaf/internal/testbed/lab/userhost"
-	"sheaf/netstack/certtest"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/deployment"
+	"sheaf/e2e/internal/lab/userhost"
+	"sheaf/internal/testbed/certtest"
 )
 
 const providerName, providersOtherName = "broker.example.com", "other.example.com"

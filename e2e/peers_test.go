@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/e2e/internal/lab"
 	"sheaf/engine"
-	"sheaf/internal/testbed/lab"
 )
 
 // probePort checks whether a host is reachable by connecting to a closed port. A refusal proves that the SYN

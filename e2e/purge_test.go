@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/internal/testbed/lab/userhost"
+	"sheaf/e2e/internal/lab/userhost"
 )
 
 var undoCommand = regexp.MustCompile(`(?m)^    (\S.*)$`)

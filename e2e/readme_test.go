@@ -17,11 +17,11 @@ import (
 
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/userhost"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/userhost"
+	"sheaf/internal/testbed/certtest"
 	"sheaf/internal/testbed/results"
 	"sheaf/internal/testbed/sites"
-	"sheaf/netstack/certtest"
 )
 
 // installedGateways makes the test parallel, and returns two connected hosts that have the program.

@@ -10,8 +10,8 @@ import (
 	"regexp"
 	"testing"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/userhost"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/userhost"
 )
 
 // A mosquittoRelease is the directory below which a release is installed. It is empty for Debian's.

@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"testing"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/userhost"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/userhost"
 )
 
 // spareHost returns a host on the WAN that has the program, but no configuration.

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine/logs/logtest"
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
+	"sheaf/internal/testbed/logtest"
 	"sheaf/tools/replay"
 )
 

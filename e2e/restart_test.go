@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 )
 
 // When a gateway exits, only its unreachable routes and the rules that pin them remain on the host. sheaf down removes those.

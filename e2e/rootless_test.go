@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/userhost"
 	"sheaf/internal/base/usertext"
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/userhost"
 )
 
 var printedToken = regexp.MustCompile(`sheaf1_\S+`)

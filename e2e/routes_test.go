@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 )
 
 // The gateway restores its TUN interface's link state, addresses and routes if another program changes them.

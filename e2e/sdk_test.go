@@ -11,10 +11,10 @@ import (
 	"strings"
 	"testing"
 
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/deployment"
+	"sheaf/e2e/internal/lab/userhost"
 	"sheaf/engine/status"
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/deployment"
-	"sheaf/internal/testbed/lab/userhost"
 )
 
 const sdkDir = "e2e/testdata/sdks"

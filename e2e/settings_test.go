@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/engine"
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/userhost"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/userhost"
+	"sheaf/engine/status"
 )
 
 // A settingsLab adds a second site to the operations lab. The hub sends its sites the
@@ -88,7 +88,7 @@ func (l *settingsLab) wantMessages(broker string) {
 	l.T.Helper()
 	for _, h := range []*userhost.Host{l.plant, l.pump} {
 		lab.Eventually(l.T, lab.HangGuard, func() string {
-			return lab.MissingUnless(slices.ContainsFunc(h.Status().Peers, func(p engine.PeerStatus) bool { return p.Up }), h.Name+" has no hub")
+			return lab.MissingUnless(slices.ContainsFunc(h.Status().Peers, func(p status.Peer) bool { return p.Up }), h.Name+" has no hub")
 		})
 		h.WantOutput(echoMessage+broker, "returned")
 	}

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/deployment"
-	"sheaf/internal/testbed/lab/userhost"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/deployment"
+	"sheaf/e2e/internal/lab/userhost"
 )
 
 func TestSetupsCoverEveryPair(t *testing.T) {

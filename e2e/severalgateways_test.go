@@ -5,7 +5,7 @@ package e2e
 import (
 	"testing"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 )
 
 // TestSeveralGateways joins one host to two hubs, which share another host. The hubs' files name no socket, because

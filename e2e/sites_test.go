@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/tools/checker/check"
+	"sheaf/e2e/internal/lab"
+	"sheaf/internal/testbed/check"
 )
 
 // One hub serves a fan-out to three sites.

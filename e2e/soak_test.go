@@ -18,8 +18,9 @@ import (
 
 	"golang.org/x/net/ipv4"
 
+	"sheaf/e2e/internal/lab"
 	"sheaf/engine"
-	"sheaf/internal/testbed/lab"
+	"sheaf/engine/status"
 )
 
 // TestSoak runs for two minutes, or for E2E_SOAK. Each round connects and disconnects clients, overflows the
@@ -145,7 +146,7 @@ func flowMaker(l *lab.Lab) func(n int) {
 func changeRoutes(g *lab.Gateway, peer *lab.Site, round int) {
 	t := g.T
 	subnet := netip.MustParsePrefix(fmt.Sprintf("10.%d.%d.0/24", 100+peer.Number, round%256))
-	control, route := engine.NewClient(g.Control), engine.Route{Prefix: subnet, Peer: peer.Router.Name}
+	control, route := engine.NewClient(g.Control), status.Route{Prefix: subnet, Peer: peer.Router.Name}
 	text, err := os.ReadFile(g.Config)
 	if err := cmp.Or(err, control.AddRoute(t.Context(), route), control.DelRoute(t.Context(), route)); err != nil {
 		t.Fatal(err)

@@ -15,8 +15,8 @@ import (
 
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 
+	"sheaf/e2e/internal/lab"
 	"sheaf/engine/status"
-	"sheaf/internal/testbed/lab"
 )
 
 var mqttVersions = []string{"mqttv31", "mqttv311", "mqttv5"}

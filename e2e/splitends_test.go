@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/e2e/internal/lab"
 	"sheaf/engine/status"
-	"sheaf/internal/testbed/lab"
 )
 
 // Split mode preserves TCP semantics for every kind of endpoint: a TUN interface over IPv4 and IPv6, a

@@ -10,7 +10,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 	"sheaf/internal/testbed/pubsub"
 )
 

@@ -14,8 +14,8 @@ import (
 	"syscall"
 	"testing"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/userhost"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/userhost"
 )
 
 // A rootlessFleet is a hub and its sites, which an ordinary user runs on one host.

@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"testing"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/userhost"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/userhost"
 )
 
 const storedPage = "docs/store-and-forward.md"

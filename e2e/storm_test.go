@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/tools/checker/check"
+	"sheaf/e2e/internal/lab"
+	"sheaf/internal/testbed/check"
 )
 
 // stormArgs configures the storm role. Its MQTT clients behave like common libraries: they ping every 2 s,

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 )
 
 // roundTrip publishes a message and waits until the broker has sent it back.

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/deployment"
-	"sheaf/internal/testbed/lab/userhost"
-	"sheaf/netstack/certtest"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/deployment"
+	"sheaf/e2e/internal/lab/userhost"
+	"sheaf/internal/testbed/certtest"
 )
 
 // TestTLSPageAfterNewBroker adds each example to the files that the set-up of a new broker has written.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/netstack/certtest"
+	"sheaf/e2e/internal/lab"
+	"sheaf/internal/testbed/certtest"
 )
 
 // libmosquitto connects again after a reset, but exits if a TLS connection ends with a FIN and no close_notify. Each

@@ -11,9 +11,9 @@ import (
 	"slices"
 	"time"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
+	"sheaf/internal/testbed/check"
 	"sheaf/internal/testbed/pubsub"
-	"sheaf/tools/checker/check"
 )
 
 // traffic describes the load of the checker's clients. Each of the two sites has a publisher, so messages

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 )
 
 // On a fast link, the gateways carry a transfer's super-segments whole. The transfer arrives intact in both directions

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/twins"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/twins"
 )
 
 // coverageGap is well within the devices' keepalive, so plain TCP rides it out.

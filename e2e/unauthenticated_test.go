@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/e2e/internal/lab"
 	"sheaf/engine"
-	"sheaf/internal/testbed/lab"
 	"sheaf/tunnel"
 )
 

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/userhost"
 	"sheaf/engine/version"
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/userhost"
 	"sheaf/internal/testbed/released"
 )
 

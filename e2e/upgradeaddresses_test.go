@@ -5,7 +5,7 @@ package e2e
 import (
 	"testing"
 
-	"sheaf/internal/testbed/lab/userhost"
+	"sheaf/e2e/internal/lab/userhost"
 )
 
 // The last release has adopted the broker, which goes on seeing the hub's address until device_addresses is turned on.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"sheaf/internal/testbed/lab/userhost"
+	"sheaf/e2e/internal/lab/userhost"
 )
 
 // Devices have proved their client certificates to a hub of the last release. With every later pair of releases, their TLS

@@ -8,12 +8,12 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/deployment"
+	"sheaf/e2e/internal/lab/userhost"
 	"sheaf/engine/version"
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/deployment"
-	"sheaf/internal/testbed/lab/userhost"
+	"sheaf/internal/testbed/certtest"
 	"sheaf/internal/testbed/released"
-	"sheaf/netstack/certtest"
 )
 
 // An upgradePlan takes a hub and a site from the last release to this one and back, as docs/upgrading.md describes.

@@ -14,8 +14,9 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/e2e/internal/lab"
 	"sheaf/engine"
-	"sheaf/internal/testbed/lab"
+	"sheaf/engine/status"
 )
 
 // userspaceOptions returns options that give the broker's gateway [terminate] instead of a TUN interface.
@@ -125,7 +126,7 @@ func TestLeastPrivilege(t *testing.T) {
 		out, err := l.Clients().Router.Try("mosquitto_pub", "-h", "127.0.0.1", "-p", "883", "-q", "1", "-t", "a", "-m", "b")
 		return lab.MissingUnless(err == nil, "through the forward: "+out)
 	})
-	l.OrFatal(engine.NewClient(device.Control).AddRoute(t.Context(), engine.Route{Prefix: netip.MustParsePrefix("10.7.0.0/24"), Peer: "gw1"}))
+	l.OrFatal(engine.NewClient(device.Control).AddRoute(t.Context(), status.Route{Prefix: netip.MustParsePrefix("10.7.0.0/24"), Peer: "gw1"}))
 	wantCapabilities(userspace, 0)
 	wantCapabilities(device, 1<<12) // CAP_NET_ADMIN
 	if !strings.Contains(userspace.Log.String(), "a reload will fail") || strings.Contains(device.Log.String(), "will fail") {

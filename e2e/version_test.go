@@ -11,9 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/e2e/internal/lab"
 	"sheaf/engine"
+	"sheaf/engine/status"
 	format "sheaf/engine/wire"
-	"sheaf/internal/testbed/lab"
 	"sheaf/tunnel"
 )
 
@@ -134,7 +135,7 @@ func TestVersionsInTraffic(t *testing.T) {
 			Endpoint: hub.Site.WAN4.String() + ":4747", Version: format.MinVersion - 1,
 		})
 		lab.Eventually(t, lab.HangGuard, func() string {
-			return lab.MissingUnless(hub.MustStatus().Peers[0].Cause == engine.CauseNewer, "the older one has not called")
+			return lab.MissingUnless(hub.MustStatus().Peers[0].Cause == status.CauseNewer, "the older one has not called")
 		})
 		h.Finish(nil)
 		old.Start()

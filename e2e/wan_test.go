@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 )
 
 // A fan-out merges on a link of 20 ms each way, with and without Nagle's algorithm in the

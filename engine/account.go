@@ -7,18 +7,18 @@ import (
 	"time"
 
 	"sheaf/engine/bill"
+	"sheaf/engine/billing"
 	"sheaf/engine/config"
-	"sheaf/engine/internal/billing"
-	"sheaf/engine/internal/host/flash"
-	"sheaf/engine/internal/observe/monitor"
+	"sheaf/engine/observe"
 	"sheaf/engine/status"
+	"sheaf/internal/base/durable"
 	"sheaf/tunnel"
 )
 
 // An account keeps the month's bytes and the peers' bills in their files, and the recent totals in memory.
 type account struct {
 	path    *packetPath
-	history monitor.History
+	history observe.History
 }
 
 // newAccount needs the open tunnel. The files are opened by configure.
@@ -31,10 +31,10 @@ func newAccount(path *packetPath) *account {
 
 // adoptCounts moves the month file and the bills file to OpenWrt's flash, if they are still in its memory.
 func adoptCounts(cfg *Config) error {
-	besideBills := cmp.Or(config.StatePath(cfg, tunnel.Fingerprint{}), DefaultMonthFile)
+	besideBills := cmp.Or(config.StatePath(cfg, tunnel.Fingerprint{}), config.DefaultMonthFile)
 	return errors.Join(
-		flash.Adopt(cfg.MonthPath(), filepath.Dir(DefaultMonthFile)),
-		flash.Adopt(config.BillsPath(cfg), filepath.Dir(besideBills)),
+		durable.Adopt(cfg.MonthPath(), filepath.Dir(config.DefaultMonthFile)),
+		durable.Adopt(config.BillsPath(cfg), filepath.Dir(besideBills)),
 	)
 }
 
@@ -53,9 +53,9 @@ func (a *account) configure(cfg *Config) error {
 }
 
 // countLink brings the ledger up to date. It returns the totals of the peers and of the whole link.
-func (a *account) countLink() (status.Totals, LinkTotal) {
+func (a *account) countLink() (status.Totals, status.LinkTotal) {
 	totals := a.path.peers.Totals()
-	link := LinkTotal{Setup: totals.Setup}
+	link := status.LinkTotal{Setup: totals.Setup}
 	link.Sent, link.Received = a.path.tunnel.Total()
 	a.path.peers.Bills.CountLink(link.Sent + link.Received)
 	return totals, link

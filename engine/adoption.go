@@ -6,11 +6,11 @@ import (
 	"slices"
 	"strings"
 
+	"sheaf/engine/adoption/adoptrelay"
 	"sheaf/engine/config"
-	"sheaf/engine/internal/adoption/adoptrelay"
-	"sheaf/engine/internal/datapath/tlskeys"
-	"sheaf/engine/internal/host/hostconns"
-	"sheaf/internal/base/statedir"
+	"sheaf/engine/host/hostconns"
+	"sheaf/engine/keylog"
+	"sheaf/internal/base/durable"
 	"sheaf/netstack"
 )
 
@@ -19,12 +19,12 @@ const minStackMTU = 1280
 
 // newRelay creates the relay that connects the sites' devices to their adopted servers. Every gateway has one, because
 // a reload can give any peer such a server. It opens nothing until then.
-func newRelay(e *env, keys *tlskeys.Keys) *adoptrelay.Hub {
+func newRelay(e *env, keys *keylog.Keys) *adoptrelay.Hub {
 	var file, proofs string
 	if bills := config.BillsPath(e.cfg); bills != "" { // Like the bills, the addresses outlast a change of key.
 		stem := strings.TrimSuffix(bills, ".bills")
-		file = stem + statedir.AdoptedSuffix
-		proofs = stem + statedir.ProofsSuffix
+		file = stem + durable.AdoptedSuffix
+		proofs = stem + durable.ProofsSuffix
 	}
 
 	var keyLog io.Writer

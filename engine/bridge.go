@@ -4,12 +4,11 @@ import (
 	"path/filepath"
 	"strings"
 
+	"sheaf/engine/bridge"
 	"sheaf/engine/config"
-	"sheaf/engine/internal/bridge"
-	"sheaf/engine/internal/host/flash"
-	"sheaf/engine/internal/host/localnet"
-	"sheaf/engine/internal/routing/peers"
-	"sheaf/internal/base/statedir"
+	"sheaf/engine/host/localnet"
+	"sheaf/engine/routing/peers"
+	"sheaf/internal/base/durable"
 	"sheaf/tunnel"
 )
 
@@ -32,8 +31,8 @@ func retainedPath(cfg *Config) string {
 	if beside == "" {
 		return ""
 	}
-	return filepath.Join(flash.Dir(filepath.Dir(beside)),
-		strings.TrimSuffix(filepath.Base(cfg.BridgePath()), ".bridge")+statedir.RetainedSuffix)
+	return filepath.Join(durable.FlashDir(filepath.Dir(beside)),
+		strings.TrimSuffix(filepath.Base(cfg.BridgePath()), ".bridge")+durable.RetainedSuffix)
 }
 
 // poll follows the bridge's record, and reports to the hubs.

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/engine/bridge"
 	"sheaf/engine/status"
-	"sheaf/internal/store/bridgerecord"
 )
 
 // startBridgeSite starts a site from a file, with the record of a bridge to the broker. It returns the site once
@@ -22,8 +22,8 @@ func startBridgeSite(t testing.TB, text, relay, broker string) *site {
 	must(t, os.WriteFile(path, []byte(text), 0o600))
 	cfg, err := LoadConfig(path)
 	must(t, err)
-	record := &bridgerecord.Record{Port: netip.MustParseAddrPort(relay).Port(), Broker: broker, Relay: new(bridgerecord.Relay)}
-	must(t, bridgerecord.Write(cfg.BridgePath(), record))
+	record := &bridge.Record{Port: netip.MustParseAddrPort(relay).Port(), Broker: broker, Relay: new(bridge.Relay)}
+	must(t, bridge.Write(cfg.BridgePath(), record))
 	return startConfig(t, cfg, slog.New(slog.DiscardHandler), func(*Gateway) {})
 }
 

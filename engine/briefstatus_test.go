@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"sheaf/engine/aggregate/codec/codectest"
+	"sheaf/engine/status"
 	"sheaf/tunnel"
 )
 
@@ -21,11 +22,11 @@ func TestClientCanOmitTopics(t *testing.T) {
 	wantEcho(t, dial(t, address), codectest.Publish("meter", "1", 0))
 
 	for _, omits := range []bool{true, false} {
-		s, err := NewClient(socket).SelectStatus(t.Context(), Selection{OmitTopics: omits})
+		s, err := NewClient(socket).SelectStatus(t.Context(), status.Selection{OmitTopics: omits})
 		must(t, err)
 		l := s.Peers[0].Lanes[tunnel.ClassMessages]
 		events := slices.Concat(l.Events, l.ReceivedEvents)
-		if slices.ContainsFunc(events, func(e EventStatus) bool { return e.Event == "meter" }) == omits {
+		if slices.ContainsFunc(events, func(e status.Event) bool { return e.Event == "meter" }) == omits {
 			t.Errorf("with OmitTopics %t: %+v", omits, events)
 		}
 	}

@@ -6,28 +6,29 @@ import (
 	"strings"
 	"testing"
 
+	"sheaf/engine/status"
 	"sheaf/engine/version"
 )
 
 func TestCheckNamesThePeersThatWouldBeLost(t *testing.T) {
-	peer := func(name, release string) PeerStatus {
-		return PeerStatus{Name: name, About: &About{Program: release + "+0430625a1b2c"}}
+	peer := func(name, release string) status.Peer {
+		return status.Peer{Name: name, About: &status.About{Program: release + "+0430625a1b2c"}}
 	}
-	current, old, offline := peer("mill", version.OldestPeer), peer("pump", "0.13.0"), PeerStatus{Name: "barge"}
+	current, old, offline := peer("mill", version.OldestPeer), peer("pump", "0.13.0"), status.Peer{Name: "barge"}
 	for name, test := range map[string]struct {
 		running       *Status
 		warning, fail string
 	}{
 		"no gateway runs":  {},
-		"current peers":    {running: &Status{Peers: []PeerStatus{current}}},
-		"the same release": {running: &Status{Version: version.Number, Peers: []PeerStatus{offline}}},
-		"an offline peer":  {running: &Status{Peers: []PeerStatus{current, offline}}, warning: "release of peer barge"},
+		"current peers":    {running: &Status{Peers: []status.Peer{current}}},
+		"the same release": {running: &Status{Version: version.Number, Peers: []status.Peer{offline}}},
+		"an offline peer":  {running: &Status{Peers: []status.Peer{current, offline}}, warning: "release of peer barge"},
 		"an old peer": {
-			running: &Status{Peers: []PeerStatus{current, old, offline}},
+			running: &Status{Peers: []status.Peer{current, old, offline}},
 			warning: "release of peer barge", fail: "tunnel to peer pump (0.13.0): first upgrade sheaf there to " + version.OldestPeer,
 		},
-		"as many as are named": {running: &Status{Peers: slices.Repeat([]PeerStatus{old}, maxNamedPeers)}, fail: ", pump (0.13.0): first"},
-		"one more":             {running: &Status{Peers: slices.Repeat([]PeerStatus{old}, maxNamedPeers+1)}, fail: "(0.13.0) and 1 more: first"},
+		"as many as are named": {running: &Status{Peers: slices.Repeat([]status.Peer{old}, maxNamedPeers)}, fail: ", pump (0.13.0): first"},
+		"one more":             {running: &Status{Peers: slices.Repeat([]status.Peer{old}, maxNamedPeers+1)}, fail: "(0.13.0) and 1 more: first"},
 	} {
 		c := rehearsal{running: test.running}
 		err := c.releases()

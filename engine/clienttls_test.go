@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/store/siteidentity"
-	"sheaf/netstack/certtest"
+	"sheaf/engine/fleet/siteidentity"
+	"sheaf/internal/testbed/certtest"
 )
 
 // reportingBroker sends the greeting, and after the TLS handshake a line with the client's name and protocol.

@@ -9,7 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/engine/internal/packet/packettest"
+	"sheaf/engine/control"
+	"sheaf/engine/packet/packettest"
+	"sheaf/engine/status"
 	"sheaf/tunnel"
 )
 
@@ -43,7 +45,7 @@ allowed = ["10.1.7.0/24", "fd00::/16"]
 }
 
 // listed returns routes as text.
-func listed(routes []Route) string {
+func listed(routes []status.Route) string {
 	var list []string
 	for _, r := range routes {
 		list = append(list, fmt.Sprintf("{%v %s%s}", r.Prefix, r.Peer, r.Fault))
@@ -70,7 +72,7 @@ func TestControl(t *testing.T) {
 	if got := routes(); got != before {
 		t.Errorf("routes %s", got)
 	}
-	r := Route{Prefix: netip.MustParsePrefix("10.3.0.0/24"), Peer: "b"}
+	r := status.Route{Prefix: netip.MustParsePrefix("10.3.0.0/24"), Peer: "b"}
 	if err := c.AddRoute(ctx, r); err != nil {
 		t.Fatal(err)
 	}
@@ -78,13 +80,13 @@ func TestControl(t *testing.T) {
 		t.Errorf("routes %s", got)
 	}
 	for _, bad := range []struct {
-		r    Route
+		r    status.Route
 		want string
 	}{
-		{Route{Prefix: r.Prefix, Peer: "c"}, `no peer "c"; the gateway has a, b`},
-		{Route{Prefix: r.Prefix, Peer: "a"}, `already routed to peer "b"`},
-		{Route{Prefix: netip.MustParsePrefix("10.3.0.1/24"), Peer: "a"}, "not a network prefix"},
-		{Route{Peer: "a"}, ""},
+		{status.Route{Prefix: r.Prefix, Peer: "c"}, `no peer "c"; the gateway has a, b`},
+		{status.Route{Prefix: r.Prefix, Peer: "a"}, `already routed to peer "b"`},
+		{status.Route{Prefix: netip.MustParsePrefix("10.3.0.1/24"), Peer: "a"}, "not a network prefix"},
+		{status.Route{Peer: "a"}, ""},
 	} {
 		if err := c.AddRoute(ctx, bad.r); err == nil || !strings.Contains(err.Error(), bad.want) {
 			t.Errorf("%v: error %v, expected %q", bad.r, err, bad.want)
@@ -121,7 +123,7 @@ func TestControl(t *testing.T) {
 	}
 
 	s.stop()
-	if _, err := c.Status(ctx); !errors.Is(err, ErrNotRunning) {
+	if _, err := c.Status(ctx); !errors.Is(err, control.ErrNotRunning) {
 		t.Errorf("after the end: %v", err)
 	}
 }

@@ -5,15 +5,16 @@ import (
 	"slices"
 
 	"sheaf/engine/aggregate/seal"
-	"sheaf/engine/internal/datapath/tlskeys"
-	"sheaf/engine/internal/routing/legs"
-	"sheaf/engine/internal/routing/peers"
-	"sheaf/engine/internal/routing/routes"
+	"sheaf/engine/config"
+	"sheaf/engine/keylog"
+	"sheaf/engine/routing/legs"
+	"sheaf/engine/routing/peers"
+	"sheaf/engine/routing/routes"
 )
 
 // decryption holds the TLS session keys with which the lanes look into connections in packet mode.
 type decryption struct {
-	keys   *tlskeys.Keys
+	keys   *keylog.Keys
 	router *routes.Router
 	// hubs has the peers that may send the keys of adopted servers. A site keeps it up to date.
 	hubs legs.Hubs
@@ -21,14 +22,14 @@ type decryption struct {
 
 func newDecryption(e *env) (*decryption, error) {
 	// The port of a table with passthrough also serves other protocols, so it must not count as a broker's.
-	tables := slices.DeleteFunc(slices.Clone(e.cfg.TLS), func(t TLS) bool { return t.Passthrough })
+	tables := slices.DeleteFunc(slices.Clone(e.cfg.TLS), func(t config.TLS) bool { return t.Passthrough })
 	for i, t := range tables {
 		if e.cfg.SiteTLSBackend(&t).IsValid() { // Its records cross only in packet mode, with the peer's keys.
-			tables[i] = TLS{Servers: t.Servers}
+			tables[i] = config.TLS{Servers: t.Servers}
 		}
 	}
 
-	keys, err := tlskeys.Open(tables, e.log)
+	keys, err := keylog.Open(tables, e.log)
 	if err != nil {
 		return nil, err
 	}

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"sheaf/engine/internal/adoption/deserted"
-	"sheaf/engine/internal/adoption/pathrace"
-	"sheaf/engine/internal/host/hostconns"
-	"sheaf/engine/internal/routing/peers"
+	"sheaf/engine/adoption/deserted"
+	"sheaf/engine/adoption/pathrace"
+	"sheaf/engine/host/hostconns"
+	"sheaf/engine/routing/peers"
 	"sheaf/tunnel"
 )
 

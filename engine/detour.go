@@ -3,8 +3,8 @@ package engine
 import (
 	"time"
 
-	"sheaf/engine/internal/datapath/reflector"
-	"sheaf/engine/internal/routing/peers"
+	"sheaf/engine/routing/peers"
+	"sheaf/engine/split/reflector"
 	"sheaf/parsers/ip"
 )
 

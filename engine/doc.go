@@ -25,6 +25,33 @@
 // Only a gateway with listen or peers_dir has a hub's role, and only one with settings_from has a site's.
 // docs/development/architecture.md shows how the parts fit together.
 //
+// # Folders
+//
+// A packet passes these folders on its way to a peer, and they handle it in reverse at the other end:
+//
+//	host       attaches the guests and the userspace stack, and inspects the machine
+//	adoption   takes the connections to an existing broker into the tunnel
+//	ways       keeps each adopted device on the cheapest way that works for it
+//	tlsterm    terminates TLS
+//	split      ends TCP connections, and carries only their data
+//	routing    chooses the peer
+//	limit      bounds what one peer can cost
+//	lane       queues the packets, and decides when a frame is sent
+//	aggregate  encodes them into frames, with the TLS secrets from keylog
+//	wire       defines the bytes that cross the link
+//
+// The other folders configure, watch and report:
+//
+//	config, credentials  the configuration, and the certificates that it names
+//	fleet                enrolment, site settings, identities and replicas
+//	bridge               a site's own broker
+//	observe, health      evidence about the traffic, and the verdicts on it
+//	billing, bill        the account of the month, and its tariffs and file
+//	status, logs         what the gateway reports
+//	admin, control       the control socket and the metrics, and their client
+//	page                 the status page
+//	packet, version      small functions for IP packets, and the release's number
+//
 // # Memory
 //
 // A connection that ends in the gateway reserves room for its buffers, so an idle device uses less memory than the

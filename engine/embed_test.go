@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"sheaf/engine/logs/logtest"
+	"sheaf/internal/testbed/logtest"
 )
 
 // A countingPort has no packets, and counts how often it is closed.

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/engine/config"
+	"sheaf/engine/status"
 	"sheaf/tunnel"
 )
 
@@ -75,7 +77,7 @@ func (u *userspaceGroup) connect() net.Conn {
 
 func (u *userspaceGroup) reload(tables string) {
 	u.t.Helper()
-	cfg, err := ParseConfig([]byte(u.head + tables))
+	cfg, err := config.Parse([]byte(u.head + tables))
 	must(u.t, err)
 	must(u.t, u.g.Reload(cfg))
 }
@@ -122,7 +124,7 @@ func TestReloadChangesAGroup(t *testing.T) {
 				t.Fatalf("next hops and numbers of sources: got %v, want %v", got, want)
 			}
 		}
-		must(t, u.g.AddRoute(Route{Prefix: extra, Peer: second}))
+		must(t, u.g.AddRoute(status.Route{Prefix: extra, Peer: second}))
 		wantRoutes(first+"2", first+"2")
 
 		u.reload(u.tables[first] + strings.Replace(u.tables[second], "/24'", "/24', '10.3.0.0/24'", 1))

@@ -9,7 +9,8 @@ import (
 
 	"github.com/pires/go-proxyproto"
 
-	"sheaf/engine/logs/logtest"
+	"sheaf/engine/status"
+	"sheaf/internal/testbed/logtest"
 )
 
 // The server, which echoes, hears of the client and not of its gateway; and what follows the
@@ -36,7 +37,7 @@ func TestProxyBehindForward(t *testing.T) {
 		}
 		for deadline := time.Now().Add(hangGuard); ; time.Sleep(20 * time.Millisecond) {
 			events := clients.g.Status().Peers[0].Lanes[0].Events
-			if slices.ContainsFunc(events, func(e EventStatus) bool { return e.Event == "plant/7" && e.Messages >= 2 }) {
+			if slices.ContainsFunc(events, func(e status.Event) bool { return e.Event == "plant/7" && e.Messages >= 2 }) {
 				return
 			}
 			if time.Now().After(deadline) {

@@ -13,9 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine/internal/datapath/lane"
-	"sheaf/engine/internal/host/localnet"
-	"sheaf/engine/logs/logtest"
+	"sheaf/engine/config"
+	"sheaf/engine/host/localnet"
+	"sheaf/engine/lane"
+	"sheaf/internal/testbed/logtest"
 	"sheaf/tunnel"
 )
 
@@ -48,7 +49,7 @@ func start(t testing.TB, text string) *site {
 // startWith is start of a gateway that is changed before it runs.
 func startWith(t testing.TB, text string, log *slog.Logger, change func(*Gateway)) *site {
 	t.Helper()
-	cfg, err := ParseConfig([]byte(text))
+	cfg, err := config.Parse([]byte(text))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,6 +19,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/adapters/gonet"
 
 	"sheaf/engine/aggregate"
+	"sheaf/engine/config"
 	"sheaf/tunnel"
 )
 
@@ -86,7 +87,7 @@ func TestGuestsComeAndGo(t *testing.T) {
 	visit := func(round int) {
 		for number := 2; number <= 4; number++ {
 			at := filepath.Join(sockets, fmt.Sprint("m", number))
-			p := VMPort{Name: fmt.Sprint("m", number), At: "stream:" + at, Address: Prefixes{{Prefix: netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 1, 0, byte(10 + number)}), 32)}}}
+			p := config.VMPort{Name: fmt.Sprint("m", number), At: "stream:" + at, Address: Prefixes{{Prefix: netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 1, 0, byte(10 + number)}), 32)}}}
 			if err := hypervisor.g.AddPort(p); err != nil {
 				t.Fatal(err)
 			}
@@ -144,7 +145,7 @@ func TestGuestsComeAndGo(t *testing.T) {
 		t.Errorf("sockets %v", left)
 	}
 	// counters go on by name
-	if err := hypervisor.g.AddPort(VMPort{Name: "m2", At: "stream:" + filepath.Join(sockets, "m2")}); err != nil {
+	if err := hypervisor.g.AddPort(config.VMPort{Name: "m2", At: "stream:" + filepath.Join(sockets, "m2")}); err != nil {
 		t.Fatal(err)
 	}
 	ports, _ := hypervisor.g.Ports()
@@ -204,9 +205,9 @@ func TestGuestsOutliveTheGateway(t *testing.T) {
 // Each kind of port makes its socket, and takes it away.
 func TestPortKinds(t *testing.T) {
 	hypervisor, _, sockets := guestSites(t, echoServer(t), 0, "", "[terminate]\nprefixes = [\"10.8.0.0/24\"]\n")
-	for i, kind := range PortKinds {
-		p := VMPort{Name: kind, At: kind + ":" + filepath.Join(sockets, kind)}
-		if kind == KindVsock {
+	for i, kind := range config.PortKinds {
+		p := config.VMPort{Name: kind, At: kind + ":" + filepath.Join(sockets, kind)}
+		if kind == config.KindVsock {
 			p.CID, p.Address = 3, Prefixes{{Prefix: netip.MustParsePrefix("10.1.0.9/32")}}
 		}
 		if err := hypervisor.g.AddPort(p); err != nil {
@@ -220,18 +221,18 @@ func TestPortKinds(t *testing.T) {
 		if len(s.Ports) != i+1 {
 			t.Errorf("%s: %d ports", kind, len(s.Ports))
 		}
-		if in := !hypervisor.g.path.local.guests.Spoofed(netip.MustParseAddr("10.1.0.9")); in != (kind == KindVsock) {
+		if in := !hypervisor.g.path.local.guests.Spoofed(netip.MustParseAddr("10.1.0.9")); in != (kind == config.KindVsock) {
 			t.Errorf("%s: in the stack: %v", kind, in)
 		}
 	}
 	source := hypervisor.g.path.local.guests.VsockSource
-	if got := source(KindVsock, true); got != netip.MustParseAddr("10.1.0.9") {
+	if got := source(config.KindVsock, true); got != netip.MustParseAddr("10.1.0.9") {
 		t.Errorf("source %v", got)
 	}
-	if source(KindVsock, false).IsValid() || source("nobody", true).IsValid() {
+	if source(config.KindVsock, false).IsValid() || source("nobody", true).IsValid() {
 		t.Error("a source of another family, or of nobody")
 	}
-	for _, kind := range PortKinds {
+	for _, kind := range config.PortKinds {
 		if err := hypervisor.g.DelPort(kind); err != nil {
 			t.Error(err)
 		}

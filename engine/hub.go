@@ -3,14 +3,13 @@ package engine
 import (
 	"context"
 
-	"sheaf/engine/internal/adoption/deserted"
-	"sheaf/engine/internal/fleet/enrol"
-	"sheaf/engine/internal/routing/hubs"
-	"sheaf/engine/internal/routing/peers"
-	"sheaf/engine/internal/routing/roster"
+	"sheaf/engine/adoption/deserted"
+	"sheaf/engine/fleet/enrol"
+	"sheaf/engine/fleet/replica"
+	"sheaf/engine/fleet/siteidentity"
+	"sheaf/engine/routing/peers"
+	"sheaf/engine/routing/routes"
 	"sheaf/internal/base/lifecycle"
-	"sheaf/internal/store/replica"
-	"sheaf/internal/store/siteidentity"
 	"sheaf/tunnel"
 )
 
@@ -18,7 +17,7 @@ import (
 // drained or unhealthy. It holds no resource once Run has returned.
 type hubRole struct {
 	path       *packetPath
-	drainer    *hubs.Drainer
+	drainer    *routes.Drainer
 	enrolment  *enrol.Server
 	identities *siteidentity.Sweeper
 	replicas   *replica.Member
@@ -26,10 +25,10 @@ type hubRole struct {
 	desertions *deserted.Watcher
 }
 
-func newHubRole(path *packetPath, roster *roster.Roster) *hubRole {
+func newHubRole(path *packetPath, roster *routes.Roster) *hubRole {
 	h := &hubRole{
 		path:       path,
-		drainer:    hubs.NewDrainer(path.cfg.Health, path.network.tunnel, path.peers, path.log),
+		drainer:    routes.NewDrainer(path.cfg.Health, path.network.tunnel, path.peers, path.log),
 		enrolment:  enrol.NewServer(roster, path.log),
 		identities: siteidentity.NewSweeper(siteidentity.StoreOf(path.cfg), roster, path.log),
 		replicas:   replica.NewMember(replica.DirOf(path.cfg), path.log),

@@ -15,7 +15,8 @@ import (
 	"time"
 
 	"sheaf/engine/aggregate/codec/codectest"
-	"sheaf/netstack/porttest"
+	"sheaf/engine/config"
+	"sheaf/internal/testbed/porttest"
 	"sheaf/parsers"
 )
 
@@ -123,7 +124,7 @@ func liveMemory() (m runtime.MemStats) {
 }
 
 func mustParse(b *testing.B, text []byte) *Config {
-	cfg, err := ParseConfig(text)
+	cfg, err := config.Parse(text)
 	if err != nil {
 		b.Fatal(err)
 	}

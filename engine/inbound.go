@@ -11,17 +11,18 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
-	"sheaf/engine/internal/datapath/icmplimit"
-	"sheaf/engine/internal/datapath/prefixmap"
-	"sheaf/engine/internal/datapath/split"
-	"sheaf/engine/internal/host/hostconns"
-	"sheaf/engine/internal/observe/monitor"
-	"sheaf/engine/internal/packet/layer4"
-	"sheaf/engine/internal/routing/peers"
-	"sheaf/engine/internal/routing/routes"
+	"sheaf/engine/host/hostconns"
+	"sheaf/engine/limit"
+	"sheaf/engine/observe"
+	"sheaf/engine/packet/layer4"
+	"sheaf/engine/packet/prefixmap"
+	"sheaf/engine/routing/peers"
+	"sheaf/engine/routing/routes"
+	"sheaf/engine/split"
+	"sheaf/engine/split/stream"
+	"sheaf/engine/status"
 	"sheaf/internal/base/lifecycle"
 	"sheaf/internal/base/supersegment"
-	"sheaf/internal/core/split/stream"
 	"sheaf/netstack"
 	"sheaf/parsers/ip"
 	"sheaf/tunnel"
@@ -63,7 +64,7 @@ func (in *inbound) deliver(p *peers.Peer, class tunnel.Class, packets [][]byte) 
 		p.CountRefused(now, packets[n:]...)
 		var h ip.Header
 		_ = h.Parse(packets[n]) // Only the addresses have to be valid.
-		p.Attempts.Dropped(now, tunnel.Received, &h, monitor.RateLimited)
+		p.Attempts.Dropped(now, tunnel.Received, &h, observe.RateLimited)
 		in.log.Warn("packets refused: the peer exceeded its rate limit",
 			"peer", p.Name, "lane", class, "packets", excess)
 	}
@@ -185,11 +186,11 @@ func (in *inbound) filter(now time.Duration, p *peers.Peer, packets [][]byte) []
 		_ = h.Parse(b) // Only the addresses have to be valid.
 
 		var message, setting string
-		var result monitor.Result
+		var result observe.Result
 		switch in.judge(now, p, &h) {
 		case sourceNotAllowed:
 			p.Refused.Source.Add(1)
-			result = monitor.NotAllowed
+			result = observe.NotAllowed
 			message = "packet refused: source is outside the peer's allowed subnets"
 			setting = "allowed"
 		case destinationOutOfReach:
@@ -198,7 +199,7 @@ func (in *inbound) filter(now time.Duration, p *peers.Peer, packets [][]byte) []
 				continue
 			}
 			p.Refused.Reach.Add(1)
-			result = monitor.OutOfReach
+			result = observe.OutOfReach
 			in.rejecter.reject(now, p, &h)
 			message = "packet refused: destination is outside the peer's reach"
 			setting = "reach"
@@ -212,7 +213,7 @@ func (in *inbound) filter(now time.Duration, p *peers.Peer, packets [][]byte) []
 		if isFirstRefusal := len(keep) == i; isFirstRefusal {
 			src, dst := h.Src(), h.Dst()
 			p.Attempts.Dropped(now, tunnel.Received, &h, result)
-			p.Symptoms.Refused(now, RefusedPacket{Key: setting, From: src, To: dst})
+			p.Symptoms.Refused(now, status.RefusedPacket{Key: setting, From: src, To: dst})
 			_, port := h.Ports()
 			in.log.Warn(message, "peer", p.Name, "from", src, "to", dst, "port", port)
 		}
@@ -351,7 +352,7 @@ func (t *contention) quantum(now time.Duration, p *peers.Peer) int {
 type rejecter struct {
 	mu sync.Mutex
 	// limit is nil until the first packet is rejected.
-	limit *icmplimit.Limiter
+	limit *limit.Limiter
 	buf   []byte
 }
 
@@ -362,7 +363,7 @@ func (r *rejecter) reject(now time.Duration, p *peers.Peer, h *ip.Header) {
 	defer r.mu.Unlock()
 
 	if r.limit == nil {
-		r.limit = icmplimit.New()
+		r.limit = limit.New()
 	}
 	if layer4.TCPFlags(h).Contains(header.TCPFlagRst) || !r.limit.Allow(now, h, &p.RejectReserve) {
 		return

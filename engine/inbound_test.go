@@ -9,19 +9,21 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sheaf/engine/internal/packet/packettest"
-	"sheaf/engine/internal/routing/peers"
+	"sheaf/engine/config"
+	"sheaf/engine/packet/packettest"
+	"sheaf/engine/routing/peers"
+	"sheaf/engine/status"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )
 
 // A peer may send one burst and then its rate, without affecting other peers.
 func TestRate(t *testing.T) {
-	for name, rate := range map[string]Rate{"packets": {Packets: 1000}, "bytes": {Bytes: 28_000}} {
+	for name, rate := range map[string]config.Rate{"packets": {Packets: 1000}, "bytes": {Bytes: 28_000}} {
 		synctest.Test(t, func(t *testing.T) {
 			g, out := hub(t, map[string]string{"a": "10.1.0.0/16", "b": "10.3.0.0/16"})
 			for _, p := range g.path.peers.All() {
-				if err := p.Configure(&Config{Rate: Rate{Packets: 5000, Burst: Duration{Duration: time.Second, Set: true}}}, &Peer{Rate: rate}); err != nil {
+				if err := p.Configure(&Config{Rate: config.Rate{Packets: 5000, Burst: Duration{Duration: time.Second, Set: true}}}, &Peer{Rate: rate}); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -141,7 +143,7 @@ func TestDeliverTranslatesACopy(t *testing.T) {
 	}
 	decoded := packettest.UDP("192.168.1.7", "10.2.0.10")
 	g.path.inbound.deliver(p, tunnel.ClassMessages, [][]byte{decoded, packettest.UDP("192.168.2.7", "10.2.0.10"), packettest.UDP("192.168.1.7", "10.128.2.7")})
-	if len(out.packets) != 1 || packettest.Header(out.packets[0]).Src().String() != "10.128.1.7" || p.Refused.Load() != (Refusals{Source: 1, Reach: 1}) {
+	if len(out.packets) != 1 || packettest.Header(out.packets[0]).Src().String() != "10.128.1.7" || p.Refused.Load() != (status.Refusals{Source: 1, Reach: 1}) {
 		t.Errorf("delivered %x, refused %+v", out.packets, p.Refused.Load())
 	}
 	if packettest.Header(decoded).Src().String() != "192.168.1.7" {

@@ -11,11 +11,12 @@ import (
 	"time"
 
 	"sheaf/engine/aggregate"
-	"sheaf/engine/internal/datapath/fairqueue"
-	"sheaf/engine/internal/datapath/lane"
-	"sheaf/engine/logs/logtest"
+	"sheaf/engine/lane"
+	"sheaf/engine/lane/fairqueue"
+	gwstatus "sheaf/engine/status"
 	"sheaf/engine/version"
 	"sheaf/engine/wire"
+	"sheaf/internal/testbed/logtest"
 	"sheaf/parsers/builtin"
 	"sheaf/tunnel"
 )
@@ -96,7 +97,7 @@ func TestVersionsOfGateways(t *testing.T) {
 					}
 					run(i, helloOf(version, version))
 				}
-				status := func(i int) PeerStatus { return sites[i].g.Status().Peers[0] }
+				status := func(i int) gwstatus.Peer { return sites[i].g.Status().Peers[0] }
 				told := func(i int) bool { return logs[i].Count("level=WARN") > 0 }
 				for deadline := time.Now().Add(hangGuard); !told(0) || !told(1); time.Sleep(20 * time.Millisecond) {
 					if time.Now().After(deadline) {
@@ -107,9 +108,9 @@ func TestVersionsOfGateways(t *testing.T) {
 					return opened[0].Load() > int32(tunnel.NumClasses) && opened[1].Load() > int32(tunnel.NumClasses)
 				})
 				for i := range sites {
-					want, cause := "versions 8 to 8 here, 7 to 7 there", CauseNewer
+					want, cause := "versions 8 to 8 here, 7 to 7 there", gwstatus.CauseNewer
 					if i == other {
-						want, cause = "versions 7 to 7 here, 8 to 8 there", CauseOlder
+						want, cause = "versions 7 to 7 here, 8 to 8 there", gwstatus.CauseOlder
 					}
 					if logs[i].Count("level=WARN") != 1 || logs[i].Count(want) != 1 || logs[i].Count("digest") > 0 {
 						t.Errorf("end %d logs\n%s", i, &logs[i])

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/engine/config"
 	"sheaf/tunnel"
 )
 
@@ -18,7 +19,7 @@ func TestConfigLiteral(t *testing.T) {
 	cfg := Config{Key: filepath.Join(t.TempDir(), "key"), Listen: "127.0.0.1:0", Control: "Off", Carrier: []string{"TLS"}, Compress: 3}
 	must(t, key.Save(cfg.Key))
 	log := slog.New(slog.DiscardHandler)
-	if _, err := New(&cfg, log); !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), "no source of traffic") {
+	if _, err := New(&cfg, log); !errors.Is(err, config.ErrConfig) || !strings.Contains(err.Error(), "no source of traffic") {
 		t.Errorf("without a source of traffic: %v", err)
 	}
 
@@ -41,7 +42,7 @@ func TestConfigLiteral(t *testing.T) {
 		_, checkErr := Check(t.Context(), &invalid)
 		_, newErr := New(&invalid, log)
 		for _, err := range []error{checkErr, newErr, g.Reload(&invalid)} {
-			if !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), want) {
+			if !errors.Is(err, config.ErrConfig) || !strings.Contains(err.Error(), want) {
 				t.Errorf("got %v, want an error with %s", err, want)
 			}
 		}

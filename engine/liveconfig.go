@@ -8,11 +8,11 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"sheaf/engine/internal/adoption/adoptrelay"
-	"sheaf/engine/internal/datapath/split"
-	"sheaf/engine/internal/fleet/settings"
-	"sheaf/engine/internal/routing/roster"
-	"sheaf/internal/core/binding"
+	"sheaf/engine/adoption/adoptrelay"
+	"sheaf/engine/config/binding"
+	"sheaf/engine/fleet/settings"
+	"sheaf/engine/routing/routes"
+	"sheaf/engine/split"
 	"sheaf/tunnel"
 )
 
@@ -53,7 +53,7 @@ func (c *currentConfig) inEffect() *Config {
 // a new address of an adopted server all take effect through it.
 type liveConfig struct {
 	*currentConfig
-	roster      *roster.Roster
+	roster      *routes.Roster
 	decryption  *decryption
 	relay       *adoptrelay.Hub
 	termination *termination

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/engine/internal/packet/packettest"
+	"sheaf/engine/packet/packettest"
 	"sheaf/tunnel"
 )
 

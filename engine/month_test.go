@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+
+	"sheaf/engine/config"
 )
 
 // The month comes with a reload, has all of the link, is shown, and goes on after a restart.
@@ -21,7 +23,7 @@ func TestMonth(t *testing.T) {
 			t.Errorf("nobody asked for %+v", before.Month)
 		}
 		reload := func(text string) error {
-			cfg, err := ParseConfig([]byte(text))
+			cfg, err := config.Parse([]byte(text))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine/internal/routing/peers"
-	"sheaf/internal/store/siteidentity/identitytest"
+	"sheaf/engine/fleet/siteidentity/identitytest"
+	"sheaf/engine/routing/peers"
+	"sheaf/internal/testbed/certtest"
 	"sheaf/internal/testbed/memnet"
-	"sheaf/netstack/certtest"
 	"sheaf/tunnel"
 )
 

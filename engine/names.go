@@ -3,13 +3,12 @@ package engine
 import (
 	"net/netip"
 
-	"sheaf/engine/internal/health/namewatch"
-	"sheaf/internal/core/hubname"
+	"sheaf/engine/health"
 )
 
 // newNameWatcher returns the watcher of the peers' endpoint names, or nil if the network has no resolver for it.
 // It needs the open tunnel.
-func newNameWatcher(path *packetPath) *namewatch.Watcher {
+func newNameWatcher(path *packetPath) *health.Watcher {
 	resolver := path.network.resolver
 	if path.underlay != nil {
 		resolver = path.underlay
@@ -18,8 +17,8 @@ func newNameWatcher(path *packetPath) *namewatch.Watcher {
 		return nil
 	}
 
-	return namewatch.New(namewatch.Config{
-		Look:   func() (map[string]string, hubname.Tunnel) { return endpointNames(path) },
+	return health.New(health.Config{
+		Look:   func() (map[string]string, health.Tunnel) { return endpointNames(path) },
 		Lookup: resolver.LookupNetIP,
 		Report: path.peers.SetEndpointFault,
 		Log:    path.log,
@@ -27,9 +26,9 @@ func newNameWatcher(path *packetPath) *namewatch.Watcher {
 }
 
 // endpointNames returns the names of the endpoints by peer, and the addresses that lead into the tunnel.
-func endpointNames(path *packetPath) (map[string]string, hubname.Tunnel) {
+func endpointNames(path *packetPath) (map[string]string, health.Tunnel) {
 	names := map[string]string{}
-	t := hubname.Tunnel{Own: ownAddresses(path.cfg), Route: func(a netip.Addr) netip.Prefix {
+	t := health.Tunnel{Own: ownAddresses(path.cfg), Route: func(a netip.Addr) netip.Prefix {
 		if route := path.router.PeerRoute(a); route != nil {
 			return route.Prefix
 		}
@@ -40,7 +39,7 @@ func endpointNames(path *packetPath) (map[string]string, hubname.Tunnel) {
 		if p.Endpoint() == "" {
 			continue
 		}
-		if name := hubname.Of(p.Endpoint()); name != "" {
+		if name := health.Of(p.Endpoint()); name != "" {
 			names[p.Name] = name
 		}
 		if remote := p.Remote(); remote.IsValid() {

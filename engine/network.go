@@ -5,7 +5,7 @@ import (
 	"net"
 	"net/netip"
 
-	"sheaf/engine/internal/host/localnet"
+	"sheaf/engine/host/localnet"
 	"sheaf/tunnel"
 )
 

@@ -8,7 +8,9 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
-	"sheaf/engine/internal/packet/packettest"
+	"sheaf/engine/config"
+	"sheaf/engine/packet/packettest"
+	"sheaf/engine/status"
 	"sheaf/internal/testbed/memnet"
 	"sheaf/tunnel"
 )
@@ -18,7 +20,7 @@ func TestNewOnKeepsLocalSocketsOnTheHost(t *testing.T) {
 	uplink := memnet.New()
 	texts, address := userspaceTexts(t, echoServer(t), "quic")
 	for _, text := range []string{texts[1], texts[0]} {
-		cfg, err := ParseConfig([]byte(metricsKey(t) + text))
+		cfg, err := config.Parse([]byte(metricsKey(t) + text))
 		must(t, err)
 		g, err := NewOn(cfg, slog.New(slog.DiscardHandler), nil, uplink)
 		must(t, err)
@@ -44,7 +46,7 @@ func TestLocalTrialUsesTheInjectedNetwork(t *testing.T) {
 		must(t, err)
 		texts, _ := userspaceTexts(t, server.Addr(), "quic")
 		hub := start(t, texts[1])
-		for _, want := range []Outcome{OutcomeConnected, OutcomeRefused} {
+		for _, want := range []status.Outcome{status.OutcomeConnected, status.OutcomeRefused} {
 			if got := hub.g.Try(t.Context(), netip.MustParseAddrPort("10.2.0.10:1883")); got.Outcome != want {
 				t.Errorf("got %+v, want %s", got, want)
 			}

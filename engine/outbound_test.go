@@ -11,11 +11,11 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"sheaf/engine/internal/adoption/tlsterm"
-	"sheaf/engine/internal/datapath/fairqueue"
-	"sheaf/engine/internal/datapath/icmplimit"
-	"sheaf/engine/internal/datapath/lane"
-	"sheaf/engine/internal/packet/packettest"
+	"sheaf/engine/lane"
+	"sheaf/engine/lane/fairqueue"
+	"sheaf/engine/limit"
+	"sheaf/engine/packet/packettest"
+	"sheaf/engine/tlsterm"
 	"sheaf/netstack"
 	"sheaf/parsers/ip"
 	"sheaf/tunnel"
@@ -195,7 +195,7 @@ func TestReject(t *testing.T) {
 		if got := s.Losses; got.Malformed != 2 || got.Reasons()["malformed"] != 2 {
 			t.Errorf("the losses are %+v, want 2 malformed packets", got)
 		}
-		if len(out.packets) != icmplimit.FlowBurst || g.path.outbound.unroutable.Load() != 21 {
+		if len(out.packets) != limit.FlowBurst || g.path.outbound.unroutable.Load() != 21 {
 			t.Errorf("%d answers, %d unroutable", len(out.packets), g.path.outbound.unroutable.Load())
 		}
 		for _, b := range out.packets {

@@ -3,7 +3,8 @@ package engine
 import (
 	"time"
 
-	"sheaf/engine/internal/datapath/limit"
+	"sheaf/engine/config"
+	"sheaf/engine/limit"
 	"sheaf/internal/base/connmem"
 	"sheaf/netstack"
 	"sheaf/tunnel"
@@ -30,7 +31,7 @@ const (
 //
 // Beside the tables that memory.peer bounds, each peer needs tables of the same size for sending, its queues,
 // and up to 6 MiB of QUIC buffers. A transfer adds up to 4 MiB for each lane and direction.
-func limitMemory(budget *limit.ProcessBudget, cfg Memory) {
+func limitMemory(budget *limit.ProcessBudget, cfg config.Memory) {
 	if cfg.Connections == 0 {
 		budget.SetDefaultPool(2 * netstack.DefaultMemory) // That is the default for split mode and for the local stack.
 	} else {

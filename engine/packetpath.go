@@ -7,16 +7,16 @@ import (
 	"runtime"
 	"sync"
 
+	"sheaf/engine/adoption/adoptrelay"
 	"sheaf/engine/aggregate"
 	"sheaf/engine/config"
-	"sheaf/engine/internal/adoption/adoptrelay"
-	"sheaf/engine/internal/datapath/icmplimit"
-	"sheaf/engine/internal/fleet/settings"
-	"sheaf/engine/internal/host/underlay"
-	"sheaf/engine/internal/observe/advice"
-	"sheaf/engine/internal/observe/conntrack"
-	"sheaf/engine/internal/routing/peers"
-	"sheaf/engine/internal/routing/roster"
+	"sheaf/engine/fleet/settings"
+	"sheaf/engine/host/underlay"
+	"sheaf/engine/lane/advice"
+	"sheaf/engine/limit"
+	"sheaf/engine/observe/conntrack"
+	"sheaf/engine/routing/peers"
+	"sheaf/engine/routing/routes"
 	"sheaf/internal/base/lifecycle"
 	"sheaf/netstack"
 	"sheaf/tunnel"
@@ -48,7 +48,7 @@ type packetPath struct {
 // A pathConfig has the parts that exist before the packet path.
 type pathConfig struct {
 	port       Port // port replaces the configured ports, unless it is nil.
-	roster     *roster.Roster
+	roster     *routes.Roster
 	decryption *decryption
 	relay      *adoptrelay.Hub
 	fromHub    *settings.Site // fromHub is nil without settings_from.
@@ -88,7 +88,7 @@ func newPacketPath(e *env, cfg pathConfig) (*packetPath, error) {
 		hosts:     t.hosts,
 		split:     t.split,
 		detour:    detour,
-		icmpLimit: icmplimit.New(),
+		icmpLimit: limit.New(),
 	}
 	p.inbound = &inbound{clock: e.clock, router: e.router, local: local, split: t.split, detour: detour, log: e.log}
 
@@ -110,7 +110,7 @@ func (p *packetPath) listen(tc tunnel.Config) (err error) {
 	tc.Paused = true
 	tc.KeepAlive = p.cfg.Times().Keepalive
 	tc.Repeat = p.cfg.Repeat.Duration
-	tc.Metered = p.cfg.Profile == ProfileMetered
+	tc.Metered = p.cfg.Profile == config.ProfileMetered
 	tc.StateFile = config.StatePath(p.cfg, p.startKey.Fingerprint())
 	tc.WatchInitiators = p.cfg.TUN.ConnectedRoutes()
 	tc.Registry = p.peers.ForTunnel(p.factory.newPeer)
@@ -180,7 +180,7 @@ func (p *packetPath) Close() error { return p.tunnel.Close() }
 func (p *packetPath) configureDelays(cfg *Config) {
 	timing, _ := config.Lane(cfg, nil) // This was validated earlier.
 	p.factory.timing.Store(&timing)
-	p.tunnel.SetMetered(cfg.Profile == ProfileMetered)
+	p.tunnel.SetMetered(cfg.Profile == config.ProfileMetered)
 }
 
 // hubFor returns the hub that has adopted a server, or nil.

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 
 	"sheaf/internal/base/durable"
-	"sheaf/internal/base/statedir"
 )
 
 // pageToken returns the token that the status page requires: the one in http_token_file, or else a generated one.
@@ -42,12 +41,12 @@ func generatedPageToken(cfg *Config) (string, error) {
 		write = durable.CreateIn // Replicas share the file, and all use the first one's token.
 	}
 
-	dir, err := statedir.Ensure(filepath.Dir(path), 0o755)
+	dir, err := durable.Ensure(filepath.Dir(path), 0o755)
 	if err != nil {
 		return "", err
 	}
 	defer dir.Close()
-	permit := func(f *os.File) error { return statedir.InheritOwner(dir, f.Chown) }
+	permit := func(f *os.File) error { return durable.InheritOwner(dir, f.Chown) }
 	err = write(dir, filepath.Base(path), []byte(rand.Text()+"\n"), permit)
 	if err != nil && !errors.Is(err, fs.ErrExist) {
 		return "", err

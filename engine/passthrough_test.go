@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/netstack/certtest"
+	"sheaf/internal/testbed/certtest"
 )
 
 // A sharedPort is a site and a hub in front of a provider that serves MQTT and HTTPS on one port.

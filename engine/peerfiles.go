@@ -9,14 +9,15 @@ import (
 	"slices"
 
 	"sheaf/engine/config"
-	"sheaf/engine/internal/fleet/enrol"
-	"sheaf/engine/internal/fleet/peerdir"
-	"sheaf/engine/internal/host/tabledir"
-	"sheaf/engine/internal/routing/roster"
+	"sheaf/engine/config/configedit"
+	"sheaf/engine/config/tabledir"
+	"sheaf/engine/control"
+	"sheaf/engine/fleet/enrol"
+	"sheaf/engine/fleet/peerdir"
+	"sheaf/engine/fleet/replica"
+	"sheaf/engine/fleet/siteidentity"
+	"sheaf/engine/routing/routes"
 	"sheaf/internal/base/advice"
-	"sheaf/internal/store/configedit"
-	"sheaf/internal/store/replica"
-	"sheaf/internal/store/siteidentity"
 	"sheaf/tunnel"
 )
 
@@ -168,7 +169,7 @@ func syncPeer(ctx context.Context, c *Client, name string) (present, running boo
 	if c == nil {
 		return false, false, nil
 	}
-	if present, err = c.SyncPeer(ctx, name); errors.Is(err, ErrNotRunning) {
+	if present, err = c.SyncPeer(ctx, name); errors.Is(err, control.ErrNotRunning) {
 		return false, false, nil
 	}
 	return present, true, err
@@ -205,5 +206,5 @@ func inspectPeerDir(cfg *Config) (*peerdir.Dir, error) {
 	if key, err := tunnel.LoadKey(cfg.Key); err == nil {
 		own = key.Fingerprint()
 	}
-	return roster.OpenDir(config.Normalize(cfg), own)
+	return routes.OpenDir(config.Normalize(cfg), own)
 }

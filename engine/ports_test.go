@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"sheaf/engine/config"
 )
 
 // A hypervisor is a gateway with guests whose peer never calls, and its folders.
@@ -102,7 +104,7 @@ func TestPortsByCommand(t *testing.T) {
 	if info, err := os.Stat(h.socket("m1")); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("socket %v, %v", info, err)
 	}
-	m2 := VMPort{Name: "m2", At: h.at("m2"), MAC: "52:54:00:00:00:02", Address: Prefixes{{Prefix: netip.MustParsePrefix("10.1.0.12/32")}}}
+	m2 := config.VMPort{Name: "m2", At: h.at("m2"), MAC: "52:54:00:00:00:02", Address: Prefixes{{Prefix: netip.MustParsePrefix("10.1.0.12/32")}}}
 	if err := c.AddPort(ctx, m2); err != nil || !h.has("m2") {
 		t.Fatalf("%v, socket %v", err, h.has("m2"))
 	}
@@ -122,16 +124,16 @@ func TestPortsByCommand(t *testing.T) {
 		}
 	}
 	for _, bad := range []struct {
-		p    VMPort
+		p    config.VMPort
 		want string
 	}{
-		{VMPort{Name: "m2", At: h.at("m3")}, `port "m2" already exists at ` + m2.At + "; remove it first"},
-		{VMPort{Name: "m3", At: h.at("m2")}, `port "m3": at = "` + m2.At + `": the socket is already used by port "m2"`},
-		{VMPort{Name: "m3", At: h.at("m3"), MAC: "52-54-00-00-00-02"}, `is already used by port "m2"`},
-		{VMPort{Name: "m3", At: h.at("m3"), Address: m2.Address}, `address 10.1.0.12 is already used by port "m2"`},
-		{VMPort{Name: "m3", At: h.at("m3"), Address: Prefixes{{Prefix: netip.MustParsePrefix("10.3.0.12/32")}}}, "is outside the networks of [vm]"},
-		{VMPort{Name: "../m3", At: h.at("m3")}, "expected letters, digits"},
-		{VMPort{Name: "m3", At: h.at("none/m3")}, `port "m3": `},
+		{config.VMPort{Name: "m2", At: h.at("m3")}, `port "m2" already exists at ` + m2.At + "; remove it first"},
+		{config.VMPort{Name: "m3", At: h.at("m2")}, `port "m3": at = "` + m2.At + `": the socket is already used by port "m2"`},
+		{config.VMPort{Name: "m3", At: h.at("m3"), MAC: "52-54-00-00-00-02"}, `is already used by port "m2"`},
+		{config.VMPort{Name: "m3", At: h.at("m3"), Address: m2.Address}, `address 10.1.0.12 is already used by port "m2"`},
+		{config.VMPort{Name: "m3", At: h.at("m3"), Address: Prefixes{{Prefix: netip.MustParsePrefix("10.3.0.12/32")}}}, "is outside the networks of [vm]"},
+		{config.VMPort{Name: "../m3", At: h.at("m3")}, "expected letters, digits"},
+		{config.VMPort{Name: "m3", At: h.at("none/m3")}, `port "m3": `},
 	} {
 		if err := c.AddPort(ctx, bad.p); err == nil || !strings.Contains(err.Error(), bad.want) {
 			t.Errorf("%+v: error %v, expected %q", bad.p, err, bad.want)
@@ -144,7 +146,7 @@ func TestPortsByCommand(t *testing.T) {
 		t.Errorf("twice: %v", err)
 	}
 	// what a port that failed had taken is free
-	if err := c.AddPort(ctx, VMPort{Name: "m3", At: h.at("m2"), MAC: m2.MAC, Address: m2.Address}); err != nil {
+	if err := c.AddPort(ctx, config.VMPort{Name: "m3", At: h.at("m2"), MAC: m2.MAC, Address: m2.Address}); err != nil {
 		t.Error(err)
 	}
 	if err := c.DelPort(ctx, "m1"); err != nil || h.has("m1") {
@@ -161,7 +163,7 @@ func TestPortsWithoutGuests(t *testing.T) {
 	_, socket := lone(t)
 	c := NewClient(socket)
 	_, err := c.Ports(t.Context())
-	for _, err := range []error{err, c.AddPort(t.Context(), VMPort{Name: "m"}), c.DelPort(t.Context(), "m")} {
+	for _, err := range []error{err, c.AddPort(t.Context(), config.VMPort{Name: "m"}), c.DelPort(t.Context(), "m")} {
 		if err == nil || !strings.Contains(err.Error(), "has no [vm]") {
 			t.Error(err)
 		}
@@ -173,7 +175,7 @@ func TestPortsWithoutGuests(t *testing.T) {
 func TestPortKeepsGatewayFromStarting(t *testing.T) {
 	h := startHypervisor(t, "")
 	h.stop()
-	cfg, err := ParseConfig([]byte(h.text + fmt.Sprintf("[[vm.port]]\nname = \"m9\"\nat = %q\n", h.at("none/m9"))))
+	cfg, err := config.Parse([]byte(h.text + fmt.Sprintf("[[vm.port]]\nname = \"m9\"\nat = %q\n", h.at("none/m9"))))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -195,11 +197,11 @@ func TestInspectPorts(t *testing.T) {
 	if err := os.WriteFile(h.socket("m5"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	cfg, err := ParseConfig([]byte(h.text))
+	cfg, err := config.Parse([]byte(h.text))
 	if err != nil {
 		t.Fatal(err)
 	}
-	ports, faults := InspectPorts(cfg)
+	ports, faults := config.InspectPorts(cfg)
 	var names, texts []string
 	for _, p := range ports {
 		names = append(names, p.Name)
@@ -222,7 +224,7 @@ func TestInspectPorts(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer os.Chmod(h.sockets, 0o700)
-	if _, faults := InspectPorts(cfg); len(faults) < 2 || !strings.Contains(faults[1].Error(), `port "m1": cannot create the socket`) {
+	if _, faults := config.InspectPorts(cfg); len(faults) < 2 || !strings.Contains(faults[1].Error(), `port "m1": cannot create the socket`) {
 		t.Errorf("the faults are %v, want the second to say that the socket of m1 cannot be created", faults)
 	}
 }

@@ -9,6 +9,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"sheaf/engine/config"
+	"sheaf/engine/status"
 )
 
 // A client of a broker on an unnamed port gets advice. Once the hub's settings cover it, it can be reset
@@ -25,14 +28,14 @@ func TestHubNamesABrokersPort(t *testing.T) {
 			clients := start(t, fmt.Sprintf("settings_from = 'broker'\nstate_file = %q\n%s", filepath.Join(t.TempDir(), "state"), texts[0]))
 			reload := func(keys string) {
 				t.Helper()
-				cfg, err := ParseConfig([]byte(hubText + keys))
+				cfg, err := config.Parse([]byte(hubText + keys))
 				if err == nil {
 					err = hub.g.Reload(cfg)
 				}
 				if err != nil {
 					t.Fatal(err)
 				}
-				awaitSite(t, clients, hub, func(p *PeerStatus) bool { return p.Split != nil && p.Split.Active })
+				awaitSite(t, clients, hub, func(p *status.Peer) bool { return p.Split != nil && p.Split.Active })
 			}
 			reload("")
 
@@ -43,7 +46,7 @@ func TestHubNamesABrokersPort(t *testing.T) {
 			if _, err := io.ReadFull(early, messages); err != nil {
 				t.Fatal(err)
 			}
-			awaitSite(t, clients, hub, func(p *PeerStatus) bool {
+			awaitSite(t, clients, hub, func(p *status.Peer) bool {
 				return len(p.Advice) == 1 && (*p.Advice[0].Commands)[0].Line == "sudo sheaf set protocols=mqtt@11883 --reconnect"
 			})
 

@@ -12,10 +12,11 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
 	"sheaf/engine/config"
-	"sheaf/engine/internal/packet/packettest"
-	"sheaf/engine/internal/routing/peers"
-	"sheaf/internal/base/hostpoll"
+	"sheaf/engine/packet/packettest"
+	"sheaf/engine/routing/peers"
+	"sheaf/engine/status"
 	"sheaf/netstack"
+	"sheaf/netstack/tun"
 	"sheaf/parsers"
 	"sheaf/parsers/ip"
 )
@@ -80,7 +81,7 @@ func TestReach(t *testing.T) {
 				got = append(got, dst)
 			}
 		}
-		refused := Refusals{Reach: uint64(len(strings.Fields(all)) - len(got))}
+		refused := status.Refusals{Reach: uint64(len(strings.Fields(all)) - len(got))}
 		if strings.Join(got, " ") != want || p.Refused.Load() != refused {
 			t.Errorf("reach %q has %v, want %s; refused %+v", reach, got, want, p.Refused.Load())
 		}
@@ -110,7 +111,7 @@ func TestReachWithoutADevice(t *testing.T) {
 
 // Under gVisor and outside Linux, the gateway knows only the addresses of the host's interfaces.
 func TestReachOnAPolledHost(t *testing.T) {
-	poller, err := hostpoll.New(func() ([]net.Addr, error) {
+	poller, err := tun.New(func() ([]net.Addr, error) {
 		return []net.Addr{&net.IPNet{IP: net.IPv4(10, 2, 0, 1), Mask: net.CIDRMask(24, 32)}}, nil
 	})
 	must(t, err)
@@ -317,11 +318,11 @@ func TestWrongBounds(t *testing.T) {
 			`rate = { processor = nan }`:   "0.01 or more",
 			`[rate]` + "\nburst = \"0\"":   "would block all traffic",
 		} {
-			if _, err := ParseConfig([]byte(strings.Replace(texts[1], "[terminate]", line+"\n[terminate]", 1))); err == nil || !strings.Contains(err.Error(), want) {
+			if _, err := config.Parse([]byte(strings.Replace(texts[1], "[terminate]", line+"\n[terminate]", 1))); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("%s: %v, want %s", line, err, want)
 			}
 		}
-		cfg, err := ParseConfig([]byte(strings.Replace(texts[1], "[terminate]", "reach = []\nrate = { processor = 1 }\n[terminate]", 1)))
+		cfg, err := config.Parse([]byte(strings.Replace(texts[1], "[terminate]", "reach = []\nrate = { processor = 1 }\n[terminate]", 1)))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -6,8 +6,8 @@ import (
 	"net/netip"
 	"testing"
 
-	"sheaf/engine/internal/host/hostconns"
-	"sheaf/engine/internal/packet/packettest"
+	"sheaf/engine/host/hostconns"
+	"sheaf/engine/packet/packettest"
 	"sheaf/netstack"
 	"sheaf/parsers/ip"
 )

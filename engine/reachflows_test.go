@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine/internal/packet/packettest"
+	"sheaf/engine/packet/packettest"
 )
 
 // A device and a server exchange datagrams, and the server then leaves the peer's reach.

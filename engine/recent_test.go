@@ -18,7 +18,7 @@ import (
 	"sheaf/engine/aggregate/codec/codectest"
 	"sheaf/engine/status"
 	"sheaf/internal/base/recent"
-	"sheaf/netstack/certtest"
+	"sheaf/internal/testbed/certtest"
 	"sheaf/tunnel"
 )
 
@@ -79,7 +79,7 @@ func TestWarningsGoAndReturnWithTheirCauses(t *testing.T) {
 		wantGrowth(false)
 		for range 2 {
 			cause()
-			time.Sleep(Recent - 30*time.Second) // Nobody asks for the status, so the gateway must date the growth.
+			time.Sleep(status.Recent - 30*time.Second) // Nobody asks for the status, so the gateway must date the growth.
 			wantGrowth(true)
 			time.Sleep(time.Minute)
 			wantGrowth(false)
@@ -97,7 +97,7 @@ func TestAdviceEndsWithAChangeOfSettings(t *testing.T) {
 		hub := start(t, hubText)
 		state := filepath.Join(t.TempDir(), "state")
 		clients := start(t, fmt.Sprintf("settings_from = 'broker'\nstate_file = %q\n%s", state, texts[0]))
-		awaitSite(t, clients, hub, func(p *PeerStatus) bool { return p.Split != nil && p.Split.Active })
+		awaitSite(t, clients, hub, func(p *status.Peer) bool { return p.Split != nil && p.Split.Active })
 
 		device := dial(t, address)
 		judgesSavings := func(v status.Verdict) bool {

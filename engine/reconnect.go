@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"sheaf/engine/internal/observe/conntrack"
-	"sheaf/engine/internal/routing/peers"
+	"sheaf/engine/observe/conntrack"
+	"sheaf/engine/routing/peers"
 	"sheaf/engine/status"
 	"sheaf/netstack"
 )

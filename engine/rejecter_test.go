@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"testing"
 
-	"sheaf/engine/internal/packet/packettest"
+	"sheaf/engine/packet/packettest"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )

@@ -11,13 +11,15 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine/internal/packet/packettest"
+	"sheaf/engine/config"
+	"sheaf/engine/packet/packettest"
+	"sheaf/engine/status"
 )
 
 // reload has a site take a configuration with some texts replaced, old and new in turn.
 func (s *site) reload(t testing.TB, text string, replace ...string) error {
 	t.Helper()
-	cfg, err := ParseConfig([]byte(strings.NewReplacer(replace...).Replace(text)))
+	cfg, err := config.Parse([]byte(strings.NewReplacer(replace...).Replace(text)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,7 +36,7 @@ func (s *site) mustReload(t testing.TB, text string, replace ...string) {
 // shutOut holds that the clients' gateway is not connected to the broker's, and is refused.
 func shutOut(t testing.TB, clients, broker *site) {
 	t.Helper()
-	for deadline := time.Now().Add(hangGuard); clients.g.Status().Peers[0].Cause != CauseRefused; time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(hangGuard); clients.g.Status().Peers[0].Cause != status.CauseRefused; time.Sleep(10 * time.Millisecond) {
 		if p := broker.g.Status().Peers[0]; p.Connected || time.Now().After(deadline) {
 			t.Fatalf("connected: %v; the other end says %s", p.Connected, clients.g.Status().Peers[0].Error)
 		}

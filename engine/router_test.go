@@ -10,11 +10,11 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/engine/internal/datapath/lane"
-	"sheaf/engine/internal/packet/packettest"
-	"sheaf/engine/internal/routing/peers"
-	"sheaf/engine/internal/routing/roster"
-	"sheaf/engine/internal/routing/routes"
+	"sheaf/engine/lane"
+	"sheaf/engine/packet/packettest"
+	"sheaf/engine/routing/peers"
+	"sheaf/engine/routing/routes"
+	"sheaf/engine/status"
 	"sheaf/tunnel"
 )
 
@@ -39,13 +39,13 @@ func hub(t testing.TB, subnets map[string]string) (*Gateway, *sink) {
 	must(t, err)
 	g := &Gateway{env: e}
 	must(t, g.buildPath(newCurrentConfig(cfg, tunnel.Key{}, false, log), nil, out))
-	g.routing = &routing{roster: new(roster.Roster), editor: routes.NewEditor(cfg, g.path.peers, nil, nil, log)}
+	g.routing = &routing{roster: new(routes.Roster), editor: routes.NewEditor(cfg, g.path.peers, nil, nil, log)}
 	for name, list := range subnets {
 		p := &peers.Peer{Name: name, Budget: g.memory.NewBudget(), Lanes: [...]*lane.Lane{idleLane(), idleLane()}}
 		must(t, g.path.peers.Put(name, nil, p))
 		must(t, p.Configure(cfg, &Peer{Reach: []string{"local", "peers"}}))
 		for _, prefix := range prefixList(list) {
-			must(t, g.AddRoute(Route{Prefix: prefix, Peer: name}))
+			must(t, g.AddRoute(status.Route{Prefix: prefix, Peer: name}))
 		}
 	}
 	return g, out
@@ -80,8 +80,8 @@ func TestEarlierEditOfPeerFileKeepsChangeOfRoute(t *testing.T) {
 		h := startIdentityHub(t, tls.NoClientCert, "")
 		h.startSite("north")
 		path := filepath.Join(h.g.cfg.PeersDir, "north.toml")
-		route := Route{Prefix: netip.MustParsePrefix("10.7.0.0/24"), Peer: "north"}
-		isRoutedAfter := func(change func(Route) error, from, to string) bool {
+		route := status.Route{Prefix: netip.MustParsePrefix("10.7.0.0/24"), Peer: "north"}
+		isRoutedAfter := func(change func(status.Route) error, from, to string) bool {
 			text, err := os.ReadFile(path)
 			must(t, err)
 			must(t, os.WriteFile(path+".new", []byte(strings.Replace(string(text), from, to, 1)), 0o644))

@@ -13,7 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/netstack/certtest"
+	"sheaf/engine/status"
+	"sheaf/internal/testbed/certtest"
 )
 
 // These tests run a hub with two sites. The owner's site carries a TLS connection, and the
@@ -91,7 +92,7 @@ func helloFragment(record []byte) []byte {
 // if the other site decrypts any of them, or if the owner's site did not.
 func replayTLS(t testing.TB, owner, other *site, c net.Conn, hellos, records [][]byte) {
 	t.Helper()
-	await := func(what string, done func(PeerStatus) bool) {
+	await := func(what string, done func(status.Peer) bool) {
 		t.Helper()
 		for deadline := time.Now().Add(hangGuard); !done(other.g.Status().Peers[0]); time.Sleep(5 * time.Millisecond) {
 			if time.Now().After(deadline) {
@@ -105,11 +106,11 @@ func replayTLS(t testing.TB, owner, other *site, c net.Conn, hellos, records [][
 		if _, err := c.Write(segment); err != nil {
 			t.Fatal(err)
 		}
-		await("the hub's reply", func(p PeerStatus) bool {
+		await("the hub's reply", func(p status.Peer) bool {
 			return p.Sent.Bytes >= before.Sent.Bytes+uint64(len(segment)) && p.Received.Packets > before.Received.Packets
 		})
 	}
-	await("the replayed records", func(p PeerStatus) bool {
+	await("the replayed records", func(p status.Peer) bool {
 		seen := p.Lanes[0].TLS.Records
 		for _, n := range p.Lanes[0].TLS.Carried {
 			seen += n

@@ -7,11 +7,12 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/engine/config"
 	"sheaf/engine/status"
 )
 
 // awaitSite waits until the status of a site and that of its hub about it satisfy ok.
-func awaitSite(t testing.TB, site, hub *site, ok func(p *PeerStatus) bool) {
+func awaitSite(t testing.TB, site, hub *site, ok func(p *status.Peer) bool) {
 	t.Helper()
 	for deadline := time.Now().Add(hangGuard); ; time.Sleep(10 * time.Millisecond) {
 		own, theirs := site.g.Status().Peers[0], hub.g.Status().Peers[0]
@@ -29,7 +30,7 @@ func TestHubTurnsSplitModeOnAndOff(t *testing.T) {
 		texts, address := userspaceTexts(t, echoServer(t), "quic")
 		hub := start(t, texts[1]+"[split]\n[sites]")
 		clients := start(t, fmt.Sprintf("settings_from = 'broker'\nstate_file = %q\n%s", filepath.Join(t.TempDir(), "state"), texts[0]))
-		awaitSite(t, clients, hub, func(*PeerStatus) bool { return true })
+		awaitSite(t, clients, hub, func(*status.Peer) bool { return true })
 		if s := clients.g.Status(); s.Peers[0].Split != nil || s.Estimated {
 			t.Errorf("split mode is reported before it was on: %+v", s.Peers[0].Split)
 		}
@@ -47,7 +48,7 @@ func TestHubTurnsSplitModeOnAndOff(t *testing.T) {
 			keys      string
 			heartbeat time.Duration // heartbeat is zero if split mode is off.
 		}{{"", time.Minute}, {"heartbeat = '50s'", 50 * time.Second}, {"enabled = false", 0}, {"", time.Minute}} {
-			cfg, err := ParseConfig([]byte(texts[1] + "[split]\n[sites.split]\n" + step.keys))
+			cfg, err := config.Parse([]byte(texts[1] + "[split]\n[sites.split]\n" + step.keys))
 			if err == nil {
 				err = hub.g.Reload(cfg)
 			}
@@ -55,7 +56,7 @@ func TestHubTurnsSplitModeOnAndOff(t *testing.T) {
 				t.Fatal(err)
 			}
 			on := step.heartbeat > 0
-			awaitSite(t, clients, hub, func(p *PeerStatus) bool {
+			awaitSite(t, clients, hub, func(p *status.Peer) bool {
 				return p.Split != nil && p.Split.Active == on && p.Split.Heartbeat == step.heartbeat
 			})
 			before := clients.g.Status().Peers[0].Split.Opened

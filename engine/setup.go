@@ -5,13 +5,13 @@ import (
 	"log/slog"
 	"time"
 
+	"sheaf/engine/admin"
 	"sheaf/engine/config"
-	"sheaf/engine/internal/admin"
-	"sheaf/engine/internal/datapath/limit"
-	"sheaf/engine/internal/host/localnet"
-	"sheaf/engine/internal/routing/peers"
-	"sheaf/engine/internal/routing/roster"
-	"sheaf/engine/internal/routing/routes"
+	"sheaf/engine/control"
+	"sheaf/engine/host/localnet"
+	"sheaf/engine/limit"
+	"sheaf/engine/routing/peers"
+	"sheaf/engine/routing/routes"
 	"sheaf/parsers"
 	"sheaf/tunnel"
 )
@@ -64,7 +64,7 @@ func (g *Gateway) setUp(cfg *Config, log *slog.Logger, port Port, network networ
 	if g.env, err = newEnv(current.inEffect(), key, log, network); err != nil {
 		return err
 	}
-	roster, err := roster.New(g.cfg, key.Fingerprint(), log)
+	roster, err := routes.New(g.cfg, key.Fingerprint(), log)
 	if err != nil {
 		return err
 	}
@@ -131,7 +131,7 @@ func (g *Gateway) setUp(cfg *Config, log *slog.Logger, port Port, network networ
 }
 
 // buildPath creates the parts that packets pass through, without the tunnel's sockets and the ports.
-func (g *Gateway) buildPath(current *currentConfig, roster *roster.Roster, port Port) (err error) {
+func (g *Gateway) buildPath(current *currentConfig, roster *routes.Roster, port Port) (err error) {
 	decryption, err := newDecryption(g.env)
 	if err != nil {
 		return err
@@ -180,7 +180,7 @@ func openAdmin(cfg *Config, network localnet.Network, log *slog.Logger) (*admin.
 	}
 
 	server, err := admin.Listen(sockets)
-	if errors.Is(err, ErrControl) && cfg.Control == "" {
+	if errors.Is(err, control.ErrControl) && cfg.Control == "" {
 		// A gateway that has started at the same moment may have taken the shared socket.
 		sockets.Control = config.ControlPath(cfg)
 		server, err = admin.Listen(sockets)

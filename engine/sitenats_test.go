@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"sheaf/netstack/certtest"
+	"sheaf/internal/testbed/certtest"
 )
 
 // nonceEcho admits a NATS client whose signature is the nonce of its own connection, or is absent like that nonce.

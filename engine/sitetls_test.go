@@ -12,7 +12,8 @@ import (
 	"time"
 
 	"sheaf/engine/config"
-	"sheaf/netstack/certtest"
+	"sheaf/engine/status"
+	"sheaf/internal/testbed/certtest"
 )
 
 // startSiteTLS starts a site that terminates TLS for 10.2.0.10:8883, with the hub's port 1883 as the
@@ -153,7 +154,7 @@ func TestSettingsDoNotCutOffASiteThatTerminatesTLS(t *testing.T) {
 	inMemory(t, func(t *memoryTest) {
 		for _, atStart := range []string{"true", "false"} {
 			s, device := startSiteTLS(t, echoServer(t), "[sites.split]\nenabled = "+atStart)
-			isSplit := func(p *PeerStatus) bool { return p.Split != nil && p.Split.Active }
+			isSplit := func(p *status.Peer) bool { return p.Split != nil && p.Split.Active }
 			awaitSite(t, s.clients, s.broker, isSplit)
 			for _, split := range []*config.SiteSplit{{Enabled: new(false)}, nil} {
 				cfg := *s.broker.g.live.own
@@ -173,7 +174,7 @@ func TestSettingsDoNotCutOffASiteThatTerminatesTLS(t *testing.T) {
 func TestSiteCannotTurnSplitModeOnAtAPacketModeHub(t *testing.T) {
 	inMemory(t, func(t *memoryTest) {
 		s, _ := startSiteTLS(t, echoServer(t), "[sites]\nprofile = 'metered'")
-		awaitSite(t, s.clients, s.broker, func(*PeerStatus) bool { return true })
+		awaitSite(t, s.clients, s.broker, func(*status.Peer) bool { return true })
 		hub := s.broker.g
 		if err := hub.Reload(hub.live.own); err != nil { // This decides on the offer again, now that the site has reported.
 			t.Fatal(err)

@@ -12,7 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine/internal/host/localnet"
+	"sheaf/engine/host/localnet"
+	"sheaf/engine/status"
 	"sheaf/internal/base/system"
 )
 
@@ -101,13 +102,13 @@ func TestSplitDoesNotHideThatAServerIsDown(t *testing.T) {
 	inMemory(t, func(t *memoryTest) {
 		at, server := t.network.Free(), netip.MustParseAddrPort("10.2.0.10:1883")
 		clients, _, address := startSplitPair(t, net.TCPAddrFromAddrPort(netip.MustParseAddrPort(at)), "quic", "[split]", "[split]")
-		wantOutcome := func(want Outcome) {
+		wantOutcome := func(want status.Outcome) {
 			t.Helper()
 			if got := clients.g.Try(t.Context(), server); got.Outcome != want {
 				t.Fatalf("got %+v, want %s", got, want)
 			}
 		}
-		wantOutcome(OutcomeRefused)
+		wantOutcome(status.OutcomeRefused)
 		if c, err := t.network.Dial("tcp", address); err == nil {
 			c.Close()
 			t.Fatal("the forward listens although its server is down")
@@ -118,7 +119,7 @@ func TestSplitDoesNotHideThatAServerIsDown(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer listener.Close()
-		wantOutcome(OutcomeConnected)
+		wantOutcome(status.OutcomeConnected)
 		dial(t, address)
 
 		listener.Close()

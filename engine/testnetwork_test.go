@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine/internal/host/localnet"
+	"sheaf/engine/host/localnet"
 	"sheaf/internal/testbed/bubble"
 	"sheaf/internal/testbed/memnet"
-	"sheaf/netstack/porttest"
+	"sheaf/internal/testbed/porttest"
 )
 
 // A memoryTest is a test with a network of its own in memory. The helpers that get it as their [testing.TB] open their

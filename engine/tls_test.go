@@ -18,9 +18,10 @@ import (
 	"time"
 
 	"sheaf/engine/aggregate/seal"
+	"sheaf/engine/config"
 	"sheaf/engine/credentials"
-	"sheaf/engine/logs/logtest"
-	"sheaf/netstack/certtest"
+	"sheaf/internal/testbed/certtest"
+	"sheaf/internal/testbed/logtest"
 )
 
 // A frontSites is two gateways without devices, that of the broker with a TLS server.
@@ -156,7 +157,7 @@ func TestFrontKeyPermissions(t *testing.T) {
 			t.Fatal(err)
 		}
 		texts, _ := userspaceTexts(t, echoServer(t), "quic")
-		cfg, err := ParseConfig([]byte(texts[1] + fmt.Sprintf("[[tls]]\nserver = [\"10.2.0.10:8883\"]\nto = \"127.0.0.1:1883\"\ncertificate = %q\nprivate_key = %q\n", certificate, key)))
+		cfg, err := config.Parse([]byte(texts[1] + fmt.Sprintf("[[tls]]\nserver = [\"10.2.0.10:8883\"]\nto = \"127.0.0.1:1883\"\ncertificate = %q\nprivate_key = %q\n", certificate, key)))
 		if err != nil {
 			t.Fatal(err)
 		}

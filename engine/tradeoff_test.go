@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"sheaf/engine/aggregate/codec/codectest"
+	"sheaf/engine/status"
 	"sheaf/internal/testbed/memnet"
 	"sheaf/tunnel"
 )
@@ -37,7 +38,7 @@ func startManagedPair(t *memoryTest, keys string) (hub, clients *site, address s
 	hub = start(t, texts[1]+"[sites.split]\n"+keys)
 	state := filepath.Join(t.TempDir(), "state")
 	clients = start(t, fmt.Sprintf("settings_from = 'broker'\nstate_file = %q\n%s", state, texts[0]))
-	awaitSite(t, clients, hub, func(p *PeerStatus) bool { return p.Split != nil && p.Split.Active })
+	awaitSite(t, clients, hub, func(p *status.Peer) bool { return p.Split != nil && p.Split.Active })
 	return hub, clients, address
 }
 

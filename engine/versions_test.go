@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine/logs/logtest"
 	"sheaf/engine/wire"
 	"sheaf/internal/testbed/bubble"
+	"sheaf/internal/testbed/logtest"
 )
 
 // A site without a common version keeps trying, at little cost, and both ends keep saying which one to upgrade.

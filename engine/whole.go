@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"sheaf/engine/internal/packet/readbuf"
-	"sheaf/engine/internal/routing/peers"
+	"sheaf/engine/packet/readbuf"
+	"sheaf/engine/routing/peers"
 	"sheaf/engine/wire"
 	"sheaf/internal/base/lifecycle"
 	"sheaf/internal/base/supersegment"

@@ -8,7 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"sheaf/engine/internal/packet/packettest"
+	"sheaf/engine/config"
+	"sheaf/engine/packet/packettest"
 	"sheaf/internal/base/supersegment"
 	"sheaf/tunnel"
 )
@@ -67,10 +68,10 @@ func TestSuperSegmentIsCheckedAsItsSegments(t *testing.T) {
 		{"IPv6", Peer{Reach: anywhere}, "[fd01::7]:40000", "[fd02::10]:22", nil, 120},
 		{"outside allowed", Peer{Reach: anywhere}, "10.3.0.7:40000", server, nil, 0},
 		{"outside reach", Peer{Reach: []string{"10.2.0.10:1883"}}, site, server, nil, 0},
-		{"rate.packets", Peer{Reach: anywhere, Rate: Rate{Packets: 200}}, site, server, nil, 50},
-		{"rate.bytes", Peer{Reach: anywhere, Rate: Rate{Bytes: 200 * 1040}}, site, server, nil, 50},
+		{"rate.packets", Peer{Reach: anywhere, Rate: config.Rate{Packets: 200}}, site, server, nil, 50},
+		{"rate.bytes", Peer{Reach: anywhere, Rate: config.Rate{Bytes: 200 * 1040}}, site, server, nil, 50},
 		{"map", Peer{Reach: anywhere, Allowed: mappedSubnets, Map: mappedLAN}, "192.168.1.7:40000", server, nil, 120},
-		{"map and rate", Peer{Reach: anywhere, Rate: Rate{Packets: 200}, Allowed: mappedSubnets, Map: mappedLAN},
+		{"map and rate", Peer{Reach: anywhere, Rate: config.Rate{Packets: 200}, Allowed: mappedSubnets, Map: mappedLAN},
 			"192.168.1.7:40000", server, nil, 50},
 		{"a connection that ends in the gateway", Peer{Reach: anywhere}, site, server, toStack, 120},
 	} {

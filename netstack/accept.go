@@ -17,7 +17,7 @@ import (
 	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/relay"
 	"sheaf/netstack/internal/stack"
-	"sheaf/netstack/internal/tlsproxy"
+	"sheaf/netstack/tlsproxy"
 )
 
 const (

@@ -3,7 +3,7 @@ package netstack
 import (
 	"github.com/vishvananda/netlink"
 
-	"sheaf/netstack/internal/tun"
+	"sheaf/netstack/tun"
 )
 
 // IsFallback reports whether r is an unreachable route that a gateway has installed.

@@ -12,7 +12,7 @@ import (
 	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/relay"
 	"sheaf/netstack/internal/stack"
-	"sheaf/netstack/internal/tlsproxy"
+	"sheaf/netstack/tlsproxy"
 )
 
 // Intercept makes the stack answer for all addresses, and relay each TCP connection as find says. A connection

@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sheaf/netstack/certtest"
+	"sheaf/internal/testbed/certtest"
 	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/nettest"
 	"sheaf/netstack/internal/relay"

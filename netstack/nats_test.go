@@ -13,7 +13,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"sheaf/netstack/certtest"
+	"sheaf/internal/testbed/certtest"
 	"sheaf/netstack/internal/nettest"
 )
 

@@ -17,8 +17,8 @@ import (
 	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/relay"
 	"sheaf/netstack/internal/stack"
-	"sheaf/netstack/internal/tlsproxy"
 	"sheaf/netstack/internal/udprelay"
+	"sheaf/netstack/tlsproxy"
 )
 
 // A Terminator relays the connections that come out of the tunnel for its prefixes to their servers.

@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"sheaf/netstack/certtest"
+	"sheaf/internal/testbed/certtest"
 	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/nettest"
 )

@@ -21,14 +21,11 @@ VERSION=$("$tools/sheaf" version | tr -d , | cut -d ' ' -f 2)
 
 # These packages do little or no work for each packet. Without inlining in them, the slim program is smaller.
 small=()
-for pattern in sheaf/tools/... sheaf/internal/store/... sheaf/pcap sheaf/engine/{bill,config,control,credentials,keylog,page,status} \
-	sheaf/engine/internal/{admin,billing,billing/monthfile,bridge,health/...} sheaf/engine/internal/routing/{hostscan,hubs,legs,roster,routes,trial} \
-	sheaf/engine/internal/adoption/{greeting,hostnames,keyless,pathrace,proofs,tlsterm,ways} sheaf/engine/internal/datapath/{userspace,vm} \
-	sheaf/engine/internal/fleet/... sheaf/engine/internal/observe/{advice,monitor,probe} \
-	sheaf/engine/internal/host/... sheaf/netstack/internal/tun \
-	sheaf/internal/base/{acl,advice,boundedfile,brokeraddr,brokercert,certfile,cidr,clientcert,containernet,controlpath,dial} \
-	sheaf/internal/base/{durable,hostpoll,iprule,lifecycle,natsinfo,quantity,rpfilter,secretfile,statedir,tlshello,usertext} \
-	sheaf/internal/core/{hubname,permit} sheaf/tunnel/internal/{addrbook,admission,identity} \
+for pattern in sheaf/{tools/...,pcap,netstack/tun} sheaf/tunnel/internal/{addrbook,admission,identity} \
+	sheaf/engine/{admin,bill,billing,control,health,keylog,observe,page,status,ways} \
+	sheaf/engine/{bridge,config,credentials,fleet,host,tlsterm}/... \
+	sheaf/engine/{adoption/{deserted,pathrace},lane/advice,routing/{legs,routes,trial},status/{statustext,waycount}} \
+	sheaf/internal/base/{acl,advice,boundedfile,brokeraddr,cidr,controlpath,dial,durable,lifecycle,quantity,secretfile,usertext} \
 	net net/{http/...,textproto,url} crypto/{tls,x509/...,ecdh,ecdsa,elliptic,rsa,hpke} crypto/internal/fips140/{ecdh,ecdsa,rsa} \
 	compress/... encoding/{json,asn1,base32,base64,csv,hex,pem} flag fmt html io/fs log/... math/big mime/... \
 	os os/{exec,signal,user} path/... reflect regexp/... text/... vendor/golang.org/x/{text/...,net/...,crypto/cryptobyte} \

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/netstack/certtest"
+	"sheaf/internal/testbed/certtest"
 )
 
 // The sandboxed service follows certbot's links, although only root can read their directories.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/netstack/certtest"
+	"sheaf/internal/testbed/certtest"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/netstack/certtest"
+	"sheaf/internal/testbed/certtest"
 )
 
 // installCommand returns the line of Installing that begins with a prefix.

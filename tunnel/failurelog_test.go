@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/engine/logs/logtest"
+	"sheaf/internal/testbed/logtest"
 )
 
 func TestEachCauseIsLoggedOnce(t *testing.T) {

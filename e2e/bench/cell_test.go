@@ -20,7 +20,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 )
 
 // A cell is one benchmark case: a workload that runs over one way in its own lab.

@@ -12,8 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/e2e/internal/lab"
 	"sheaf/engine"
-	"sheaf/internal/testbed/lab"
+	"sheaf/engine/status"
 	"sheaf/pcap"
 )
 
@@ -228,7 +229,7 @@ func TestMonthlyTotalCountsBulk(t *testing.T) {
 	for i, g := range gateways {
 		takeReadout(g).wantAgreed(t, "bulk at "+g.Site.Router.Name, before[i])
 	}
-	both := func(m *engine.MonthStatus) uint64 { return m.Bytes + m.Previous.Bytes }
+	both := func(m *status.Month) uint64 { return m.Bytes + m.Previous.Bytes }
 	counted := both(g.MustStatus().Month)
 	time.Sleep(10 * time.Second) // Wait for two of the gateway's periodic updates of the total.
 	g.Kill()

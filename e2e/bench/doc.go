@@ -1,4 +1,4 @@
-// Package bench holds the benchmarks that run in the lab of sheaf/internal/testbed/lab. It also has
+// Package bench holds the benchmarks that run in the lab of sheaf/e2e/internal/lab. It also has
 // the tests that share their workloads, which make e2e runs.
 //
 // Each benchmark writes its file in docs/data, and the tables that quote it. A make variable selects

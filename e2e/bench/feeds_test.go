@@ -20,10 +20,9 @@ import (
 
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 
-	"sheaf/internal/testbed/delivery"
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
+	"sheaf/internal/testbed/check"
 	"sheaf/pcap"
-	"sheaf/tools/checker/check"
 	"sheaf/tools/replay/msglog"
 )
 
@@ -155,8 +154,8 @@ func withoutPings(o *mqtt.ClientOptions) { o.SetKeepAlive(time.Hour) }
 type feedKey struct{ topic, payload string }
 
 // receiveFeed subscribes beside the broker, and reports each message to the tracker that it returns.
-func receiveFeed(l *lab.Lab) *delivery.Tracker[feedKey] {
-	tracker := new(delivery.Tracker[feedKey])
+func receiveFeed(l *lab.Lab) *lab.Tracker[feedKey] {
+	tracker := new(lab.Tracker[feedKey])
 	c := l.Broker().LAN.ConnectMQTT("receiver", l.Broker().Host4, l.BrokerAddress(), withoutPings)
 	c.SubscribeFunc("#", 0, func(_ mqtt.Client, m mqtt.Message) {
 		tracker.Arrived(m.Payload(), feedKey{m.Topic(), string(m.Payload())})

@@ -12,9 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine"
+	"sheaf/e2e/internal/lab"
 	"sheaf/engine/status"
-	"sheaf/internal/testbed/lab"
 	"sheaf/internal/testbed/results"
 )
 
@@ -274,7 +273,7 @@ func benchSettings(h *fleetHub, table *fleetTable) {
 	await := func() {
 		lab.Eventually(h.T, 2*lab.HangGuard, func() string {
 			time.Sleep(time.Second)
-			var list engine.PeerList
+			var list status.PeerList
 			out, _ := h.command("peer", "list", "--json", "--top", "1")
 			err := json.Unmarshal([]byte(out), &list)
 			return lab.MissingUnless(list.Settings[status.SettingsCurrent] == h.peers, fmt.Sprint(list.Settings, err))

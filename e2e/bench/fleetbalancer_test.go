@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 )
 
 // A balancer passes the packets that a fleet sends to a router's WAN address on to replicas. It keeps no

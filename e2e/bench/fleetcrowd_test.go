@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/netstack/certtest"
+	"sheaf/e2e/internal/lab"
+	"sheaf/internal/testbed/certtest"
 )
 
 // This file has the part of make bench-fleet in which one hub holds a crowd of idle TLS devices. As in the README, their

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 )
 
 // This file has the scenarios of make bench-fleet in which the hub stops or is full.

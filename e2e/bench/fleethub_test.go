@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/store/configedit"
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
+	"sheaf/engine/config/configedit"
 	"sheaf/tunnel"
 )
 

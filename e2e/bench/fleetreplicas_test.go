@@ -14,10 +14,11 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/e2e/internal/lab"
 	"sheaf/engine"
 	"sheaf/engine/config"
-	"sheaf/internal/store/configedit"
-	"sheaf/internal/testbed/lab"
+	"sheaf/engine/config/configedit"
+	"sheaf/engine/status"
 )
 
 // This file has the part of make bench-fleet in which a hub grows from one replica to four, and then loses one.
@@ -151,7 +152,7 @@ func (b *replicaBench) configure(g *lab.Gateway) {
 // The state "up" would miss some. Sites that fell back to TLS in an overloaded move return to QUIC for minutes
 // afterwards, and each is then down at its replica for a round trip, or for seconds on busy cores.
 func (b *replicaBench) sitesAt(g *lab.Gateway) (sites int) {
-	var list engine.PeerList
+	var list status.PeerList
 	out, err := g.Sheaf("peer", "list", "--json", "--control", g.Control)
 	b.lab.OrFatal(err, json.Unmarshal([]byte(out), &list))
 	for _, p := range list.Peers {

@@ -25,10 +25,10 @@ import (
 	"golang.org/x/net/ipv4"
 	"golang.org/x/sync/errgroup"
 
+	"sheaf/e2e/internal/lab"
 	"sheaf/engine"
 	"sheaf/engine/config"
 	"sheaf/engine/status"
-	"sheaf/internal/testbed/lab"
 	"sheaf/internal/testbed/netem"
 	"sheaf/netstack"
 	"sheaf/tunnel"
@@ -330,7 +330,7 @@ func (s *fleetSite) start(i int) error {
 	if f.tls != nil { // An adopted broker has no route.
 		routed = unusedAddress
 	}
-	cfg, err := engine.ParseConfig(fmt.Appendf(nil, text, siteKeyPath(f.Dir, i), f.HubFingerprint, f.Hub, routed, siteLAN(i)))
+	cfg, err := config.Parse(fmt.Appendf(nil, text, siteKeyPath(f.Dir, i), f.HubFingerprint, f.Hub, routed, siteLAN(i)))
 	if err != nil {
 		return err
 	}

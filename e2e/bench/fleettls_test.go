@@ -15,9 +15,9 @@ import (
 	"syscall"
 	"time"
 
+	"sheaf/e2e/internal/lab"
 	"sheaf/engine/status"
-	"sheaf/internal/testbed/lab"
-	"sheaf/netstack/certtest"
+	"sheaf/internal/testbed/certtest"
 )
 
 // This file has the parts of make bench-fleet in which the devices use TLS, and the hub has adopted their broker.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 )
 
 const (

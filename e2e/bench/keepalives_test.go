@@ -9,9 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/e2e/internal/lab"
 	"sheaf/engine/status"
-	"sheaf/internal/testbed/delivery"
-	"sheaf/internal/testbed/lab"
 	"sheaf/internal/testbed/pubsub"
 )
 
@@ -62,7 +61,7 @@ func wantRepeatedKeepalives(l *lab.SplitLab, dial pubsub.DialFunc, server netip.
 			continue
 		}
 		broker.LAN.AwaitListening(fmt.Sprint(":", port))
-		var tracker delivery.Tracker[string]
+		var tracker lab.Tracker[string]
 		lost := func(err error) { tracker.Faultf("the connection was lost: %v", err) }
 		caller := pubsub.Caller{Broker: netip.AddrPortFrom(server, port), Dial: dial, Name: "device", Lost: lost}
 		client, err := p.connect(siteLogin{caller, keepalive, tracker.Arrived})

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 	"sheaf/internal/testbed/results"
-	"sheaf/tools/simulate/links"
+	"sheaf/internal/testbed/sites"
 )
 
 // These are the flags of TestBenchLinks.
@@ -48,7 +48,7 @@ func TestBenchLinks(t *testing.T) {
 	cells = medianRounds(cells)
 	for _, c := range cells {
 		if slices.Contains(c.misses(), "download") {
-			t.Errorf("%s: the download reached %.2f of plain forwarding, want %.2f", c.profile.Name, c.downloadRatio(), links.DownloadTarget)
+			t.Errorf("%s: the download reached %.2f of plain forwarding, want %.2f", c.profile.Name, c.downloadRatio(), sites.DownloadTarget)
 		}
 	}
 	table := linkTable(cells)
@@ -61,20 +61,20 @@ const downloadRounds = 3
 
 // selectLinkCells returns the matrix, followed by the throttled links and the rounds of each download with the first load.
 func selectLinkCells(t *testing.T) (cells []*linkCell) {
-	loads := slices.DeleteFunc(slices.Clone(links.Loads), func(l links.Load) bool { return !matchesWhole(t, *linksLoads, l.Name) })
-	for _, profile := range links.Profiles {
+	loads := slices.DeleteFunc(slices.Clone(sites.LinksLoads), func(l sites.LinksLoad) bool { return !matchesWhole(t, *linksLoads, l.Name) })
+	for _, profile := range sites.Profiles {
 		for i, load := range loads {
-			if matchesWhole(t, *linksProfiles, profile.Name) && (i > 0 || !slices.Contains(links.Downloads, profile)) {
+			if matchesWhole(t, *linksProfiles, profile.Name) && (i > 0 || !slices.Contains(sites.Downloads, profile)) {
 				cells = append(cells, &linkCell{profile: profile, load: load})
 			}
 		}
 	}
-	for _, profile := range links.Throttled {
+	for _, profile := range sites.Throttled {
 		if matchesWhole(t, *linksProfiles, profile.Name) && len(loads) > 0 {
 			cells = append(cells, &linkCell{profile: profile, load: loads[0]})
 		}
 	}
-	for _, profile := range links.Downloads {
+	for _, profile := range sites.Downloads {
 		for round := range downloadRounds {
 			if matchesWhole(t, *linksProfiles, profile.Name) && len(loads) > 0 {
 				cells = append(cells, &linkCell{profile: profile, load: loads[0], round: round + 1})

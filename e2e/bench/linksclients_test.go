@@ -15,16 +15,16 @@ import (
 
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 	"sheaf/internal/testbed/mqttclient"
-	"sheaf/tools/simulate/links"
+	"sheaf/internal/testbed/sites"
 )
 
 // linkClients are the MQTT clients of a [links.Load]: the devices at the site, and an
 // application beside the broker. They have persistent sessions and reconnect when necessary.
 type linkClients struct {
 	lab         *lab.Lab
-	load        links.Load
+	load        sites.LinksLoad
 	publishers  []mqtt.Client
 	subscribers int
 
@@ -40,7 +40,7 @@ type linkMessage struct {
 }
 
 // connectLinkClients starts the clients without waiting for their connections.
-func connectLinkClients(l *lab.Lab, load links.Load) *linkClients {
+func connectLinkClients(l *lab.Lab, load sites.LinksLoad) *linkClients {
 	c := &linkClients{lab: l, load: load, ready: map[string]time.Time{}, messages: map[string]linkMessage{}}
 	l.T.Cleanup(func() {
 		c.mu.Lock()
@@ -113,7 +113,7 @@ func (c *linkClients) receive(subscriber, body string) {
 }
 
 // deliveries returns the latencies of the messages that were due from the given time on.
-func (c *linkClients) deliveries(from time.Time) (r links.Result) {
+func (c *linkClients) deliveries(from time.Time) (r sites.Result) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, m := range c.messages {

@@ -12,13 +12,13 @@ import (
 	"time"
 
 	"sheaf/internal/testbed/results"
-	"sheaf/tools/simulate/links"
+	"sheaf/internal/testbed/sites"
 )
 
 // A linkCell is one row of the link matrix.
 type linkCell struct {
-	profile                 links.Profile
-	load                    links.Load
+	profile                 sites.Profile
+	load                    sites.LinksLoad
 	plain, wireguard, sheaf linkResult
 	round                   int      // round counts from 1 in a cell that is repeated, and is otherwise zero.
 	ratios                  []string // ratios has the download ratio of each round, if the cell was repeated.
@@ -57,9 +57,9 @@ func (c *linkCell) misses() (missed []string) {
 	if len(c.sheaf.Latencies) < c.sheaf.Expected {
 		missed = append(missed, "delivery")
 	}
-	if lower, target := links.CompareP99(c.profile.Link, c.load, c.plain.Result, c.sheaf.Result); lower > target {
+	if lower, target := sites.CompareP99(c.profile.Link, c.load, c.plain.Result, c.sheaf.Result); lower > target {
 		missed = append(missed, "p99")
-	} else if c.sheaf.Quantile(0.99) > links.LatencyTarget(c.plain.Quantile(0.99)) {
+	} else if c.sheaf.Quantile(0.99) > sites.LatencyTarget(c.plain.Quantile(0.99)) {
 		missed = append(missed, "(p99)")
 	}
 	budget := c.plain.BytesPerHour()
@@ -70,7 +70,7 @@ func (c *linkCell) misses() (missed []string) {
 	if !c.profile.Download && c.sheaf.BytesPerHour() > budget {
 		missed = append(missed, "bytes")
 	}
-	if slices.Contains(slices.Concat(links.Downloads, links.Throttled), c.profile) && c.downloadRatio() < links.DownloadTarget {
+	if slices.Contains(slices.Concat(sites.Downloads, sites.Throttled), c.profile) && c.downloadRatio() < sites.DownloadTarget {
 		missed = append(missed, "download")
 	}
 	return missed
@@ -118,7 +118,7 @@ func TestLinkTableNamesMisses(t *testing.T) {
 		"delivery, p99": result(1000),
 		"not measured":  {},
 	} {
-		table := linkTable([]*linkCell{{profile: links.Profile{Name: "link"}, load: links.Load{Name: "load", Devices: 5}, plain: plain, wireguard: plain, sheaf: sheaf}})
+		table := linkTable([]*linkCell{{profile: sites.Profile{Name: "link"}, load: sites.LinksLoad{Name: "load", Devices: 5}, plain: plain, wireguard: plain, sheaf: sheaf}})
 		if table.Get("link, load", "missed") != want {
 			t.Errorf("want the misses %q in\n%s", want, table)
 		}
@@ -132,7 +132,7 @@ func TestLinkTableJudgesTheMedianDownload(t *testing.T) {
 	for median, want := range map[int]string{850: "", 849: "download"} {
 		var rounds []*linkCell
 		for _, downloaded := range []int{median, 2000, 100} {
-			rounds = append(rounds, &linkCell{profile: links.Downloads[0], load: links.Loads[0], plain: result(1000), wireguard: result(1000), sheaf: result(downloaded)})
+			rounds = append(rounds, &linkCell{profile: sites.Downloads[0], load: sites.LinksLoads[0], plain: result(1000), wireguard: result(1000), sheaf: result(downloaded)})
 		}
 		table, row := linkTable(medianRounds(rounds)), "geo-bulk, 1x1s"
 		if table.Get(row, "missed") != want || table.Get(row, "rate against plain, by round") != "0.85 2.00 0.10" {

@@ -11,14 +11,14 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/tools/simulate/links"
+	"sheaf/e2e/internal/lab"
+	"sheaf/internal/testbed/sites"
 )
 
 // A linkRun measures one load on one link profile, in a lab of its own.
 type linkRun struct {
-	profile links.Profile
-	load    links.Load
+	profile sites.Profile
+	load    sites.LinksLoad
 	way     string // way is one of linkWays.
 	config  string // config holds extra lines for the top of sheaf's configuration.
 
@@ -34,7 +34,7 @@ var linkWays = []string{"plain", "wireguard-go", "sheaf"}
 
 // A linkResult is what a linkRun measured.
 type linkResult struct {
-	links.Result
+	sites.Result
 	connected  float64 // connected is the seconds until the last device was ready, or infinity.
 	reconnects uint64  // reconnects counts sheaf's epochs after the first.
 }
@@ -135,8 +135,8 @@ func (r *linkRun) download(deadline time.Time) int {
 func TestSlowLossyLink(t *testing.T) {
 	lab.Parallel(t)
 	r := linkRun{
-		profile: links.Profile{Link: links.Link{Delay: 1500 * time.Millisecond, Rate: 32e3, Queue: 16e3, Loss: 0.02}},
-		load:    links.Load{Devices: 3, Interval: time.Second},
+		profile: sites.Profile{Link: sites.Link{Delay: 1500 * time.Millisecond, Rate: 32e3, Queue: 16e3, Loss: 0.02}},
+		load:    sites.LinksLoad{Devices: 3, Interval: time.Second},
 		way:     "sheaf", duration: 10 * time.Second,
 	}
 	r.prepare(t)

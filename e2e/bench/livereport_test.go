@@ -10,7 +10,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 	"sheaf/internal/testbed/results"
 )
 

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
+	"sheaf/internal/testbed/check"
 	"sheaf/internal/testbed/mqttclient"
-	"sheaf/tools/checker/check"
 )
 
 // connects configures the time-connects role, whose clients connect and disconnect one at a time.

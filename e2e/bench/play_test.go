@@ -14,11 +14,10 @@ import (
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 	"github.com/eclipse/paho.mqtt.golang/packets"
 
-	"sheaf/internal/testbed/delivery"
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
+	"sheaf/internal/testbed/check"
 	"sheaf/internal/testbed/mqttclient"
 	"sheaf/internal/testbed/pubsub"
-	"sheaf/tools/checker/check"
 )
 
 // playArgs configures the play role, which runs all clients of a workload at both sites. The role signals
@@ -46,7 +45,7 @@ const pingEvery = time.Minute
 type player struct {
 	playArgs
 	workload
-	tracker delivery.Tracker[subscription]
+	tracker lab.Tracker[subscription]
 }
 
 // A subscription identifies a client and one of its topics.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 )
 
 // testScenarios lists the tests of other packages whose samples make bench-live reports.

@@ -11,8 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/delivery"
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 	"sheaf/internal/testbed/pubsub"
 	"sheaf/internal/testbed/sites"
 )
@@ -26,7 +25,7 @@ type siteClients struct {
 	tls      func(clientID string) *tls.Config // tls is nil unless devices use TLS.
 	sources  []sites.Source
 	app      siteClient
-	tracker  delivery.Tracker[string] // tracker is keyed by topic.
+	tracker  lab.Tracker[string] // tracker is keyed by topic.
 }
 
 // connect returns a client that does not reconnect.

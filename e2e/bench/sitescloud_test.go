@@ -8,8 +8,8 @@ import (
 	"net/netip"
 	"testing"
 
-	"sheaf/internal/testbed/lab/deployment"
-	"sheaf/internal/testbed/lab/userhost"
+	"sheaf/e2e/internal/lab/deployment"
+	"sheaf/e2e/internal/lab/userhost"
 	"sheaf/internal/testbed/results"
 	"sheaf/internal/testbed/sites"
 )

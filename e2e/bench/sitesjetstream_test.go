@@ -11,8 +11,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/deployment"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/deployment"
 	"sheaf/internal/testbed/pubsub"
 )
 

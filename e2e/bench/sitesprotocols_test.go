@@ -16,8 +16,8 @@ import (
 	"github.com/nats-io/nats.go"
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/deployment"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/deployment"
 	"sheaf/internal/testbed/mqttclient"
 	"sheaf/internal/testbed/pubsub"
 )

@@ -18,8 +18,8 @@ import (
 
 	"github.com/gorilla/websocket"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/deployment"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/deployment"
 )
 
 // relayProtocol is WebSocket without MQTT: an application's own JSON messages, which a small server relays.

@@ -18,8 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/userhost"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/userhost"
 	"sheaf/internal/testbed/sites"
 	"sheaf/pcap"
 	"sheaf/tools/replay"

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 )
 
 // A spread describes repeated measurements.

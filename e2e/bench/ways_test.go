@@ -15,8 +15,8 @@ import (
 	"syscall"
 	"time"
 
+	"sheaf/e2e/internal/lab"
 	"sheaf/engine/status"
-	"sheaf/internal/testbed/lab"
 )
 
 // A way connects the two sites: sheaf, or an alternative that it is compared with.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 )
 
 // A workload describes traffic between the clients' site and the broker's. Its phases and values come from a

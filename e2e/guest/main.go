@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"sheaf/e2e/order"
+	"sheaf/e2e/internal/order"
 )
 
 // orders maps request names to their handlers.

@@ -15,7 +15,7 @@ import (
 
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 
-	"sheaf/e2e/order"
+	"sheaf/e2e/internal/order"
 	"sheaf/internal/testbed/mqttclient"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"sheaf/e2e/order"
+	"sheaf/e2e/internal/order"
 )
 
 func setUp(name string) error {

@@ -18,7 +18,7 @@ import (
 	"golang.org/x/net/ipv4"
 	"golang.org/x/net/ipv6"
 
-	"sheaf/e2e/order"
+	"sheaf/e2e/internal/order"
 )
 
 // A pinger counts the answers to echo requests (RFC 792, RFC 4443 section 4).

@@ -8,7 +8,7 @@ import (
 
 	"github.com/mdlayher/vsock"
 
-	"sheaf/e2e/order"
+	"sheaf/e2e/internal/order"
 )
 
 // dialHost connects with a port of the host (vsock(7)).

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 )
 
 // These limit the link bytes of TLS traffic that the gateways decrypt.

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/deployment"
 	"sheaf/engine/status"
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/deployment"
 )
 
 // retainedSettings is the number of messages that a device gets when it subscribes. Together they exceed its buffer.

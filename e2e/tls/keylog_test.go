@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 )
 
 // stateTopic is the default topic of a fan-out. stateKey selects its deliveries in the status.

@@ -6,7 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 )
 
 // roles lists the processes that these tests start on nodes, besides those of the lab.

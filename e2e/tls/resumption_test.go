@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
+	"sheaf/internal/testbed/check"
 	"sheaf/internal/testbed/mqttclient"
 	"sheaf/internal/testbed/pubsub"
-	"sheaf/tools/checker/check"
 )
 
 // resumeArgs configures the resume role. Its MQTT clients connect once over TLS 1.3 to obtain a session ticket.

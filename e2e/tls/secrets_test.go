@@ -23,7 +23,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 )
 
 // secretsOf returns the secrets in the key logs, and the keys and IVs that TLS 1.3 derives from them.

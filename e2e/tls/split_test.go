@@ -6,7 +6,7 @@ import (
 	"crypto/tls"
 	"testing"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 )
 
 // With the broker's key log, the gateways see the messages inside split TLS connections.

@@ -19,7 +19,7 @@ import (
 	"github.com/pires/go-proxyproto"
 	"github.com/pires/go-proxyproto/tlvparse"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 	"sheaf/internal/testbed/pubsub"
 )
 

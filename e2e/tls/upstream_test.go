@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/netstack/certtest"
+	"sheaf/e2e/internal/lab"
+	"sheaf/internal/testbed/certtest"
 )
 
 // managedBroker starts a mosquitto that accepts only TLS with client certificates. The gateway

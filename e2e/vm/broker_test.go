@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/e2e/order"
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/order"
 )
 
 // The broker runs in a guest and serves guests at both sites. Both gateways use only VM ports, without a TUN

@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/e2e/order"
-	"sheaf/engine"
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/order"
+	"sheaf/engine/status"
 )
 
 // useMixed makes each guest use a different kind of port.
@@ -30,7 +30,7 @@ func (h *hypervisor) useMixed() {
 func mixed(number int) portKind { return portKinds[(number-1)%len(portKinds)] }
 
 // portStatus returns the status of a gateway's VM port.
-func portStatus(l *lab.Lab, g *lab.Gateway, name string) engine.PortStatus {
+func portStatus(l *lab.Lab, g *lab.Gateway, name string) status.Port {
 	l.T.Helper()
 	s := g.MustStatus()
 	if s.Guests == nil {
@@ -42,7 +42,7 @@ func portStatus(l *lab.Lab, g *lab.Gateway, name string) engine.PortStatus {
 		}
 	}
 	l.T.Fatalf("no port %q in %+v", name, s.Guests.Ports)
-	return engine.PortStatus{}
+	return status.Port{}
 }
 
 // reaches tells whether a guest gets answers from an address.

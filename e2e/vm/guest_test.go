@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/e2e/order"
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/order"
 )
 
 // A nic describes a virtual machine's network interface and its backend.

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/e2e/order"
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/order"
 )
 
 // A hypervisor is a lab whose first gateway serves virtual machines, without a TUN interface or root.

@@ -19,7 +19,7 @@ import (
 
 	"github.com/pierrec/lz4/v4"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 )
 
 // An image holds the paths of the guests' boot files, which are built once for all tests.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 )
 
 // libvirtSetUp keeps libvirt away from the machine's control groups and security modules. QEMU still runs as libvirt's user.

@@ -6,7 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 	_ "sheaf/internal/testbed/testenv"
 )
 

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/e2e/order"
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/order"
 )
 
 // onAllGuests runs f for all guests concurrently, and fails the test on any error.

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/e2e/order"
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/order"
 )
 
 // A newerEmulator describes how to run a QEMU that is unpacked but not installed.

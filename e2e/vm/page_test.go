@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/userhost"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/userhost"
 )
 
 // A pageLab has the hosts of docs/vm.md. For comparison, each guest has a second NIC that the site's kernel routes.

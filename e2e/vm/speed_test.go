@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/e2e/order"
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/order"
 )
 
 // sink configures the sink role, which counts the UDP datagrams that arrive at an address.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"testing"
 
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
 )
 
 // The connections of a virtual machine are split too.

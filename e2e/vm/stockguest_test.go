@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"time"
 
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/userhost"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/lab/userhost"
 )
 
 // stockInit gets a lease, and then runs each line from the console.

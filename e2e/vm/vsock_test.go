@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/e2e/order"
-	"sheaf/engine"
-	"sheaf/internal/testbed/lab"
+	"sheaf/e2e/internal/lab"
+	"sheaf/e2e/internal/order"
+	"sheaf/engine/status"
 )
 
 // A vsockLab is a lab whose first gateway serves three guests over vsock, without a TUN interface or a
@@ -81,7 +81,7 @@ func (l *vsockLab) powerOn(name string) *guest {
 }
 
 // port returns the status of a guest's port.
-func (l *vsockLab) port(name string) engine.PortStatus {
+func (l *vsockLab) port(name string) status.Port {
 	l.T.Helper()
 	for _, p := range l.host.MustStatus().Guests.Ports {
 		if p.Name == name && p.Vsock != nil {
@@ -89,7 +89,7 @@ func (l *vsockLab) port(name string) engine.PortStatus {
 		}
 	}
 	l.T.Fatalf("the status has no port %s with vsock", name)
-	return engine.PortStatus{}
+	return status.Port{}
 }
 
 // Guests without a NIC publish and subscribe over vsock, each with its own source address, and receive each

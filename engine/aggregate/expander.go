@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"sheaf/engine/aggregate/codec"
+	"sheaf/engine/aggregate/frametrace"
 	"sheaf/engine/wire"
-	"sheaf/internal/base/frametrace"
 	"sheaf/parsers"
 )
 

@@ -7,9 +7,9 @@ import (
 
 	"sheaf/engine/aggregate/codec"
 	"sheaf/engine/aggregate/codec/codectest"
+	"sheaf/engine/aggregate/frametrace"
 	"sheaf/engine/aggregate/seal"
 	"sheaf/engine/aggregate/seal/sealtest"
-	"sheaf/internal/base/frametrace"
 )
 
 // A message counts once under its topic, wherever TLS records or TCP segments split it.

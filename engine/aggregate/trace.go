@@ -4,9 +4,9 @@ import (
 	"bytes"
 
 	"sheaf/engine/aggregate/codec"
+	"sheaf/engine/aggregate/frametrace"
 	"sheaf/engine/aggregate/seal"
 	"sheaf/engine/wire"
-	"sheaf/internal/base/frametrace"
 	"sheaf/parsers"
 )
 

@@ -5,24 +5,21 @@ import (
 	"errors"
 	"sync"
 	"time"
-
-	"sheaf/engine/internal/billing/calendar"
-	"sheaf/engine/internal/billing/monthfile"
 )
 
 // ErrDamaged reports that a file has no intact record.
-var ErrDamaged = monthfile.ErrDamaged
+var ErrDamaged = ErrMonthfileDamaged
 
 // A Book counts bytes by the month, and keeps them in a file. One goroutine at a time may
 // call Attach, Save or Close; Count never waits for those.
 //
 // A gateway does not use a Book, but it keeps the same file and ends its months by the same rules.
 type Book struct {
-	file *monthfile.File // file is nil while the book is kept in memory only.
-	read reading         // read is what the file held when the book was opened.
+	file *File   // file is nil while the book is kept in memory only.
+	read reading // read is what the file held when the book was opened.
 
 	mu     sync.Mutex
-	record monthfile.Totals
+	record Totals
 	total  uint64    // total is the running total of the last Count.
 	at     time.Time // at is the time of the last Count.
 }
@@ -31,20 +28,20 @@ type Book struct {
 // shows whether another process has written to the file.
 type reading struct {
 	Serial  uint64
-	Current monthfile.Month
+	Current MonthfileMonth
 }
 
 // Open returns the book that is stored at path, or a new one. A damaged file is renamed with the
 // suffix ".damaged". Open then returns both a new book and an error that matches [ErrDamaged].
 func Open(path string, now time.Time) (*Book, error) {
-	f, err := monthfile.Open(path, now)
+	f, err := MonthfileOpen(path, now)
 	if f == nil {
 		return nil, err
 	}
 	return newBook(f, f.Saved(), now), err
 }
 
-func newBook(f *monthfile.File, r monthfile.Record, now time.Time) *Book {
+func newBook(f *File, r Record, now time.Time) *Book {
 	b := &Book{file: f, read: reading{r.Serial, r.Current}, record: r.Totals, at: now}
 	b.Count(now, 0)
 	return b
@@ -53,13 +50,13 @@ func newBook(f *monthfile.File, r monthfile.Record, now time.Time) *Book {
 // OpenReadOnly returns a book that counts in memory until [Book.Attach] gives it a file. It starts
 // from the file at path if that can be read, and otherwise from zero.
 func OpenReadOnly(path string, now time.Time) *Book {
-	r, _ := monthfile.Read(path)
+	r, _ := MonthfileRead(path)
 	return newBook(nil, r, now)
 }
 
 // Read returns the current month as it was last written to a file.
 func Read(path string, now time.Time) (Month, error) {
-	r, err := monthfile.Read(path)
+	r, err := MonthfileRead(path)
 	if err != nil {
 		return Month{}, err
 	}
@@ -105,7 +102,7 @@ func (b *Book) Count(now time.Time, total uint64) (current, previous Month) {
 func (b *Book) SetDay(day Day, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.record.Advance(calendar.Day(day), now, 0)
+	b.record.Advance(CalendarDay(day), now, 0)
 }
 
 // Save writes the count if a write is due. After an error, the write remains due.

@@ -9,8 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine/internal/billing/calendar"
-	"sheaf/engine/internal/billing/monthfile"
 	"sheaf/internal/base/durable"
 	_ "sheaf/internal/testbed/testenv"
 )
@@ -93,9 +91,9 @@ func TestClock(t *testing.T) {
 		"unset at the start": {[]string{"1970-01", "2030-05"}, Month{"2030-05", 2}, Month{}},
 		"unset for long":     {[]string{"2030-05", "1970-01", "1970-01", "1970-01"}, Month{"2030-05", 4}, Month{}},
 	} {
-		var r monthfile.Totals
+		var r Totals
 		for _, m := range c.months {
-			r.Advance(1, date(m+"-01"), calendar.MaxDoubt/2)
+			r.Advance(1, date(m+"-01"), MaxDoubt/2)
 			r.Current.Bytes++
 		}
 		if Month(r.Current) != c.is || Month(r.Previous) != c.was {

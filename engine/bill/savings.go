@@ -2,8 +2,6 @@ package bill
 
 import (
 	"time"
-
-	"sheaf/engine/internal/billing/monthfile"
 )
 
 // A Period holds the bytes of one day or month, in both directions.
@@ -53,5 +51,5 @@ func (b *Book) Savings() Savings {
 func (b *Book) Keep(s Savings) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.record.Savings = monthfile.Savings{Today: monthfile.Period(s.Today), Month: monthfile.Period(s.Month)}
+	b.record.Savings = MonthfileSavings{Today: MonthfilePeriod(s.Today), Month: MonthfilePeriod(s.Month)}
 }

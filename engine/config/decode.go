@@ -13,8 +13,8 @@ import (
 	"github.com/pelletier/go-toml/v2"
 	"github.com/pelletier/go-toml/v2/unstable"
 
+	"sheaf/engine/config/tomlsize"
 	"sheaf/internal/base/quantity"
-	"sheaf/internal/base/tomlsize"
 	"sheaf/internal/base/usertext"
 )
 

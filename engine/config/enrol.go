@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"sheaf/engine/internal/host/tabledir"
+	"sheaf/engine/config/tabledir"
 	"sheaf/tunnel"
 )
 

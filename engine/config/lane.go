@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"sheaf/engine/aggregate"
+	"sheaf/engine/config/binding"
 	"sheaf/engine/wire"
-	"sheaf/internal/core/binding"
 	"sheaf/parsers"
 )
 

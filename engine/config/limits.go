@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"sheaf/engine/internal/datapath/limit"
+	"sheaf/engine/limit"
 	"sheaf/engine/wire"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/engine/internal/datapath/limit"
+	"sheaf/engine/limit"
 )
 
 func TestMemoryIsChecked(t *testing.T) {

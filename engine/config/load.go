@@ -10,9 +10,9 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 
+	"sheaf/engine/config/tomlsize"
 	"sheaf/internal/base/boundedfile"
 	"sheaf/internal/base/system"
-	"sheaf/internal/base/tomlsize"
 	"sheaf/internal/base/usertext"
 )
 

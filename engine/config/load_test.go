@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"sheaf/engine/config/tomlsize"
 	"sheaf/internal/base/boundedfile"
-	"sheaf/internal/base/tomlsize"
 	"sheaf/tunnel"
 )
 

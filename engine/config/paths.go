@@ -9,10 +9,10 @@ import (
 	"strings"
 
 	"sheaf/engine/bill"
-	"sheaf/engine/internal/host/flash"
+	"sheaf/engine/credentials/brokercert"
 	"sheaf/internal/base/brokeraddr"
-	"sheaf/internal/base/brokercert"
 	"sheaf/internal/base/controlpath"
+	"sheaf/internal/base/durable"
 	"sheaf/internal/base/system"
 	"sheaf/tunnel"
 )
@@ -129,7 +129,7 @@ func BillsPath(c *Config) string {
 	}
 	dir := filepath.Dir(beside)
 	if c.StateFile == "" && c.MonthFile == "" {
-		dir = flash.Dir(dir)
+		dir = durable.FlashDir(dir)
 	}
 	return filepath.Join(dir, cmp.Or(c.baseName, filepath.Base(cmp.Or(c.MonthPath(), beside)))+".bills")
 }
@@ -172,7 +172,7 @@ func (c *Config) MonthPath() string {
 	if c.Tariff().IsZero() || c.MonthFile != "" {
 		return c.MonthFile
 	}
-	shared := flash.Dir(systemStateDir) + monthName
+	shared := durable.FlashDir(systemStateDir) + monthName
 	if c.stateDir == "" || c.stateDir == systemStateDir {
 		return shared
 	}

@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"sheaf/engine/internal/datapath/prefixmap"
+	"sheaf/engine/packet/prefixmap"
 	"sheaf/internal/base/cidr"
 )
 

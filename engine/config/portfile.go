@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"sheaf/engine/internal/host/tabledir"
+	"sheaf/engine/config/tabledir"
 )
 
 // maxPortFiles limits the port directory. A directory with more files is refused.

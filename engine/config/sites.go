@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"sheaf/engine/config/binding"
 	"sheaf/internal/base/brokeraddr"
-	"sheaf/internal/core/binding"
 	"sheaf/tunnel"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sheaf/engine/internal/datapath/split"
+	"sheaf/engine/split"
 	"sheaf/netstack/link"
 )
 

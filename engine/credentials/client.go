@@ -8,8 +8,6 @@ import (
 	"os"
 	"sync"
 	"time"
-
-	"sheaf/internal/base/certfile"
 )
 
 // ClientConfig describes how to verify a TLS server and how to authenticate to it.
@@ -146,8 +144,8 @@ func loadPair(certificatePath, keyPath string) (*tls.Certificate, error) {
 		return nil, fmt.Errorf("private_key: %w", err)
 	}
 	defer clear(key)
-	pair, err := certfile.ParsePair(certfile.File{Path: certificatePath, Content: certificate},
-		certfile.File{Path: keyPath, Content: key})
+	pair, err := ParsePair(File{Path: certificatePath, Content: certificate},
+		File{Path: keyPath, Content: key})
 	if err != nil {
 		return nil, err
 	}

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"sheaf/internal/testbed/certtest"
 	_ "sheaf/internal/testbed/testenv"
-	"sheaf/netstack/certtest"
 )
 
 // presented returns the common name of the certificate that is used for a device.

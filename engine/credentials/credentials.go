@@ -13,7 +13,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"sheaf/internal/base/certfile"
 	"sheaf/internal/base/usertext"
 )
 
@@ -175,8 +174,8 @@ func (c *Credentials) load() error {
 			return err
 		}
 	}
-	pair, err := certfile.ParsePair(certfile.File{Path: c.cfg.Certificate, Content: content[fileCertificate]},
-		certfile.File{Path: c.cfg.PrivateKey, Content: content[fileKey]})
+	pair, err := ParsePair(File{Path: c.cfg.Certificate, Content: content[fileCertificate]},
+		File{Path: c.cfg.PrivateKey, Content: content[fileKey]})
 	if err != nil {
 		return err
 	}

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/netstack/certtest"
+	"sheaf/internal/testbed/certtest"
 )
 
 // A fixture holds a directory of credentials and records the calls of

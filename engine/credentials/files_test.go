@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"sheaf/internal/base/boundedfile"
-	"sheaf/netstack/certtest"
+	"sheaf/internal/testbed/certtest"
 )
 
 func TestFileSizeLimit(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sheaf/netstack/certtest"
+	"sheaf/internal/testbed/certtest"
 )
 
 // wantIdentity checks which certificate is presented for a device. If want is nil, it must be refused.

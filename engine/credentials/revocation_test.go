@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/netstack/certtest"
+	"sheaf/internal/testbed/certtest"
 )
 
 // withList opens credentials with a client CA and a revocation list.

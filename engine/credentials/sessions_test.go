@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/netstack/certtest"
+	"sheaf/internal/testbed/certtest"
 )
 
 // state returns the session state from a real handshake.

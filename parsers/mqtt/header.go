@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"unicode/utf8"
 
-	"sheaf/internal/base/mqttvarint"
+	"sheaf/internal/base/mqttpacket"
 	"sheaf/parsers"
 )
 
@@ -63,9 +63,9 @@ func parseHeader(b []byte, version uint8, hdr *header) fault {
 	}
 	hdr.name = Name(b[0] >> 4)
 	hdr.flags = b[0] & 0x0f
-	length, n, err := mqttvarint.Parse(b[1:])
+	length, n, err := mqttpacket.Parse(b[1:])
 	switch {
-	case err == mqttvarint.ErrShort:
+	case err == mqttpacket.ErrShort:
 		return short
 	case err != nil:
 		return faultLength
@@ -220,9 +220,9 @@ func (hdr *header) publish(b []byte, length int, version uint8) fault {
 		return ok
 	}
 	hdr.version = 5
-	properties, n, err := mqttvarint.Parse(b[hdr.body:])
+	properties, n, err := mqttpacket.Parse(b[hdr.body:])
 	switch {
-	case err == mqttvarint.ErrShort && len(b) < hdr.size:
+	case err == mqttpacket.ErrShort && len(b) < hdr.size:
 		return short
 	case err != nil:
 		return faultPropertyLength

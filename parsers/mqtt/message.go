@@ -3,7 +3,7 @@ package mqtt
 import (
 	"encoding/binary"
 
-	"sheaf/internal/base/mqttvarint"
+	"sheaf/internal/base/mqttpacket"
 	"sheaf/parsers"
 )
 
@@ -268,7 +268,7 @@ func (r *reader) properties(kind FieldKind, place Name) {
 	if r.bad != ok {
 		return
 	}
-	length, n, err := mqttvarint.Parse(r.b[r.at:])
+	length, n, err := mqttpacket.Parse(r.b[r.at:])
 	if err != nil || r.at+n+length > len(r.b) {
 		r.bad = faultPropertyLength
 		return

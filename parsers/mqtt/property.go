@@ -3,7 +3,7 @@ package mqtt
 import (
 	"encoding/binary"
 
-	"sheaf/internal/base/mqttvarint"
+	"sheaf/internal/base/mqttpacket"
 )
 
 const (
@@ -102,8 +102,8 @@ func leastPropertySize(b []byte) (int, fault) {
 	case kindUint32:
 		n += 4
 	case kindVarint:
-		_, size, err := mqttvarint.Parse(b[1:])
-		if err == mqttvarint.ErrShort {
+		_, size, err := mqttpacket.Parse(b[1:])
+		if err == mqttpacket.ErrShort {
 			return len(b) + 1, ok
 		}
 		if err != nil {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"sheaf/netstack/certtest"
+	"sheaf/internal/testbed/certtest"
 	"sheaf/parsers"
 	"sheaf/parsers/parsertest"
 )

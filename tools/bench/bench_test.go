@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"sheaf/tools/mkcapture/capgen"
+	"sheaf/tools/internal/capgen"
 )
 
 // fanout returns a trace in which each message goes to 100 subscribers.

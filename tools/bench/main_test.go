@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	_ "sheaf/internal/testbed/testenv"
-	"sheaf/tools/mkcapture/capgen"
+	"sheaf/tools/internal/capgen"
 )
 
 // tiny returns a capture of a few hundred packets.

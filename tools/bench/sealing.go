@@ -5,7 +5,7 @@ import (
 
 	"sheaf/engine/aggregate/seal"
 	"sheaf/parsers"
-	"sheaf/tools/mkcapture/capgen"
+	"sheaf/tools/internal/capgen"
 )
 
 // These are the targets for decrypting and re-encrypting TLS.

@@ -11,7 +11,7 @@ import (
 
 	"sheaf/engine/aggregate/seal"
 	"sheaf/parsers"
-	"sheaf/tools/mkcapture/capgen"
+	"sheaf/tools/internal/capgen"
 )
 
 // A trace that was converted to TLS is valid TCP. Its checksums and lengths are right, each direction's

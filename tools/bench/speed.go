@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"sheaf/tools/mkcapture/capgen"
+	"sheaf/tools/internal/capgen"
 )
 
 // These are the speed targets. The times are for one core of a machine from 2020 or later.

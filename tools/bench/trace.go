@@ -12,7 +12,7 @@ import (
 	"sheaf/parsers"
 	"sheaf/parsers/builtin"
 	"sheaf/pcap"
-	"sheaf/tools/mkcapture/capgen"
+	"sheaf/tools/internal/capgen"
 )
 
 // These are the directions of a lane. They also index the ends that send in them.

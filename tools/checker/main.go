@@ -28,8 +28,8 @@ import (
 	"sync"
 	"time"
 
+	"sheaf/internal/testbed/check"
 	"sheaf/internal/testbed/pubsub"
-	"sheaf/tools/checker/check"
 )
 
 func main() {

@@ -105,9 +105,10 @@ test-long) ## Run the long cases that make test leaves out, except the simulator
 			xargs -L 1 -P "$(getconf _NPROCESSORS_ONLN)" "$go" test -json "$toolexec" $test_flags -timeout 20m
 	;;
 race) ## Test the concurrent packages with the race detector
-	# The race detector runs on everything below these folders except the codec, which has no goroutines.
-	listed=$("$go" list ./engine/... ./netstack/... ./tunnel/... ./tools/checker/... ./tools/demo ./internal/testbed/bubble)
-	concurrent=$(echo "$listed" | grep -Ev '/engine/(aggregate|thin|wire)(/|$)')
+	# The race detector runs on everything below these folders except the codec and the cores, which have no goroutines.
+	listed=$("$go" list ./engine/... ./netstack/... ./tunnel/... ./tools/checker ./tools/demo ./internal/testbed/bubble ./internal/testbed/check)
+	cores='lane/(lanecore|thin)|split/(beat|conncore|estimate|hold|keepalive|oneway|retained|stream)'
+	concurrent=$(echo "$listed" | grep -Ev "/engine/(aggregate|wire|$cores)(/|\$)")
 	export CGO_ENABLED=1
 	go_test -race $concurrent
 	;;
@@ -154,7 +155,7 @@ test-cross) ## Check the codec's golden vectors on arm64, mipsle and big-endian 
 	cross_test qemu-mipsel $vectors
 	export GOARCH=mips
 	cross_test qemu-mips $vectors
-	cross_test qemu-mips -run TestKernelGetsTheRulesProtocol ./netstack/internal/tun
+	cross_test qemu-mips -run TestKernelGetsTheRulesProtocol ./netstack/tun
 	;;
 fuzz-short) ## Run every fuzz target for 3 seconds
 	FUZZTIME=3s tools/ci/fuzz.sh
@@ -202,8 +203,9 @@ fuzz-long) ## Fuzz the decoder, network stack and parsers for 10 million executi
 mutants) ## Run mutation tests on the codec, the lane core, congestion control, split mode, site identities and the verdicts (15 minutes)
 	"$go" run ./tools/ci/mutants
 	# The generated mutants take about half an hour, so the default is a sample. MUTANTS= tests all of them.
-	"$go" run ./tools/ci/mutants -generate -survivors 40 ${MUTANTS--sample 300} ./internal/core/lanecore ./tunnel/internal/congestion \
-		./internal/core/split/... ./engine/internal/datapath/split ./internal/store/siteidentity ./engine/internal/health/verdict
+	"$go" run ./tools/ci/mutants -generate -survivors 40 ${MUTANTS--sample 300} ./engine/lane/lanecore ./tunnel/internal/congestion \
+		./engine/split ./engine/split/beat ./engine/split/conncore ./engine/split/hold ./engine/split/keepalive \
+		./engine/split/oneway ./engine/split/retained ./engine/split/stream ./engine/fleet/siteidentity ./engine/health
 	;;
 page) ## Test the status page in Chromium; SHOTS=folder keeps screenshots (root)
 	prepare network browser

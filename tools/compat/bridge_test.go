@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"sheaf/internal/base/mqttpacket"
-	"sheaf/netstack/porttest"
+	"sheaf/internal/testbed/porttest"
 )
 
 const bridgeFile = "etc/mosquitto/conf.d/sheaf-bridge.conf"

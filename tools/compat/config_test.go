@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/netstack/certtest"
-	"sheaf/netstack/porttest"
+	"sheaf/internal/testbed/certtest"
+	"sheaf/internal/testbed/porttest"
 )
 
 var (

@@ -22,8 +22,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"sheaf/engine/logs/logtest"
-	"sheaf/netstack/porttest"
+	"sheaf/internal/testbed/logtest"
+	"sheaf/internal/testbed/porttest"
 )
 
 // A pair holds the files and addresses of two gateways on loopback. Any build can run either one.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/netstack/porttest"
+	"sheaf/internal/testbed/porttest"
 )
 
 // replicaConfig takes the shared directory. Replicas reload together only if their files have the same text.

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"sheaf/netstack/porttest"
+	"sheaf/internal/testbed/porttest"
 )
 
 // splitBySet returns a pair in which only the command "set" of a build has turned split mode on.

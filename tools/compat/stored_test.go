@@ -16,7 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
-	"sheaf/internal/store/configedit"
+	"sheaf/engine/config/configedit"
 )
 
 var formatField = regexp.MustCompile(`^(?:\{\s*"version":\s*|(?:#.*\n)*version = )(\d+)`)

@@ -30,6 +30,7 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
 	"sheaf/internal/testbed/netem"
 	"sheaf/tunnel"
 )
@@ -227,7 +228,7 @@ to = %q
 func (d *demo) socket() string { return filepath.Join(d.dir, "mqtt.sock") }
 
 func (d *demo) start(ctx context.Context, i int, text string) error {
-	cfg, err := engine.ParseConfig([]byte(text))
+	cfg, err := config.Parse([]byte(text))
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"sheaf/engine"
-	"sheaf/tools/demo/internal/sandbox"
+	"sheaf/engine/status"
 	"sheaf/tunnel"
 )
 
@@ -58,7 +58,7 @@ allowed = ["10.99.0.1/32", "10.2.0.0/24"]
 )
 
 // startTunnel starts both gateways, and returns the site's once they are connected.
-func startTunnel(box *sandbox.Init, network *tunNetwork) (*tunGateway, error) {
+func startTunnel(box *Init, network *tunNetwork) (*tunGateway, error) {
 	hub, err := newTUNGateway("hub", network.hub)
 	if err != nil {
 		return nil, err
@@ -82,18 +82,18 @@ func startTunnel(box *sandbox.Init, network *tunNetwork) (*tunGateway, error) {
 }
 
 // isSplitting reports whether a new connection to the peer would use split mode.
-func isSplitting(p *engine.PeerStatus) bool { return p.Up && p.Split != nil && p.Split.Active }
+func isSplitting(p *status.Peer) bool { return p.Up && p.Split != nil && p.Split.Active }
 
 // A tunGateway is a process of "sheaf up" in the sandbox.
 type tunGateway struct {
 	name        string
-	host        *sandbox.Host
+	host        *Host
 	fingerprint tunnel.Fingerprint
 	exit        <-chan int
 }
 
 // newTUNGateway creates a gateway's directory and key.
-func newTUNGateway(name string, host *sandbox.Host) (*tunGateway, error) {
+func newTUNGateway(name string, host *Host) (*tunGateway, error) {
 	key, err := tunnel.GenerateKey()
 	if err != nil {
 		return nil, err
@@ -108,7 +108,7 @@ func newTUNGateway(name string, host *sandbox.Host) (*tunGateway, error) {
 func (g *tunGateway) file(name string) string { return filepath.Join(runDir, g.name, name) }
 
 // start runs the gateway, and waits until it answers on its control socket.
-func (g *tunGateway) start(box *sandbox.Init, config string) error {
+func (g *tunGateway) start(box *Init, config string) error {
 	if err := os.WriteFile(g.file(configName), []byte(config), 0o600); err != nil {
 		return err
 	}
@@ -128,11 +128,11 @@ func (g *tunGateway) start(box *sandbox.Init, config string) error {
 	if err != nil {
 		return err
 	}
-	return g.await(func(*engine.PeerStatus) bool { return true })
+	return g.await(func(*status.Peer) bool { return true })
 }
 
 // await waits until the status of the gateway's peer meets a condition.
-func (g *tunGateway) await(isReady func(*engine.PeerStatus) bool) error {
+func (g *tunGateway) await(isReady func(*status.Peer) bool) error {
 	deadline := time.After(time.Minute)
 	for {
 		if peer, err := g.peer(); err == nil && isReady(peer) {
@@ -155,7 +155,7 @@ func (g *tunGateway) failure(err error) error {
 }
 
 // peer returns what the gateway reports about the other one.
-func (g *tunGateway) peer() (*engine.PeerStatus, error) {
+func (g *tunGateway) peer() (*status.Peer, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	status, err := engine.NewClient(g.file(controlName)).Status(ctx)

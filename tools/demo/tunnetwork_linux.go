@@ -8,8 +8,6 @@ import (
 	"net/netip"
 	"os"
 	"time"
-
-	"sheaf/tools/demo/internal/sandbox"
 )
 
 var (
@@ -23,10 +21,10 @@ var (
 //
 //	site ---- wan0 ---- hub ---- lan0 ---- broker
 type tunNetwork struct {
-	site, hub, broker *sandbox.Host
+	site, hub, broker *Host
 }
 
-func newTUNNetwork(box *sandbox.Init) (*tunNetwork, error) {
+func newTUNNetwork(box *Init) (*tunNetwork, error) {
 	site, err := box.OwnHost()
 	if err != nil {
 		return nil, err
@@ -39,12 +37,12 @@ func newTUNNetwork(box *sandbox.Init) (*tunNetwork, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := sandbox.Connect("wan0", sandbox.End{Host: site, Address: siteWAN},
-		sandbox.End{Host: hub, Address: hubWAN}); err != nil {
+	if err := Connect("wan0", End{Host: site, Address: siteWAN},
+		End{Host: hub, Address: hubWAN}); err != nil {
 		return nil, err
 	}
-	if err := sandbox.Connect("lan0", sandbox.End{Host: hub, Address: hubLAN},
-		sandbox.End{Host: broker, Address: brokerLAN}); err != nil {
+	if err := Connect("lan0", End{Host: hub, Address: hubLAN},
+		End{Host: broker, Address: brokerLAN}); err != nil {
 		return nil, err
 	}
 	if err := errors.Join(site.EnableForwarding(), hub.EnableForwarding(), broker.SetRouter(hubLAN)); err != nil {

@@ -19,9 +19,9 @@ import (
 
 	"sheaf/engine/aggregate/seal"
 	"sheaf/engine/keylog"
+	"sheaf/internal/testbed/certtest"
+	"sheaf/internal/testbed/porttest"
 	_ "sheaf/internal/testbed/testenv"
-	"sheaf/netstack/certtest"
-	"sheaf/netstack/porttest"
 )
 
 // build builds the library as people do, and returns its path.

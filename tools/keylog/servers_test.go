@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"sheaf/netstack/certtest"
+	"sheaf/internal/testbed/certtest"
 )
 
 // The servers that docs/tls.md says were tried, each of which has its TLS from OpenSSL.

@@ -20,8 +20,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"sheaf/tools/mkcapture/capgen"
-	"sheaf/tools/mkcapture/record"
+	"sheaf/tools/internal/capgen"
+	"sheaf/tools/mkcapture/internal/record"
 )
 
 func main() {

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"sheaf/tools/mkcapture/record"
+	"sheaf/tools/mkcapture/internal/record"
 )
 
 // A recording holds the values of -record and its related flags.

@@ -11,7 +11,7 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
 
-	"sheaf/internal/core/estimate"
+	"sheaf/engine/split/estimate"
 	"sheaf/parsers"
 	"sheaf/parsers/ip"
 )

@@ -19,7 +19,7 @@
 //   - Secrets decrypts the TLS connections whose keys are known when their ClientHello arrives. The
 //     gateway beside the broker has the keys, and sends them to the other inside frames.
 //   - Compare sends the same packets through the alternatives that [Rival] lists. They do not use the
-//     lane core, but send at the same moments as sheaf, and engine/thin chooses their datagrams.
+//     lane core, but send at the same moments as sheaf, and engine/lane/thin chooses their datagrams.
 //   - Survey tries other windows, and counts the bytes by device and over time.
 //   - Split predicts split mode for several windows.
 //   - Sampled keeps a bounded [Sample], on which further settings of split mode can be tried afterwards.

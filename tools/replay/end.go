@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"sheaf/engine/aggregate"
-	"sheaf/internal/core/lanecore"
+	"sheaf/engine/lane/lanecore"
 	"sheaf/parsers/ip"
 	"sheaf/tunnel"
 )

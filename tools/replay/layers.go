@@ -2,7 +2,7 @@
 
 package replay
 
-import "sheaf/tools/internal/dissect"
+import "sheaf/tools/replay/dissect"
 
 // differingLayers names the layers in which two packets of a protocol differ.
 func differingLayers(sent, rebuilt []byte, protocol string) []string {

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"sheaf/engine/aggregate"
-	"sheaf/internal/core/lanecore"
+	"sheaf/engine/lane/lanecore"
 	"sheaf/tunnel"
 )
 

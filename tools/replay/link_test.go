@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine/thin"
+	"sheaf/engine/lane/thin"
 	"sheaf/internal/base/linksize"
 	"sheaf/tunnel"
 )

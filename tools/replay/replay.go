@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"sheaf/engine/aggregate"
+	"sheaf/engine/aggregate/frametrace"
 	"sheaf/engine/aggregate/seal"
 	"sheaf/engine/wire"
-	"sheaf/internal/base/frametrace"
 	"sheaf/internal/base/system"
 	"sheaf/parsers"
 	"sheaf/tunnel"

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"time"
 
-	"sheaf/engine/thin"
+	"sheaf/engine/lane/thin"
 )
 
 // A rivalLink is a carrier for frames of which only the sizes are known. A rival has no codec, so it

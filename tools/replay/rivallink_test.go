@@ -3,7 +3,7 @@ package replay
 import (
 	"testing"
 
-	"sheaf/engine/thin"
+	"sheaf/engine/lane/thin"
 	"sheaf/internal/base/linksize"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"sheaf/pcap"
-	"sheaf/tools/internal/parallel"
+	"sheaf/tools/replay/parallel"
 )
 
 // progressEvery is the number of records between two calls of Config.Progress.

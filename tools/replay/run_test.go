@@ -13,7 +13,7 @@ import (
 	"sheaf/engine/aggregate/seal"
 	"sheaf/engine/keylog"
 	"sheaf/pcap"
-	"sheaf/tools/internal/parallel"
+	"sheaf/tools/replay/parallel"
 )
 
 // A batchedSource opts in to parallel models, as the command's input does.

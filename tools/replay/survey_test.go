@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"sheaf/engine/aggregate"
-	"sheaf/internal/core/estimate"
+	"sheaf/engine/split/estimate"
 	"sheaf/parsers/builtin"
 	"sheaf/pcap"
 	"sheaf/tunnel"

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"sheaf/parsers/ip"
-	"sheaf/tools/internal/tlsshape"
 	"sheaf/tools/replay/internal/splitmodel"
+	"sheaf/tools/replay/tlsshape"
 )
 
 // A Range bounds a number of bytes.

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"sheaf/engine"
+	"sheaf/engine/config"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
 )
@@ -68,7 +68,7 @@ func TestConfigurationThatOthersWrite(t *testing.T) {
 	clitest.Must(t, os.Chmod(path, 0o602))
 	refusedWith(t, "chmod go-w "+path, "doctor", "-c", path)
 	refusedWith(t, "chmod go-w "+path, "up", "-c", path)
-	if _, err := engine.LoadPort(path); err == nil || !strings.Contains(err.Error(), "chmod go-w") {
+	if _, err := config.LoadPort(path); err == nil || !strings.Contains(err.Error(), "chmod go-w") {
 		t.Errorf("as a port's file: %v", err)
 	}
 	clitest.Must(t, os.Chmod(path, 0o664))

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"sheaf/engine"
-	"sheaf/engine/logs/logtest"
+	"sheaf/internal/testbed/logtest"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"sheaf/engine"
-	"sheaf/engine/logs/logtest"
-	"sheaf/netstack/certtest"
-	"sheaf/netstack/porttest"
+	"sheaf/internal/testbed/certtest"
+	"sheaf/internal/testbed/logtest"
+	"sheaf/internal/testbed/porttest"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 

@@ -13,6 +13,7 @@ import (
 	"github.com/pelletier/go-toml/v2"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
 )
 
 // An optional key in an example is behind a # and no space.
@@ -68,13 +69,13 @@ func TestExamples(t *testing.T) {
 			t.Fatal(err)
 		}
 		name := filepath.Base(path)
-		if cfg, err := engine.ParseConfig(b); err != nil {
+		if cfg, err := config.Parse(b); err != nil {
 			t.Errorf("parsing the example %s: %v", name, err)
 		} else if slices.ContainsFunc(cfg.Peers, func(p engine.Peer) bool { return p.Reach == nil }) {
 			t.Errorf("the example %s has a peer without reach", name)
 		}
 		all := optional.ReplaceAll(b, []byte("$1"))
-		if _, err := engine.ParseConfig(all); err != nil {
+		if _, err := config.Parse(all); err != nil {
 			t.Errorf("%s with its optional keys: %v", name, err)
 		}
 		var table map[string]any

@@ -14,12 +14,12 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"sheaf/internal/store/setkeys"
+	"sheaf/engine/config/setkeys"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 
 // fixPackages lists the packages whose texts doctor prints as fixes.
-var fixPackages = []string{"internal/doctor", "../../engine/internal/health/verdict", "../../internal/core/permit", "../../internal/core/hubname"}
+var fixPackages = []string{"internal/doctor", "../../engine/health", "../../engine/health", "../../engine/health"}
 
 var (
 	// quotedCommand matches a command in a sentence, and finalCommand one that ends it.

@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"sheaf/engine"
-	"sheaf/engine/logs/logtest"
+	gwconfig "sheaf/engine/config"
+	"sheaf/internal/testbed/logtest"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 
@@ -48,7 +48,7 @@ func TestHugeFilesAreRefused(t *testing.T) {
 	dir := filepath.Dir(config)
 	control := "--control=" + filepath.Join(dir, "c")
 	started(t, config)
-	for _, size := range []int64{engine.MaxConfigSize + 1, 1 << 30} {
+	for _, size := range []int64{gwconfig.MaxFileSize + 1, 1 << 30} {
 		clitest.Must(t, os.Truncate(huge, size))
 		for _, args := range [][]string{
 			{"up", "--check", "-c"}, {"down", "-c"}, {"bugreport", "-c"},

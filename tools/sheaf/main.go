@@ -10,28 +10,14 @@ import (
 
 	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/cmd"
 	"sheaf/tools/sheaf/internal/cmd/bridge"
-	"sheaf/tools/sheaf/internal/cmd/bugreport"
-	"sheaf/tools/sheaf/internal/cmd/demo"
-	"sheaf/tools/sheaf/internal/cmd/doctor"
-	"sheaf/tools/sheaf/internal/cmd/down"
-	"sheaf/tools/sheaf/internal/cmd/drain"
 	"sheaf/tools/sheaf/internal/cmd/enrol"
-	"sheaf/tools/sheaf/internal/cmd/identity"
-	"sheaf/tools/sheaf/internal/cmd/inspect"
-	"sheaf/tools/sheaf/internal/cmd/keygen"
-	"sheaf/tools/sheaf/internal/cmd/man"
 	"sheaf/tools/sheaf/internal/cmd/peer"
-	"sheaf/tools/sheaf/internal/cmd/ping"
 	"sheaf/tools/sheaf/internal/cmd/port"
-	"sheaf/tools/sheaf/internal/cmd/reload"
 	"sheaf/tools/sheaf/internal/cmd/replay"
 	"sheaf/tools/sheaf/internal/cmd/rotate"
-	"sheaf/tools/sheaf/internal/cmd/route"
 	"sheaf/tools/sheaf/internal/cmd/set"
-	"sheaf/tools/sheaf/internal/cmd/status"
-	"sheaf/tools/sheaf/internal/cmd/up"
-	"sheaf/tools/sheaf/internal/cmd/version"
 )
 
 func main() {
@@ -59,17 +45,17 @@ A gateway's configuration is /etc/sheaf/sheaf.toml, unless -c or the variable
 SHEAF_CONFIG names another file.`,
 	}
 	// The first three groups follow the manual's guide.
-	addGroup(root, "Find out whether it helps", replay.New(), inspect.New(replay.NewPlayer), demo.New())
-	addGroup(root, "Set up a hub and its sites", append(enrol.New(up.Run), up.New())...)
-	addGroup(root, "Watch the sites and lower the bill", status.New(),
-		peer.New(), set.New(), bridge.New(), doctor.New())
-	addGroup(root, "Maintain a gateway", reload.New(), drain.New(),
-		rotate.New(), identity.New(), down.New(bridge.PlanRemoval))
-	addGroup(root, "Configure by hand", keygen.New(), route.New(), port.New(machine.Machine{}))
-	help := addGroup(root, "Diagnose and get help", ping.New(), bugreport.New(), version.New(), man.New())
+	addGroup(root, "Find out whether it helps", replay.New(), replay.NewInspect(replay.NewPlayer), cmd.NewDemo())
+	addGroup(root, "Set up a hub and its sites", append(enrol.New(cmd.Run), cmd.NewUp())...)
+	addGroup(root, "Watch the sites and lower the bill", cmd.NewStatus(),
+		peer.New(), set.New(), bridge.New(), cmd.NewDoctor())
+	addGroup(root, "Maintain a gateway", cmd.NewReload(), cmd.NewDrain(),
+		rotate.New(), cmd.NewIdentity(), cmd.NewDown(bridge.PlanRemoval))
+	addGroup(root, "Configure by hand", cmd.NewKeygen(), cmd.NewRoute(), port.New(machine.Machine{}))
+	help := addGroup(root, "Diagnose and get help", cmd.NewPing(), cmd.NewBugreport(), cmd.NewVersion(), cmd.NewMan())
 	root.SetHelpCommandGroupID(help)
 	root.SetCompletionCommandGroupID(help)
-	version.AddFlag(root)
+	cmd.AddFlag(root)
 	return root
 }
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/engine"
+	"sheaf/engine/status"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
 	"sheaf/tunnel"
@@ -22,7 +22,7 @@ func emptyHub(t *testing.T) (p *clitest.Pair, peers string) {
 	return p, filepath.Join(filepath.Dir(p.Broker), "peers")
 }
 
-func listPeers(t *testing.T, config string, args ...string) (list engine.PeerList) {
+func listPeers(t *testing.T, config string, args ...string) (list status.PeerList) {
 	t.Helper()
 	got := sheaf(t, nil, append([]string{"peer", "list", "--json", "-c", config}, args...)...)
 	if err := json.Unmarshal([]byte(got.Stdout), &list); err != nil {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/netstack/porttest"
+	"sheaf/internal/testbed/porttest"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
 )

@@ -18,7 +18,7 @@ import (
 	"sheaf/engine"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
-	"sheaf/tools/sheaf/internal/cmd/up"
+	"sheaf/tools/sheaf/internal/cmd"
 )
 
 // piped starts a command whose standard output, or both outputs, are read through a
@@ -132,7 +132,7 @@ func TestUpWithAFullPipe(t *testing.T) {
 	started(t, p.Broker)
 	done := make(chan error, 1)
 	unconfined := func(*engine.Config, string, *slog.Logger) error { return nil }
-	go func() { done <- up.Serve(ctx, p.Clients, unconfined, stdout, stderr) }()
+	go func() { done <- cmd.Serve(ctx, p.Clients, unconfined, stdout, stderr) }()
 	eventually(t, "the tunnel", func() bool {
 		s, err := engine.NewClient(p.Control).Status(t.Context())
 		return err == nil && s.Peers[0].Up

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/engine"
+	"sheaf/engine/status"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 
@@ -54,7 +54,7 @@ func TestPort(t *testing.T) {
 			t.Errorf("port %q gives %+v, want the exit code %v, the output %q and the error %q", test.args, got, test.code, test.stdout, test.stderr)
 		}
 	}
-	var list []engine.PortStatus
+	var list []status.Port
 	if err := json.Unmarshal([]byte(port("list", "--json").Stdout), &list); err != nil || len(list) != 3 || list[1].MAC != "52:54:00:00:00:02" {
 		t.Errorf("port list gives %+v, %v, want 3 ports, the second with 52:54:00:00:00:02", list, err)
 	}

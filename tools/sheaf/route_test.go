@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/engine"
+	"sheaf/engine/status"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
 )
@@ -55,7 +55,7 @@ func TestRoute(t *testing.T) {
 			t.Errorf("route %q gives %+v, want the exit code %v, the output %q and the error %q", test.args, got, test.code, test.stdout, test.stderr)
 		}
 	}
-	var routes []engine.Route
+	var routes []status.Route
 	if err := json.Unmarshal([]byte(route("list", "--json").Stdout), &routes); err != nil || len(routes) != 2 || routes[1].Peer != "broker" {
 		t.Errorf("route list gives %v, %v, want 2 routes, the second to broker", routes, err)
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/engine/status"
 	"sheaf/tools/sheaf/internal/clitest"
 	"sheaf/tools/sheaf/internal/view"
 )
@@ -66,10 +67,10 @@ func sampleOutput(t *testing.T, command string) string {
 		return r.Stdout
 	case command == "sudo sheaf status":
 		var b strings.Builder
-		view.WriteStatus(&b, &engine.Status{Uptime: 13 * time.Second, Peers: []engine.PeerStatus{{
+		view.WriteStatus(&b, &engine.Status{Uptime: 13 * time.Second, Peers: []status.Peer{{
 			Name: "datacentre", Up: true, Carrier: "quic", Remote: "203.0.113.9:4747", RTT: 7700 * time.Microsecond,
-			Sent:  engine.Traffic{Packets: 700, Bytes: 69_100, BytesWire: 20_900, Link: engine.LinkBytes{Frames: 13_200, Handshakes: 7700}},
-			Lanes: []engine.LaneStatus{{Class: "messages", Up: true}, {Class: "bulk", Up: true}},
+			Sent:  status.Traffic{Packets: 700, Bytes: 69_100, BytesWire: 20_900, Link: status.LinkBytes{Frames: 13_200, Handshakes: 7700}},
+			Lanes: []status.Lane{{Class: "messages", Up: true}, {Class: "bulk", Up: true}},
 		}}}, nil, &view.Options{Top: 10, Sort: "in"})
 		return b.String()
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sheaf/engine"
+	gwconfig "sheaf/engine/config"
 	"sheaf/engine/status"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
@@ -57,8 +58,8 @@ func (f *testFleet) run(config, line string, code int, wants ...string) string {
 	return got.Stdout
 }
 
-func (f *testFleet) peer(config string) engine.PeerStatus {
-	path, err := engine.ReadControlPath(config)
+func (f *testFleet) peer(config string) status.Peer {
+	path, err := gwconfig.ReadControlPath(config)
 	clitest.Must(f.t, err)
 	s, err := engine.NewClient(path).Status(f.t.Context())
 	clitest.Must(f.t, err)

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/netstack/porttest"
+	"sheaf/internal/testbed/porttest"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"sheaf/engine"
-	"sheaf/engine/logs/logtest"
+	"sheaf/internal/testbed/logtest"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
 )

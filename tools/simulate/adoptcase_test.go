@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"sheaf/tools/simulate/links"
+	"sheaf/internal/testbed/sites"
 )
 
 // This file describes the cases of adoption. The rules for the fields are those of diffcase_test.go.
@@ -17,7 +17,7 @@ import (
 // An adoptionCase is a site whose devices use an adopted broker, and what happens to them.
 type adoptionCase struct {
 	Seed     uint64
-	Link     links.Link // The tunnel and the direct path share this link.
+	Link     sites.Link // The tunnel and the direct path share this link.
 	Carriers []string
 	Split    bool
 	Metered  bool

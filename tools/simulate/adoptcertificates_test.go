@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"sheaf/engine/status"
-	"sheaf/netstack/certtest"
+	"sheaf/internal/testbed/certtest"
 )
 
 // These tests run chosen cases of adoption whose broker requires client certificates.

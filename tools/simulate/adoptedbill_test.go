@@ -18,9 +18,9 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
+	"sheaf/internal/testbed/certtest"
 	"sheaf/internal/testbed/results"
 	"sheaf/internal/testbed/sites"
-	"sheaf/netstack/certtest"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"sheaf/netstack/certtest"
+	"sheaf/internal/testbed/certtest"
 )
 
 // This file has the TLS of an adopted broker and of its devices, where a case gives them peculiarities.

@@ -14,8 +14,8 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
+	"sheaf/internal/testbed/certtest"
 	"sheaf/netstack"
-	"sheaf/netstack/certtest"
 )
 
 // An adoptionTrial is one run of an adoptionCase, with gateways or as the control without them.

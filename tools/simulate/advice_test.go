@@ -16,8 +16,8 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/config"
 	"sheaf/engine/status"
+	"sheaf/internal/testbed/certtest"
 	_ "sheaf/internal/testbed/testenv"
-	"sheaf/netstack/certtest"
 	"sheaf/tunnel"
 )
 
@@ -27,7 +27,7 @@ const adviceRun = 5*minute + 30*sec
 // A bill is the result of running a site with some settings.
 type bill struct {
 	bytes int // bytes is what the link carried once the tunnel was up.
-	hub   engine.PeerStatus
+	hub   status.Peer
 }
 
 // advice returns the hub's advice about a setting at a place, or the zero value.

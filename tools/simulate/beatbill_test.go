@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/core/split/beat"
+	"sheaf/engine/split/beat"
 	"sheaf/internal/testbed/sites"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"sheaf/tools/simulate/links"
+	"sheaf/internal/testbed/sites"
 )
 
 // This file describes and generates the cases of keepalives. As in diffcase_test.go, the fields are exported so that a
@@ -17,7 +17,7 @@ import (
 // A beatCase is a site whose clients each keep one connection alive with their protocol's beats.
 type beatCase struct {
 	Seed     uint64
-	Link     links.Link
+	Link     sites.Link
 	Carriers []string
 	Metered  bool
 	Windows  windowSpec

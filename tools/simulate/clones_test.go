@@ -7,7 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine"
+	"sheaf/engine/config"
+	"sheaf/engine/status"
 )
 
 // TestTargetClones runs two gateways with the site's key, and measures what both cost together
@@ -15,7 +16,7 @@ import (
 func TestTargetClones(t *testing.T) {
 	s := newSimulator(t)
 	for _, transport := range sample(2, []string{"quic", "tls"}) {
-		for _, profile := range []engine.Profile{"default", "metered"} {
+		for _, profile := range []config.Profile{"default", "metered"} {
 			t.Run(fmt.Sprint(transport, "/", profile), func(t *testing.T) {
 				p := scripted(0, newLink(100*ms, 1e6))
 				p.profile, p.useDNS, p.carriers = profile, true, []string{transport}
@@ -34,7 +35,7 @@ func TestTargetClones(t *testing.T) {
 					if clone := read(w, &site.process); !site.status().Up {
 						w.locked(func() { site.process, original = original, clone })
 					}
-					if waiting := original.gateway.Status().Peers[0]; waiting.Cause != engine.CauseReplaced {
+					if waiting := original.gateway.Status().Peers[0]; waiting.Cause != status.CauseReplaced {
 						t.Errorf("the gateway that waits reports %q: %s", waiting.Cause, waiting.Error)
 					}
 					site.stop(true)
@@ -165,7 +166,7 @@ func TestTargetDistantOriginalKeepsTheTunnel(t *testing.T) {
 			site.start()
 			time.Sleep(30 * minute)
 
-			if holder.gateway.Status().Peers[0].Cause != engine.CauseReplaced {
+			if holder.gateway.Status().Peers[0].Cause != status.CauseReplaced {
 				kept++
 			} else {
 				w.locked(func() { site.process, holder = holder, site.process })

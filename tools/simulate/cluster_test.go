@@ -19,7 +19,8 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
 	"sheaf/engine"
-	"sheaf/engine/logs/logtest"
+	"sheaf/engine/config"
+	"sheaf/internal/testbed/logtest"
 	"sheaf/internal/testbed/memnet"
 	"sheaf/tunnel"
 )
@@ -60,14 +61,14 @@ type member struct {
 
 const clusterBroker = "10.1.0.1:1883"
 
-func newCluster(t *testing.T, rtt time.Duration, profile engine.Profile) *cluster {
+func newCluster(t *testing.T, rtt time.Duration, profile config.Profile) *cluster {
 	c := &cluster{t: t, delay: rtt / 2}
 	c.start(profile)
 	return c
 }
 
 // start starts the gateways, and waits until the site has connected.
-func (c *cluster) start(profile engine.Profile) {
+func (c *cluster) start(profile config.Profile) {
 	t, rtt := c.t, 2*c.delay
 	c.network = memnet.New()
 	t.Cleanup(func() {
@@ -100,7 +101,7 @@ func (c *cluster) newMember(n byte) *member {
 }
 
 func (m *member) config(settings string) *engine.Config {
-	cfg, err := engine.ParseConfig(fmt.Appendf(nil, "key = %q\ncontrol = 'off'\ncarrier = ['quic']\ntun.address = '10.99.0.1/24'\n%s", m.keyFile, settings))
+	cfg, err := config.Parse(fmt.Appendf(nil, "key = %q\ncontrol = 'off'\ncarrier = ['quic']\ntun.address = '10.99.0.1/24'\n%s", m.keyFile, settings))
 	must(err)
 	return cfg
 }

@@ -10,16 +10,16 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/tools/simulate/links"
+	"sheaf/internal/testbed/sites"
 )
 
 // telemetry returns the sessions of devices that each publish at an interval for the given time.
 func telemetry(devices int, interval, length time.Duration) []session {
-	return loadSessions(links.Load{Devices: devices, Interval: interval}, 0, length)
+	return loadSessions(sites.LinksLoad{Devices: devices, Interval: interval}, 0, length)
 }
 
 // extremeLinks are the corners of the supported range, and some points between them.
-var extremeLinks = []links.Profile{
+var extremeLinks = []sites.Profile{
 	{Name: "4.8k-100ms", Link: newLink(100*ms, 4800)},
 	{Name: "4.8k-10s", Link: newLink(10*sec, 4800)},
 	{Name: "1M-100ms", Link: newLink(100*ms, 1e6)},
@@ -30,8 +30,8 @@ var extremeLinks = []links.Profile{
 // TestTargetConnect measures the time and the bytes that a connection takes without loss.
 func TestTargetConnect(t *testing.T) {
 	skipIfShort(t)
-	s, seen := newSimulator(t), map[links.Link]bool{}
-	for _, profile := range slices.Concat(links.Profiles, extremeLinks) {
+	s, seen := newSimulator(t), map[sites.Link]bool{}
+	for _, profile := range slices.Concat(sites.Profiles, extremeLinks) {
 		link := profile.Link
 		link.Loss = 0
 		if seen[link] {
@@ -81,7 +81,7 @@ func TestTargetRange(t *testing.T) {
 }
 
 // randomLink draws a link from the supported range. Rate and round trip are log-uniform.
-func randomLink(r *rand.Rand) links.Link {
+func randomLink(r *rand.Rand) sites.Link {
 	logUniform := func(low, high float64) float64 { return low * math.Pow(high/low, r.Float64()) }
 	link := newLink(time.Duration(logUniform(10, 10e3))*ms, 100*int(logUniform(48, 100e3)))
 	link.Jitter = link.Delay * time.Duration(r.IntN(4)) / 4

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"sheaf/tools/simulate/links"
+	"sheaf/internal/testbed/sites"
 )
 
 // This file describes the cases of TestDifferential. The fields are exported so that package fmt prints their
@@ -17,7 +17,7 @@ import (
 // A scenario is one case: a fleet, its faults, and what the hosts do.
 type scenario struct {
 	Seed     uint64
-	Link     links.Link // Each site has such a link.
+	Link     sites.Link // Each site has such a link.
 	Carriers []string
 	Windows  windowSpec
 	fleetSpec

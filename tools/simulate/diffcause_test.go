@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"sheaf/internal/core/split/conncore"
+	"sheaf/engine/split/conncore"
 )
 
 // This file finds the failures that a connection of a fleet has met. It compares times only to put events in order.

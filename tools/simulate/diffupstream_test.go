@@ -12,8 +12,8 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
-	"sheaf/internal/store/siteidentity"
-	"sheaf/netstack/certtest"
+	"sheaf/engine/fleet/siteidentity"
+	"sheaf/internal/testbed/certtest"
 )
 
 // tlsPort is where a server speaks MQTT over TLS.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"testing"
 
-	"sheaf/tools/simulate/links"
+	"sheaf/internal/testbed/sites"
 )
 
 // The link slows down just as the host begins to send. The first frame is still sized for the fast link, so it takes
@@ -14,7 +14,7 @@ import (
 func TestCleanStopWaitsForAFrameThatIsArriving(t *testing.T) {
 	s := newSimulator(t)
 	for _, transport := range []string{"quic", "tls"} {
-		for _, slow := range sample(2, []links.Link{
+		for _, slow := range sample(2, []sites.Link{
 			{Delay: 50 * ms, Rate: 9600, Queue: 4200},
 			{Delay: 2 * ms, Rate: 20e3, Queue: 5500},
 			{Delay: 2 * ms, Rate: 20e3, Queue: 64e3},

@@ -82,7 +82,7 @@ func TestWithoutSheafIsTrue(t *testing.T) {
 					must(p.split.Window.UnmarshalText([]byte("10s")))
 					p.split.ConfirmWindow = p.split.Window
 				}
-				p.configure = func(_ *site, c *engine.Config) { c.Profile = engine.ProfileMetered }
+				p.configure = func(_ *site, c *engine.Config) { c.Profile = config.ProfileMetered }
 				for i, got := range plainBytes(t, s, p, devices) {
 					t.Logf("%s, %s: %+.1f %%", mode, siteNames[i], 100*(got/want-1))
 					if math.Abs(got/want-1) > estimateTolerance {

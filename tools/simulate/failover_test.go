@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine"
+	"sheaf/engine/config"
 	"sheaf/internal/testbed/netem"
 )
 
@@ -46,7 +46,7 @@ func newSplitCluster(t *testing.T) *splitCluster {
 		}
 		overLAN(from, slices.Clone(packet), to.receive)
 	}
-	c.start(engine.ProfileDefault)
+	c.start(config.ProfileDefault)
 	c.route.Store(c.active())
 	return c
 }

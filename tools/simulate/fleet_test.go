@@ -18,7 +18,7 @@ import (
 
 	"sheaf/internal/testbed/memnet"
 	"sheaf/internal/testbed/netem"
-	"sheaf/tools/simulate/links"
+	links "sheaf/internal/testbed/sites"
 	"sheaf/tunnel"
 )
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
 )
 
 // exchange runs ten requests a second, and returns the longest time without a reply. With
@@ -49,7 +50,7 @@ func TestHubFailoverTimes(t *testing.T) {
 		for load, unprompted := range map[string]bool{"requests": false, "receiving only": true} {
 			t.Run(test.name+"/"+load, func(t *testing.T) {
 				inVirtualTime(t, func(t *testing.T) {
-					c := newCluster(t, 40*ms, engine.ProfileDefault)
+					c := newCluster(t, 40*ms, config.ProfileDefault)
 					first := c.active()
 					pause := c.exchange(24*sec, unprompted, func() { test.fail(first) })
 					t.Log(pause)
@@ -73,7 +74,7 @@ func TestHubFailoverTimes(t *testing.T) {
 func TestHubsOnStandbyCostNothing(t *testing.T) {
 	for rtt, most := range map[time.Duration]int64{40 * ms: 0, 600 * ms: 2000, 10 * sec: 2000} {
 		inVirtualTime(t, func(t *testing.T) {
-			c := newCluster(t, rtt, engine.ProfileMetered)
+			c := newCluster(t, rtt, config.ProfileMetered)
 			active := c.active()
 			spent := func() int64 { return c.site.linkBytes.Load() - active.linkBytes.Load() }
 			atStart := spent()
@@ -93,7 +94,7 @@ func TestHubsOnStandbyCostNothing(t *testing.T) {
 func TestHubIsKeptThroughOutagesOfTheSite(t *testing.T) {
 	for _, rtt := range []time.Duration{40 * ms, 600 * ms} {
 		inVirtualTime(t, func(t *testing.T) {
-			c := newCluster(t, rtt, engine.ProfileMetered)
+			c := newCluster(t, rtt, config.ProfileMetered)
 			hub := c.active()
 			for outage := 3 * sec; outage < 20*minute; outage *= 2 {
 				c.site.wanDown.Store(true)
@@ -112,7 +113,7 @@ func TestHubIsKeptThroughOutagesOfTheSite(t *testing.T) {
 
 func TestHubIsReplacedForAnIdleSite(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		c := newCluster(t, 40*ms, engine.ProfileDefault)
+		c := newCluster(t, 40*ms, config.ProfileDefault)
 		first := c.active()
 		first.wanDown.Store(true)
 		time.Sleep(9*new(engine.Config).Times().Keepalive + 5*sec)
@@ -124,7 +125,7 @@ func TestHubIsReplacedForAnIdleSite(t *testing.T) {
 
 func TestHubsAllUnhealthy(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		c := newCluster(t, 40*ms, engine.ProfileMetered)
+		c := newCluster(t, 40*ms, config.ProfileMetered)
 		for _, h := range c.hubs {
 			h.lanDown.Store(true)
 		}
@@ -147,7 +148,7 @@ func TestHubsAllUnhealthy(t *testing.T) {
 // The old hub has nothing to send, so only the end of the site's regular data can alert it.
 func TestHubWithdrawsASiteThatOnlySends(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		c := newCluster(t, 40*ms, engine.ProfileDefault)
+		c := newCluster(t, 40*ms, config.ProfileDefault)
 		first := c.active()
 		time.AfterFunc(60500*ms, func() { first.wanDown.Store(true) })
 		for range 65 {

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine"
+	"sheaf/engine/config"
 	"sheaf/tunnel"
 )
 
@@ -21,7 +21,7 @@ const (
 
 // idle simulates two gateways without sessions, with the initiator behind a NAT. The script starts once
 // they are connected, and the simulation ends when it returns.
-func idle(t *testing.T, profile engine.Profile, n nat, script func(*world)) {
+func idle(t *testing.T, profile config.Profile, n nat, script func(*world)) {
 	t.Helper()
 	s := newSimulator(t)
 	for _, seed := range seeds(t, 2) {
@@ -52,7 +52,7 @@ func (w *world) cutOff(d time.Duration) (sum time.Duration) {
 // NAT's timeout. The initiator must stay reachable while it learns.
 func TestIdleCost(t *testing.T) {
 	for _, c := range sample(6, []struct {
-		profile      engine.Profile
+		profile      config.Profile
 		timeout      time.Duration
 		first, later float64 // These are in MB a day.
 	}{
@@ -95,7 +95,7 @@ func TestIdleCost(t *testing.T) {
 // That also works if the NAT keeps its ports.
 func TestNATThatForgetsSooner(t *testing.T) {
 	for _, c := range sample(3, []struct {
-		profile       engine.Profile
+		profile       config.Profile
 		before, after time.Duration
 	}{{"default", 300 * sec, 30 * sec}, {"default", 20 * sec, 20 * sec}, {"metered", 20 * sec, 20 * sec}}) {
 		for samePort, within := range map[bool]time.Duration{false: liveness + 10*sec, true: 25 * minute} {

@@ -17,11 +17,11 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
 
 	"sheaf/internal/testbed/netem"
-	"sheaf/tools/simulate/links"
+	"sheaf/internal/testbed/sites"
 )
 
 // lanLink is the path between a machine and its gateway.
-var lanLink = links.Link{Delay: 500 * time.Microsecond, Rate: 100e6}
+var lanLink = sites.Link{Delay: 500 * time.Microsecond, Rate: 100e6}
 
 // A lan connects machines to a site's gateway. Each has its own TCP stack, so it can lose power alone.
 type lan struct {
@@ -231,7 +231,7 @@ func (l *lan) boot(addrs ...netip.Addr) *machine {
 
 // actLikeLinux keeps the retransmission timeout 200 ms above the round trip. Linux also lets a new connection
 // replace one in TIME-WAIT, whatever its sequence number, which gVisor does not.
-func (h *host) actLikeLinux(path links.Link) {
+func (h *host) actLikeLinux(path sites.Link) {
 	h.configure(new(tcpip.TCPMinRTOOption(path.RTT()+200*ms)), new(tcpip.TCPTimeWaitTimeoutOption(10*ms)))
 }
 

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine"
-	"sheaf/tools/simulate/links"
+	"sheaf/engine/config"
+	"sheaf/internal/testbed/sites"
 	"sheaf/tunnel"
 )
 
@@ -17,7 +17,7 @@ import (
 const warmup = 2 * minute
 
 // loadSessions returns the sessions of a load that publishes from start until just after end.
-func loadSessions(load links.Load, start, end time.Duration) []session {
+func loadSessions(load sites.LinksLoad, start, end time.Duration) []session {
 	r := rand.New(rand.NewPCG(1, 0))
 	sessions := make([]session, load.Devices)
 	for i := range sessions {
@@ -32,7 +32,7 @@ func loadSessions(load links.Load, start, end time.Duration) []session {
 }
 
 // deliveries returns the latencies of the sessions' messages that were due between from and to.
-func (w *world) deliveries(sessions []session, from, to time.Duration) (r links.Result) {
+func (w *world) deliveries(sessions []session, from, to time.Duration) (r sites.Result) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, s := range sessions {
@@ -51,14 +51,14 @@ func (w *world) deliveries(sessions []session, from, to time.Duration) (r links.
 
 // A cell is one measurement of a load on a profile.
 type cell struct {
-	profile  links.Profile
-	load     links.Load
+	profile  sites.Profile
+	load     sites.LinksLoad
 	duration time.Duration
 	plain    bool
-	config   engine.Profile
+	config   config.Profile
 }
 
-func (s *simulator) measure(t *testing.T, c cell) (r links.Result) {
+func (s *simulator) measure(t *testing.T, c cell) (r sites.Result) {
 	t.Helper()
 	p, end := scripted(number(t, "SEED", 0), c.profile.Link), warmup+c.duration
 	p.plain, p.profile, p.nat.timeout = c.plain, c.config, c.profile.NATTimeout
@@ -87,8 +87,8 @@ func (s *simulator) measure(t *testing.T, c cell) (r links.Result) {
 func TestTargetMatrix(t *testing.T) {
 	skipIfShort(t)
 	s, messages := newSimulator(t), time.Duration(number(t, "MESSAGES", 300))
-	for _, profile := range links.Profiles {
-		for _, load := range links.Loads {
+	for _, profile := range sites.Profiles {
+		for _, load := range sites.LinksLoads {
 			t.Run(profile.Name+"/"+load.Name, func(t *testing.T) {
 				duration := messages * min(load.Interval/time.Duration(load.Devices), 12*sec)
 				if profile.Download {
@@ -100,7 +100,7 @@ func TestTargetMatrix(t *testing.T) {
 				t.Logf("plain / sheaf: %d messages, p50 %.3f / %.3f s, p99 %.3f / %.3f s, %.0f / %.0f kB an hour",
 					sheaf.Expected, plain.Quantile(0.5), sheaf.Quantile(0.5), plain.Quantile(0.99), sheaf.Quantile(0.99),
 					plain.BytesPerHour()/1e3, sheaf.BytesPerHour()/1e3)
-				lower, target := links.CompareP99(profile.Link, load, plain, sheaf)
+				lower, target := sites.CompareP99(profile.Link, load, plain, sheaf)
 				atMost(t, "p99 seconds, lower bound", lower, target)
 				if profile.Download {
 					t.Logf("downloaded %d / %d kB", plain.Downloaded/1e3, sheaf.Downloaded/1e3)
@@ -120,10 +120,10 @@ func TestTargetMatrix(t *testing.T) {
 func TestTargetAlarms(t *testing.T) {
 	skipIfShort(t)
 	const start, end = 20 * sec, 80 * sec
-	s, link := newSimulator(t), links.Link{Delay: 40 * ms, Rate: 256e3, Queue: 6400}
+	s, link := newSimulator(t), sites.Link{Delay: 40 * ms, Rate: 256e3, Queue: 6400}
 	for _, c := range []struct {
 		name      string
-		link      links.Link
+		link      sites.Link
 		class     tunnel.Class
 		transfers int
 		down      bool
@@ -135,7 +135,7 @@ func TestTargetAlarms(t *testing.T) {
 		{"mqtt-down-64k", newLink(200*ms, 64e3), tunnel.ClassMessages, 1, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			measure := func(plain bool) (r links.Result) {
+			measure := func(plain bool) (r sites.Result) {
 				p := scripted(0, c.link)
 				p.plain, p.sessions = plain, []session{{down: c.down, every: 500 * ms, messages: int(end / (500 * ms))}}
 				size := c.link.Rate / 8 * int((end-start)/sec) / c.transfers
@@ -162,11 +162,11 @@ func TestTargetAlarms(t *testing.T) {
 func TestTargetMetered(t *testing.T) {
 	skipIfShort(t)
 	s := newSimulator(t)
-	rare := links.Load{Name: "rare-cmd", Devices: 1, Interval: 217 * sec, Commands: true}
+	rare := sites.LinksLoad{Name: "rare-cmd", Devices: 1, Interval: 217 * sec, Commands: true}
 	for _, natTimeout := range []time.Duration{0, 30 * sec} {
-		for _, load := range append([]links.Load{rare}, links.Loads...) {
+		for _, load := range append([]sites.LinksLoad{rare}, sites.LinksLoads...) {
 			t.Run(fmt.Sprint("nat-", natTimeout, "/", load.Name), func(t *testing.T) {
-				c := cell{profile: links.Profile{Link: newLink(200*ms, 300e3), NATTimeout: natTimeout}, load: load, duration: 2 * minute}
+				c := cell{profile: sites.Profile{Link: newLink(200*ms, 300e3), NATTimeout: natTimeout}, load: load, duration: 2 * minute}
 				if load.Sparse() {
 					c.duration = time.Hour
 				} else if load.Commands {
@@ -189,14 +189,14 @@ func TestTargetFastLink(t *testing.T) {
 	skipIfShort(t)
 	s := newSimulator(t)
 	for _, c := range []struct {
-		load     links.Load
+		load     sites.LinksLoad
 		released float64
 	}{
-		{links.Load{Name: "fan-out", Devices: 50, Interval: 100 * ms, Commands: true}, 4.02},
-		{links.Load{Name: "telemetry", Devices: 40, Interval: 2 * sec}, 101.4},
+		{sites.LinksLoad{Name: "fan-out", Devices: 50, Interval: 100 * ms, Commands: true}, 4.02},
+		{sites.LinksLoad{Name: "telemetry", Devices: 40, Interval: 2 * sec}, 101.4},
 	} {
 		t.Run(c.load.Name, func(t *testing.T) {
-			r := s.measure(t, cell{profile: links.Profile{Link: newLink(20*ms, 100e6)}, load: c.load, duration: 50 * c.load.Interval})
+			r := s.measure(t, cell{profile: sites.Profile{Link: newLink(20*ms, 100e6)}, load: c.load, duration: 50 * c.load.Interval})
 			atMost(t, "bytes per delivery", float64(r.Bytes)/float64(r.Expected), 1.05*c.released)
 		})
 	}

@@ -21,9 +21,9 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
+	"sheaf/internal/testbed/certtest"
 	"sheaf/internal/testbed/results"
 	"sheaf/internal/testbed/sites"
-	"sheaf/netstack/certtest"
 	"sheaf/tunnel"
 )
 

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine"
 	"sheaf/engine/config"
 )
 
@@ -128,7 +127,7 @@ func TestOnlyAnsweredMessagesAskForAcknowledgements(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := scripted(0, newLink(100*ms, 1e6))
-			p.ownBroker, p.split, p.carriers, p.profile = true, new(config.Split), []string{"quic"}, engine.ProfileMetered
+			p.ownBroker, p.split, p.carriers, p.profile = true, new(config.Split), []string{"quic"}, config.ProfileMetered
 			p.script = func(w *world) {
 				packets, slowest := test.run(w)
 				t.Logf("%.2f packets for each message, and %v to repair a loss", packets, slowest)

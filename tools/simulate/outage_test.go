@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine"
-	"sheaf/tools/simulate/links"
+	"sheaf/engine/config"
+	"sheaf/internal/testbed/sites"
 	"sheaf/tunnel"
 )
 
@@ -22,7 +22,7 @@ func recoveryTarget(rtt, outage time.Duration) time.Duration {
 func TestTargetOutage(t *testing.T) {
 	skipIfShort(t)
 	s := newSimulator(t)
-	for _, profile := range []links.Profile{
+	for _, profile := range []sites.Profile{
 		{Name: "100ms", Link: newLink(100*ms, 1e6)},
 		{Name: "nat", Link: newLink(100*ms, 1e6), NATTimeout: 30 * sec},
 		{Name: "iridium", Link: newLink(1500*ms, 22e3)},
@@ -88,7 +88,7 @@ func TestTargetHubAway(t *testing.T) {
 	const length = 3 * time.Hour
 	s := newSimulator(t)
 	for _, cause := range []string{"unreachable", "stopped", "refuses"} {
-		for _, profile := range []engine.Profile{"default", "metered"} {
+		for _, profile := range []config.Profile{"default", "metered"} {
 			t.Run(fmt.Sprint(cause, "/", profile), func(t *testing.T) {
 				target := 1.0
 				if profile == "metered" || cause == "refuses" {

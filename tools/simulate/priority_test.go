@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/tools/simulate/links"
+	"sheaf/internal/testbed/sites"
 	"sheaf/tunnel"
 )
 
@@ -19,7 +19,7 @@ func uploadingSite(t *testing.T) (site *tunnel.Tunnel, from, to *tunnel.Lane) {
 	must(err)
 	siteKey, err := tunnel.GenerateKey()
 	must(err)
-	f := newFleet(t, links.Link{Rate: 2e6, Queue: 28e3})
+	f := newFleet(t, sites.Link{Rate: 2e6, Queue: 28e3})
 	hub, _ := f.start(t, fleetHub.Addr(), tunnel.Config{
 		Key: hubKey, Listen: fleetHub.String(),
 		Peers: []tunnel.PeerConfig{{Name: "site", Fingerprints: []tunnel.Fingerprint{siteKey.Fingerprint()}}},

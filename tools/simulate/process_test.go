@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/engine/status"
 	"sheaf/tunnel"
 )
 
@@ -112,7 +113,7 @@ func (p *process) furtherDrain(began time.Duration) time.Duration {
 // link loses the last packet of a peer that stops.
 func (p *process) hasMissedGoodbye() bool {
 	w := p.site.w
-	return slices.ContainsFunc(p.gateway.Status().Peers, func(peer engine.PeerStatus) bool {
+	return slices.ContainsFunc(p.gateway.Status().Peers, func(peer status.Peer) bool {
 		isGone := func(s *site) bool { return s.name == peer.Name && read(w, &s.process) == nil }
 		keepsConnection := peer.Connected || peer.State == string(tunnel.StateSilent)
 		return keepsConnection && slices.ContainsFunc(w.sites, isGone)

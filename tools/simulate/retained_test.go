@@ -13,7 +13,6 @@ import (
 
 	"github.com/eclipse/paho.mqtt.golang/packets"
 
-	"sheaf/engine"
 	"sheaf/engine/config"
 	"sheaf/internal/testbed/mqttclient"
 	"sheaf/tunnel"
@@ -35,7 +34,7 @@ func (c switchCase) run(t *testing.T, s *simulator, isRetained bool) (sent, got 
 	p.ownBroker = true
 	if c.isSplit {
 		p.split = new(config.Split)
-		p.profile = engine.ProfileMetered
+		p.profile = config.ProfileMetered
 	}
 
 	p.script = func(w *world) {

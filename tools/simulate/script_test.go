@@ -9,14 +9,14 @@ import (
 	"net/netip"
 	"time"
 
-	"sheaf/tools/simulate/links"
+	"sheaf/internal/testbed/sites"
 	"sheaf/tunnel"
 )
 
 // This file has the steps from which the scripts of plans are made.
 
 // scripted returns a plan with the default configuration and no traffic on the given link.
-func scripted(seed uint64, link links.Link) *plan {
+func scripted(seed uint64, link sites.Link) *plan {
 	return &plan{seed: seed, link: link, carriers: []string{"quic", "tls"}, broker: 1, linuxHosts: true}
 }
 
@@ -87,7 +87,7 @@ func (w *world) strike(kind string, site int, length time.Duration) {
 }
 
 // setLink changes the link. Packets that are already on it keep their arrival times.
-func (w *world) setLink(link links.Link) {
+func (w *world) setLink(link sites.Link) {
 	w.note("LINK %v", link)
 	w.locked(func() { w.link = link })
 }

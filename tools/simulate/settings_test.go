@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
 	"sheaf/engine/status"
 	"sheaf/internal/testbed/memnet"
 	"sheaf/tunnel"
@@ -444,7 +445,7 @@ func (w *world) changeEndpoints(t *testing.T, dir, transport string, lossy bool)
 		keys[i] = key.Fingerprint()
 	}
 	parse := func(i int, text string) *engine.Config {
-		cfg, err := engine.ParseConfig(fmt.Appendf(nil, "key = '%s/%d'\nstate_file = '%[1]s/%[2]d.state'\ncontrol = 'off'\ncarrier = [%q]\ntun.address = '10.99.0.1'\n%s",
+		cfg, err := config.Parse(fmt.Appendf(nil, "key = '%s/%d'\nstate_file = '%[1]s/%[2]d.state'\ncontrol = 'off'\ncarrier = [%q]\ntun.address = '10.99.0.1'\n%s",
 			dir, i, transport, text))
 		must(err)
 		return cfg

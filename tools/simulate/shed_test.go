@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
 )
 
 // These tests end a hub's epochs for lack of memory, before and during large transfers.
@@ -56,7 +57,7 @@ func TestTransfersSurviveFreedTables(t *testing.T) {
 
 		p := &splitPlan{plan: scripted(seed, link), slack: 25 * sec}
 		p.carriers = [][]string{{"quic"}, {"tls"}}[seed%2]
-		p.profile = oneOf[engine.Profile](r, "", "metered")
+		p.profile = oneOf[config.Profile](r, "", "metered")
 		addImages(p, images, device{down: r.IntN(4) > 0, qos: byte(r.IntN(2)), noise: 200e3})
 		p.during = func(w *world) {
 			longestPause := link.TransmissionTime(80e3) + 3*link.RTT() + oneOf(r, ms, 30*ms)

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine"
+	"sheaf/engine/config"
 )
 
 // A terminal's link is away for a long time, while both gateways run. It returns with a new address.
@@ -15,7 +15,7 @@ func TestSleepingLink(t *testing.T) {
 	skipIfShort(t)
 	s := newSimulator(t)
 	for _, c := range []struct {
-		profile   engine.Profile
+		profile   config.Profile
 		away      time.Duration
 		hubMemory int64
 		perHour   float64 // perHour limits the bytes that are sent into the dead link.

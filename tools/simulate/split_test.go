@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/tools/simulate/links"
+	"sheaf/internal/testbed/sites"
 )
 
 // siteDevices returns devices of every kind, which run for 50 units of time from begin.
@@ -100,7 +100,7 @@ func TestSplitFault(t *testing.T) {
 func TestSplitProfile(t *testing.T) {
 	const begin, unit = minute, 10 * sec
 	s := newSimulator(t)
-	for n, profile := range sample(4, links.Profiles) {
+	for n, profile := range sample(4, sites.Profiles) {
 		t.Run(profile.Name, func(t *testing.T) {
 			for i, c := range splitCases {
 				if testing.Short() && i != n%len(splitCases) {

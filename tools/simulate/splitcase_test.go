@@ -9,11 +9,12 @@ import (
 	"time"
 
 	"sheaf/engine"
-	"sheaf/tools/simulate/links"
+	"sheaf/engine/config"
+	"sheaf/internal/testbed/sites"
 )
 
 // overBothTransports runs a test for each transport. The plan has long windows and no devices yet.
-func overBothTransports(t *testing.T, link links.Link, test func(*testing.T, *simulator, *splitPlan)) {
+func overBothTransports(t *testing.T, link sites.Link, test func(*testing.T, *simulator, *splitPlan)) {
 	s := newSimulator(t)
 	for _, carrier := range []string{"quic", "tls"} {
 		t.Run(carrier, func(t *testing.T) {
@@ -130,7 +131,7 @@ func busyDevices(until time.Duration) []device {
 
 func TestSplitIsSlowedByARateLimitWithoutLoss(t *testing.T) {
 	skipIfShort(t)
-	for name, rate := range map[string]engine.Rate{"bytes": {Bytes: 5000}, "packets": {Packets: 6}} {
+	for name, rate := range map[string]config.Rate{"bytes": {Bytes: 5000}, "packets": {Packets: 6}} {
 		t.Run(name, func(t *testing.T) {
 			overBothTransports(t, newLink(100*ms, 10e6), func(t *testing.T, s *simulator, p *splitPlan) {
 				// Each direction offers 150 kB in 10 s, which is three times what the limit allows.

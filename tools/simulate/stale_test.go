@@ -13,7 +13,7 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/adapters/gonet"
 
-	"sheaf/tools/simulate/links"
+	"sheaf/internal/testbed/sites"
 	"sheaf/tunnel"
 )
 
@@ -84,8 +84,8 @@ func TestOutageDeliversNoOldDatagrams(t *testing.T) {
 // A link that is slow, distant or lossy is not taken for one that has failed.
 func TestSlowLinksExpireNoDatagrams(t *testing.T) {
 	s := newSimulator(t)
-	isSteady := func(p links.Profile) bool { return p.Outage == 0 && !p.Download }
-	for _, profile := range sample(3, slices.DeleteFunc(slices.Clone(links.Profiles), func(p links.Profile) bool { return !isSteady(p) })) {
+	isSteady := func(p sites.Profile) bool { return p.Outage == 0 && !p.Download }
+	for _, profile := range sample(3, slices.DeleteFunc(slices.Clone(sites.Profiles), func(p sites.Profile) bool { return !isSteady(p) })) {
 		for _, transport := range []string{"quic", "tls"} {
 			t.Run(profile.Name+"/"+transport, func(t *testing.T) {
 				for _, seed := range seeds(t, 1) {

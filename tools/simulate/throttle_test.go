@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"sheaf/internal/testbed/netem"
-	"sheaf/tools/simulate/links"
+	"sheaf/internal/testbed/sites"
 )
 
 // A throttleCase is a file that crosses a policed link in split mode, beside two small messages a second in the
 // same direction. Readings at QoS 1 travel the other way, so their acknowledgements wait behind the file.
 type throttleCase struct {
-	link      links.Link
+	link      sites.Link
 	transport string
 	down      bool
 	// after is how long after the start of the transfer the policer begins. Until then the link carries
@@ -30,7 +30,7 @@ func (c throttleCase) String() string {
 func TestTargetThrottledSIM(t *testing.T) {
 	skipIfShort(t)
 	var cases []throttleCase
-	for _, profile := range links.Throttled {
+	for _, profile := range sites.Throttled {
 		slower, near, uneven := profile.Link, profile.Link, profile.Link
 		slower.Rate, near.Delay, uneven.Jitter = 1e6, 10*ms, 30*ms
 		for _, down := range []bool{true, false} {
@@ -59,7 +59,7 @@ func (c throttleCase) check(t *testing.T, s *simulator, seed uint64) {
 		// maxFlight is what may be on its way when the policer first drops a packet.
 		maxFlight = 40e3
 	)
-	link, policed := c.link, links.Link{Rate: c.link.Policer.Rate}
+	link, policed := c.link, sites.Link{Rate: c.link.Policer.Rate}
 	link.Policer = netem.Policer{}
 	size := 150e3 + int(c.after.Seconds()*100e3)
 	p := &splitPlan{plan: scripted(seed, link), windows: defaultWindows, slack: 10 * minute}

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/tools/simulate/links"
+	"sheaf/internal/testbed/sites"
 	"sheaf/tunnel"
 )
 
@@ -15,16 +15,16 @@ import (
 func TestTargetTransfer(t *testing.T) {
 	skipIfShort(t)
 	const start, size = 20 * sec, 3e6
-	near := links.Profile{Name: "near-thin24", Link: links.Link{Delay: 20 * ms, Rate: 4e6, Queue: 250e3}, Uplink: 24e3}
+	near := sites.Profile{Name: "near-thin24", Link: sites.Link{Delay: 20 * ms, Rate: 4e6, Queue: 250e3}, Uplink: 24e3}
 	s := newSimulator(t)
 	for _, c := range []struct {
-		profile links.Profile
+		profile sites.Profile
 		class   tunnel.Class
 		plain   float64 // plain is the seconds that Linux takes without a tunnel.
 	}{
-		{links.Downloads[0], tunnel.ClassBulk, 46},
-		{links.Downloads[1], tunnel.ClassMessages, 9.7},
-		{links.Downloads[2], tunnel.ClassMessages, 14.7},
+		{sites.Downloads[0], tunnel.ClassBulk, 46},
+		{sites.Downloads[1], tunnel.ClassMessages, 9.7},
+		{sites.Downloads[2], tunnel.ClassMessages, 14.7},
 		{near, tunnel.ClassBulk, 14.7}, // This case uses the baseline of the high-latency link with the same uplink.
 	} {
 		t.Run(c.profile.Name, func(t *testing.T) {
@@ -36,7 +36,7 @@ func TestTargetTransfer(t *testing.T) {
 				{topic: 2, class: c.class, down: true, every: start, messages: 1, noise: size},
 			}
 			var took, bytes float64
-			var down, up links.Result
+			var down, up sites.Result
 			p.script = func(w *world) {
 				w.sleepUntil(start - ms)
 				before := read(w, &w.offered)
@@ -46,7 +46,7 @@ func TestTargetTransfer(t *testing.T) {
 				down, up = w.deliveries(w.sessions[:1], start, end), w.deliveries(w.sessions[1:2], start, end)
 			}
 			s.check(t, p)
-			atMost(t, "seconds", took, c.plain/links.DownloadTarget)
+			atMost(t, "seconds", took, c.plain/sites.DownloadTarget)
 			atMost(t, "link bytes per byte", bytes/size, 1.12) // On the QUIC stream it is at least 1.125.
 			atMost(t, "median wait of alarms to the site", down.Quantile(0.5)-c.profile.Link.Delay.Seconds(), 0.1)
 			atMost(t, "median wait of alarms from the site", up.Quantile(0.5)-c.profile.Link.Delay.Seconds(), 0.2)
@@ -77,7 +77,7 @@ func TestTargetTransferOnSlowLinks(t *testing.T) {
 			}
 			plain, _ := download(true)
 			seconds, bytes := download(false)
-			atMost(t, "seconds", seconds, plain/links.DownloadTarget)
+			atMost(t, "seconds", seconds, plain/sites.DownloadTarget)
 			atMost(t, "link bytes per byte", bytes/size, 1.5)
 		})
 	}
@@ -91,7 +91,7 @@ func TestFaultDuringTransfer(t *testing.T) {
 	for _, name := range []string{"bursts", "reordering", "blackout", "blackout-one-way", "address-change", "udp-blocked", "datagrams-blocked", "datagrams-mangled", "restart"} {
 		t.Run(name, func(t *testing.T) {
 			for _, seed := range seeds(t, 2) {
-				p, bound := scripted(seed, links.Link{Delay: 25 * ms, Rate: 3e6, Queue: 100e3}), bounds[name][0]
+				p, bound := scripted(seed, sites.Link{Delay: 25 * ms, Rate: 3e6, Queue: 100e3}), bounds[name][0]
 				p.linuxHosts, p.wait = false, bound.wait+sec
 				p.sessions = []session{{class: tunnel.ClassBulk, down: seed%2 == 0, every: 4 * sec, messages: 2, noise: 400e3}}
 				p.faults = []fault{{kindNamed(name), 4500 * ms, 5 * sec, 0, 1}}

@@ -1,6 +1,6 @@
 package codec
 
-import "sheaf/internal/base/frametrace"
+import "sheaf/engine/aggregate/frametrace"
 
 // A recorder records the parts of each frame while the Decoder reads them. Most of its methods are called after the
 // part that they name, and charge it with everything that was read since the previous charge.

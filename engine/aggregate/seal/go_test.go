@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/netstack/certtest"
+	"sheaf/internal/testbed/certtest"
 	"sheaf/parsers"
 	"sheaf/parsers/tls"
 )

@@ -10,8 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-
-	"sheaf/internal/base/mqttvarint"
 )
 
 // A Type is the kind of a packet (section 2.1.2).
@@ -104,11 +102,11 @@ func ReadHeader(r *bufio.Reader) (Header, error) {
 		if err != nil {
 			return Header{}, err
 		}
-		switch length, n, err := mqttvarint.Parse(start); err {
+		switch length, n, err := Parse(start); err {
 		case nil:
 			_, _ = r.Discard(n) // These bytes are in the buffer.
 			return Header{Type: Type(first >> 4), Flags: first & 0x0f, Length: length}, nil
-		case mqttvarint.ErrTooLong:
+		case ErrTooLong:
 			return Header{}, ErrMalformed
 		}
 	}

@@ -3,8 +3,6 @@ package mqttpacket
 import (
 	"encoding/binary"
 	"slices"
-
-	"sheaf/internal/base/mqttvarint"
 )
 
 // A PropertyID names a property (section 2.2.2.2).
@@ -64,7 +62,7 @@ func (all Properties) Without(ids ...PropertyID) Properties {
 
 // ParseProperties parses the list at the start of b, and returns its length.
 func ParseProperties(b []byte) (all Properties, n int, err error) {
-	length, n, err := mqttvarint.Parse(b)
+	length, n, err := Parse(b)
 	if err != nil || length > len(b)-n {
 		return nil, 0, ErrMalformed
 	}

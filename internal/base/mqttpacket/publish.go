@@ -4,8 +4,6 @@ import (
 	"bufio"
 	"cmp"
 	"encoding/binary"
-
-	"sheaf/internal/base/mqttvarint"
 )
 
 // PayloadStart is how much of a payload [ReadPublish] reads.
@@ -54,8 +52,8 @@ func ReadPublish(r *bufio.Reader, h Header, level uint8) (p Publish, err error) 
 	}
 	if level == Level5 && err == nil {
 		// After an error, the length is incomplete, or the next read fails.
-		start, _ := r.Peek(min(p.Unread, mqttvarint.MaxSize))
-		switch length, n, lengthErr := mqttvarint.Parse(start); {
+		start, _ := r.Peek(min(p.Unread, MaxSize))
+		switch length, n, lengthErr := Parse(start); {
 		case lengthErr != nil:
 			return p, ErrMalformed
 		case n+length > MaxControl:

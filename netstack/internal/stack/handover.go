@@ -11,7 +11,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
 
-	"sheaf/internal/base/mqttvarint"
+	"sheaf/internal/base/mqttpacket"
 	"sheaf/parsers/ip"
 )
 
@@ -207,7 +207,7 @@ func retainedTopics(b []byte) iter.Seq[[]byte] {
 	)
 	return func(yield func([]byte) bool) {
 		for len(b) > 0 && b[0] >= firstType {
-			length, n, err := mqttvarint.Parse(b[1:])
+			length, n, err := mqttpacket.Parse(b[1:])
 			if err != nil {
 				return
 			}

@@ -3,7 +3,7 @@
 package framedesc
 
 import (
-	"sheaf/internal/base/frametrace"
+	"sheaf/engine/aggregate/frametrace"
 	"sheaf/parsers"
 )
 

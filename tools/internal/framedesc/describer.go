@@ -10,10 +10,10 @@ import (
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/aggregate/codec"
-	"sheaf/internal/base/frametrace"
+	"sheaf/engine/aggregate/frametrace"
 	"sheaf/parsers"
-	"sheaf/tools/internal/dissect"
 	"sheaf/tools/replay"
+	"sheaf/tools/replay/dissect"
 )
 
 // maxTopics bounds the topics that are remembered for the later pieces of their messages. At the bound, all are

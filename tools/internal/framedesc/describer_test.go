@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/internal/base/frametrace"
+	"sheaf/engine/aggregate/frametrace"
 	"sheaf/parsers"
 )
 

@@ -7,9 +7,9 @@ import (
 	"fmt"
 
 	"sheaf/engine/aggregate/codec"
-	"sheaf/internal/base/frametrace"
+	"sheaf/engine/aggregate/frametrace"
 	"sheaf/parsers/ip"
-	"sheaf/tools/internal/dissect"
+	"sheaf/tools/replay/dissect"
 )
 
 var (

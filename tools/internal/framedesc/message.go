@@ -10,10 +10,10 @@ import (
 	"unicode/utf8"
 
 	"sheaf/engine/aggregate/codec"
-	"sheaf/internal/base/frametrace"
+	"sheaf/engine/aggregate/frametrace"
 	"sheaf/parsers"
-	"sheaf/tools/internal/dissect"
 	"sheaf/tools/replay"
+	"sheaf/tools/replay/dissect"
 )
 
 // message describes a span of a group, without its cost and coding. shared has the bytes that all members have.

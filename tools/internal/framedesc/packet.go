@@ -7,10 +7,10 @@ import (
 	"slices"
 
 	"sheaf/engine/aggregate/codec"
-	"sheaf/internal/base/frametrace"
+	"sheaf/engine/aggregate/frametrace"
 	"sheaf/parsers"
-	"sheaf/tools/internal/dissect"
 	"sheaf/tools/replay"
+	"sheaf/tools/replay/dissect"
 )
 
 // A disclosure says which text of a packet's layers is shown.

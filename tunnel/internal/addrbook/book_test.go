@@ -12,8 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sheaf/engine/logs/logtest"
 	"sheaf/internal/base/durable/durabletest"
+	"sheaf/internal/testbed/logtest"
 	_ "sheaf/internal/testbed/testenv"
 )
 

@@ -3,10 +3,10 @@ package splitmodel
 import (
 	"time"
 
-	"sheaf/internal/core/split/beat"
-	"sheaf/internal/core/split/conncore"
-	"sheaf/internal/core/split/keepalive"
-	"sheaf/internal/core/split/stream"
+	"sheaf/engine/split/beat"
+	"sheaf/engine/split/conncore"
+	"sheaf/engine/split/keepalive"
+	"sheaf/engine/split/stream"
 )
 
 // The gateways' Repeaters follow a connection by the capture's clock. Each sees the other host's bytes and the peer's

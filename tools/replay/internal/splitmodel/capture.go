@@ -7,11 +7,11 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
 
-	"sheaf/internal/core/split/beat"
-	"sheaf/internal/core/split/stream"
+	"sheaf/engine/split/beat"
+	"sheaf/engine/split/stream"
 	"sheaf/parsers"
 	"sheaf/parsers/mqtt"
-	"sheaf/tools/internal/tlsshape"
+	"sheaf/tools/replay/tlsshape"
 )
 
 // maxConnections bounds the connections that are followed. Further ones stay in packet mode, as they

@@ -3,7 +3,7 @@ package splitmodel
 import (
 	"time"
 
-	"sheaf/tools/internal/tlsshape"
+	"sheaf/tools/replay/tlsshape"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"sheaf/engine/thin"
-	"sheaf/internal/core/lanecore"
-	"sheaf/internal/core/split/stream"
+	"sheaf/engine/lane/lanecore"
+	"sheaf/engine/lane/thin"
+	"sheaf/engine/split/stream"
 )
 
 // maxInFlight bounds the transmissions on their way to the hub. Beyond it, the oldest arrives early.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"sheaf/internal/core/split/beat"
+	"sheaf/engine/split/beat"
 )
 
 // A login stands for the first bytes of a connection that began before the capture. The gateways follow a connection

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"sheaf/internal/core/split/beat"
-	"sheaf/internal/core/split/idletime"
+	"sheaf/engine/split/beat"
+	"sheaf/engine/split/hold"
 )
 
 const (
@@ -72,7 +72,7 @@ func TestGatewaysUnderstandTheLogins(t *testing.T) {
 				t.Errorf("login %d: package beat cannot follow %q", i, sent)
 			}
 		}
-		var h idletime.Handshake
+		var h hold.Handshake
 		h.Sent(l.sent[Site])
 		h.Received(l.sent[Hub])
 		if want := i != forNATS && i != forWebSocket; h.IsRead() != want {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"sheaf/internal/core/lanecore"
+	"sheaf/engine/lane/lanecore"
 )
 
 // begin records that a host has sent something that crosses the link.

@@ -4,9 +4,9 @@ import (
 	"encoding/binary"
 	"time"
 
-	"sheaf/internal/core/split/keepalive"
+	"sheaf/engine/split/keepalive"
 	"sheaf/parsers/mqtt"
-	"sheaf/tools/internal/tlsshape"
+	"sheaf/tools/replay/tlsshape"
 )
 
 // A standIn replaces the records of one TLS connection by MQTT packets of the same sizes. The size of a record

@@ -12,10 +12,10 @@ import (
 	"os"
 	"time"
 
-	"sheaf/engine"
+	"sheaf/engine/config"
 	"sheaf/engine/credentials"
 	"sheaf/internal/base/dial"
-	"sheaf/internal/base/natsinfo"
+	"sheaf/netstack/tlsproxy"
 )
 
 // timeout is how long the gateway itself waits for a connection, and for a handshake.
@@ -42,7 +42,7 @@ type Result struct {
 }
 
 // Try connects to an upstream's broker.
-func Try(ctx context.Context, u *engine.Upstream) Result {
+func Try(ctx context.Context, u *config.Upstream) Result {
 	c, err := Dial(ctx, u.To, timeout)
 	if err != nil {
 		return Result{Outcome: Unreachable, Err: err}
@@ -94,7 +94,7 @@ func handshake(ctx context.Context, c net.Conn, settings credentials.ClientConfi
 		}
 		return configured(request)
 	}
-	secured := tls.Client(&natsinfo.Conn{Conn: c}, cfg)
+	secured := tls.Client(&tlsproxy.Conn{Conn: c}, cfg)
 	defer secured.Close()
 	c.SetDeadline(time.Now().Add(timeout))
 	if err := secured.HandshakeContext(ctx); err != nil {
@@ -120,7 +120,7 @@ func RequiresTLS(ctx context.Context, c net.Conn, address string) bool {
 	host, _, _ := net.SplitHostPort(address)
 	stop := limitReply(c, time.After)
 	defer stop()
-	raw := &natsinfo.Conn{Conn: c}
+	raw := &tlsproxy.Conn{Conn: c}
 	err := tls.Client(raw, &tls.Config{ServerName: host, RootCAs: x509.NewCertPool()}).HandshakeContext(ctx)
 	return !raw.TLSOptional() && (errors.As(err, new(*tls.CertificateVerificationError)) || isAlert(err))
 }

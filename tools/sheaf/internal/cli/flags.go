@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"sheaf/engine"
+	"sheaf/engine/config"
 	"sheaf/internal/base/quantity"
 	"sheaf/internal/base/usertext"
 	"sheaf/tools/sheaf/internal/base/display"
@@ -60,7 +60,7 @@ func (l *PrefixList) String() string { return display.List(*l) }
 
 func (l *PrefixList) Set(text string) error {
 	for item := range strings.SplitSeq(text, ",") {
-		var p engine.Prefix
+		var p config.Prefix
 		if err := p.UnmarshalText([]byte(strings.TrimSpace(item))); err != nil {
 			return err
 		}

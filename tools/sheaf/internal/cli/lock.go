@@ -4,8 +4,8 @@ import (
 	"context"
 	"sync"
 
+	"sheaf/engine/fleet/replica"
 	"sheaf/internal/base/durable"
-	"sheaf/internal/store/replica"
 )
 
 // LockConfig keeps other commands and a hub's replicas from changing a configuration and its peer files. The caller

@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
+	"sheaf/engine/status"
+	"sheaf/internal/testbed/porttest"
 	"sheaf/netstack/firsthop"
 	"sheaf/netstack/link"
-	"sheaf/netstack/porttest"
 	"sheaf/tunnel"
 )
 
@@ -53,11 +55,11 @@ allowed = ["10.2.0.0/24"]
 // GuestsStatus is a status with ports in each state.
 func GuestsStatus() *engine.Status {
 	since := time.Date(2026, 3, 4, 5, 6, 7, 0, time.UTC)
-	at := func(name string) engine.PortStatus {
-		return engine.PortStatus{
+	at := func(name string) status.Port {
+		return status.Port{
 			Name: name,
 			At:   "vhost-user:/s/" + name,
-			Kind: engine.KindVhostUser,
+			Kind: config.KindVhostUser,
 			From: "configuration",
 		}
 	}
@@ -79,8 +81,8 @@ func GuestsStatus() *engine.Status {
 	m1.RecentLosses = []string{"group", "no guest", "spoofed ARP"}
 	m2.Link = link.Status{Fault: "no memory table:\nit is not shared", Since: since}
 	m4.Link = link.Status{Connects: 1, Since: since}
-	return &engine.Status{Since: since, Uptime: 2 * time.Minute, Guests: &engine.GuestsStatus{
-		Networks: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/24")}, Ports: []engine.PortStatus{m1, m2, m3, m4},
+	return &engine.Status{Since: since, Uptime: 2 * time.Minute, Guests: &status.Guests{
+		Networks: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/24")}, Ports: []status.Port{m1, m2, m3, m4},
 		Faults: []string{"m5.toml: line 1\x07"}, Spoofed: 1,
 	}}
 }

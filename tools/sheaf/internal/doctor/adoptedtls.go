@@ -11,11 +11,11 @@ import (
 	"slices"
 
 	"sheaf/engine"
+	"sheaf/engine/config/setkeys"
+	"sheaf/engine/credentials/brokercert"
+	"sheaf/engine/credentials/clientcert"
 	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
-	"sheaf/internal/base/brokercert"
-	"sheaf/internal/base/clientcert"
-	"sheaf/internal/store/setkeys"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/brokercheck"
 )
@@ -26,7 +26,7 @@ var fixStaleCopy = fixf(`start sheaf-certificates.service, or keep "%s" running`
 	advice.Here("sheaf up --certificates"))
 
 // checkAdoptedCertificate checks that the hub uses the broker's current certificate.
-func (d *doctor) checkAdoptedCertificate(ctx context.Context, a *status.AdoptedServer, s *engine.TLSServerStatus) {
+func (d *doctor) checkAdoptedCertificate(ctx context.Context, a *status.AdoptedServer, s *status.TLSServer) {
 	files := setkeys.CertificateFiles(setkeys.AdoptionOf(d.cfg, a.Server))
 	switch pair, err := files.ReadOriginal(nil); {
 	case s.Fault != "":

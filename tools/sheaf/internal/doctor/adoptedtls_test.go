@@ -15,10 +15,10 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
+	"sheaf/engine/config/setkeys"
 	"sheaf/engine/status"
-	"sheaf/internal/store/setkeys"
+	"sheaf/internal/testbed/certtest"
 	_ "sheaf/internal/testbed/testenv"
-	"sheaf/netstack/certtest"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 

@@ -8,8 +8,9 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
-	"sheaf/internal/base/addrscope"
+	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
+	"sheaf/internal/base/cidr"
 	"sheaf/netstack"
 	"sheaf/tools/sheaf/internal/base/display"
 )
@@ -29,13 +30,13 @@ func (d *doctor) checkDirectReplies() {
 		p := &d.cfg.Peers[i]
 		for _, subnet := range config.List(p.Allowed) {
 			j := slices.IndexFunc(servers, func(s netip.AddrPort) bool { return s.Addr().Is4() == subnet.Addr().Is4() })
-			if j < 0 || p.Endpoint != "" || isMapped(p, subnet) || !addrscope.IsPublic(subnet.Addr()) {
+			if j < 0 || p.Endpoint != "" || isMapped(p, subnet) || !cidr.IsPublic(subnet.Addr()) {
 				continue
 			}
 			arguments := fmt.Sprint(display.ShellQuote(p.Name), " ", subnet)
-			add := fmt.Sprintf("peer add-subnet %s --map %v", arguments, addrscope.MapRange(subnet))
+			add := fmt.Sprintf("peer add-subnet %s --map %v", arguments, cidr.MapRange(subnet))
 			d.caution(subjectAdoption, fixf("add a map (%s): %s && %s",
-				addrscope.MapCaution, command("peer remove-subnet "+arguments), command(add)),
+				cidr.MapCaution, command("peer remove-subnet "+arguments), command(add)),
 				"unless %s has NAT, its devices in %v cannot reach %v while the tunnel is down, because that subnet has no map",
 				p.Name, subnet, servers[j])
 		}
@@ -62,7 +63,7 @@ func (d *doctor) checkAdoptedServers(ctx context.Context) {
 			d.warn(subjectAdoption, plain(`check the broker, and this host's DNS and firewall; then repeat the "sheaf set" command that adopted it, which tests the connection`),
 				"%s: %s", a.Server, fault)
 		}
-		isOwn := func(s engine.TLSServerStatus) bool { return slices.Equal(s.Servers, []string{a.Server}) }
+		isOwn := func(s status.TLSServer) bool { return slices.Equal(s.Servers, []string{a.Server}) }
 		if j := slices.IndexFunc(d.running.TLSServers, isOwn); netstack.HasStack && a.TLS && j >= 0 {
 			d.checkAdoptedCertificate(ctx, a, &d.running.TLSServers[j])
 			d.checkClientCA(a)

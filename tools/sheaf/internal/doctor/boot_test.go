@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
 )
 
 // setUnits gives the host an enabled service for a configuration, which wants the given units.
@@ -38,7 +39,7 @@ func TestBoot(t *testing.T) {
 		h.outputs["systemctl show -P "+c.property] = c.value
 
 		var out strings.Builder
-		d := &doctor{host: h.host, out: &out, path: path, cfg: &engine.Config{TUN: &engine.TUN{Fallback: c.fallback}}}
+		d := &doctor{host: h.host, out: &out, path: path, cfg: &engine.Config{TUN: &config.TUN{Fallback: c.fallback}}}
 		d.checkBoot(t.Context())
 		if got := out.String(); !strings.Contains(got, c.want) || (c.want == "" && got != "") {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)

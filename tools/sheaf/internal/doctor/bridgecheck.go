@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/engine/bridge"
 	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
-	"sheaf/internal/store/bridgerecord"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/hostsetup"
 )
@@ -22,8 +22,8 @@ type BridgeCheck struct {
 	Host    *hostsetup.Host
 	Gateway *engine.Client
 	File    string
-	Shell   advice.Shell         // Shell completes the commands in a fix.
-	Record  *bridgerecord.Record // Record is nil unless the gateway serves the bridge.
+	Shell   advice.Shell   // Shell completes the commands in a fix.
+	Record  *bridge.Record // Record is nil unless the gateway serves the bridge.
 	// Restarted is when mosquitto was told to restart. Answers to its earlier connections do not count.
 	Restarted time.Time
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"sheaf/engine"
+	"sheaf/engine/status"
 )
 
 func TestEndpointName(t *testing.T) {
@@ -18,7 +19,7 @@ func TestEndpointName(t *testing.T) {
 		{"", "", "warn  DNS            this host cannot look up the name of second"},
 	} {
 		var out strings.Builder
-		d := &doctor{out: &out, cfg: new(engine.Config), running: &engine.Status{Peers: []engine.PeerStatus{
+		d := &doctor{out: &out, cfg: new(engine.Config), running: &engine.Status{Peers: []status.Peer{
 			{Name: "hub", Endpoint: "192.0.2.2:4747", Remote: "192.0.2.2:4747", Allowed: []string{"10.99.0.1/32", "fd99::/64"}},
 			{Name: "second", Endpoint: "gw.test:4747", EndpointFault: test.gatewaySays},
 		}}}

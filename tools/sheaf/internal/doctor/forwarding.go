@@ -9,10 +9,10 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
+	"sheaf/engine/config/setkeys"
+	"sheaf/engine/host/forwarding"
 	"sheaf/internal/base/advice"
 	"sheaf/internal/base/cidr"
-	"sheaf/internal/base/forwarding"
-	"sheaf/internal/store/setkeys"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/hostsetup"
@@ -55,7 +55,7 @@ func (d *doctor) transit() (t transit) {
 		peers = append(slices.Clone(peers), engine.Peer{Reach: d.cfg.Enrol.Reach})
 	}
 	invited, recorded := d.joinNote()
-	var unrestricted []engine.Prefix
+	var unrestricted []config.Prefix
 	servers := map[netip.AddrPort]bool{}
 	for _, p := range peers {
 		reach, _ := config.ParseReach(setkeys.AccessOf(d.cfg, p.Site).Reach(p.Reach)) // The configuration is valid.
@@ -86,8 +86,8 @@ func (d *doctor) transit() (t transit) {
 
 // guessTransit covers the prefixes of the peers that may reach any network on this side. A tunnel to
 // a whole subnet usually connects two LANs, and a host in several networks is usually a router.
-func (d *doctor) guessTransit(t *transit, allowed []engine.Prefix) {
-	hasHostAddress := slices.ContainsFunc(d.tunnelAddresses(), engine.Prefix.IsSingleIP)
+func (d *doctor) guessTransit(t *transit, allowed []config.Prefix) {
+	hasHostAddress := slices.ContainsFunc(d.tunnelAddresses(), config.Prefix.IsSingleIP)
 	for _, a := range allowed {
 		if d.isGatewayAddress(a.Prefix) || (hasHostAddress && a.IsSingleIP()) {
 			continue
@@ -103,7 +103,7 @@ func (d *doctor) guessTransit(t *transit, allowed []engine.Prefix) {
 }
 
 // tunnelAddresses returns the addresses of the TUN interface. A gateway in userspace mode has none.
-func (d *doctor) tunnelAddresses() []engine.Prefix {
+func (d *doctor) tunnelAddresses() []config.Prefix {
 	if d.cfg.TUN == nil {
 		return nil
 	}

@@ -4,7 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"sheaf/engine"
+	"sheaf/engine/config"
+	"sheaf/engine/status"
 	"sheaf/internal/base/acl"
 	"sheaf/internal/base/advice"
 	"sheaf/tools/sheaf/internal/base/display"
@@ -18,7 +19,7 @@ func (d *doctor) checkGuests() {
 	if d.cfg.VM == nil {
 		return
 	}
-	ports, faults := engine.InspectPorts(d.cfg)
+	ports, faults := config.InspectPorts(d.cfg)
 	for _, f := range faults {
 		switch {
 		case f.Port == "":
@@ -67,7 +68,7 @@ func (d *doctor) checkGuests() {
 }
 
 // checkGuest checks a port of the running gateway.
-func (d *doctor) checkGuest(p *engine.PortStatus, hypervisors hypervisor.Processes) {
+func (d *doctor) checkGuest(p *status.Port, hypervisors hypervisor.Processes) {
 	switch {
 	case p.Link.Fault != "":
 		d.fail(subjectGuests, plain("correct the hypervisor's options for this port; "+hypervisorManual),
@@ -82,7 +83,7 @@ func (d *doctor) checkGuest(p *engine.PortStatus, hypervisors hypervisor.Process
 		d.warn(subjectGuests, plain("give each guest its own MAC address and use DHCP in it, "+
 			"or change the port's mac and address or the size of the guests' network"),
 			"%s: %s", p.Name, p.Refusal)
-	case p.Kind != engine.KindVsock && p.Counters.Received == 0:
+	case p.Kind != config.KindVsock && p.Counters.Received == 0:
 		d.warn(subjectGuests, plain("check that the guest's NIC is up; the gateway provides DHCP"),
 			"%s: the guest is connected but has sent nothing", p.Name)
 	case isSpoofing(p):
@@ -97,8 +98,8 @@ func (d *doctor) checkGuest(p *engine.PortStatus, hypervisors hypervisor.Process
 }
 
 // isSpoofing reports whether a guest has recently sent from an address that is not its own.
-func isSpoofing(p *engine.PortStatus) bool {
-	var only engine.PortStatus
+func isSpoofing(p *status.Port) bool {
+	var only status.Port
 	only.Counters.Spoofed = p.Counters.Spoofed
 	spoofed := only.Losses()
 	return slices.ContainsFunc(p.RecentLosses, func(why string) bool { return spoofed[why] > 0 })
@@ -106,8 +107,8 @@ func isSpoofing(p *engine.PortStatus) bool {
 
 // checkAbsentGuest checks a port to which no hypervisor is connected. Doctor cannot see every process, so it never
 // concludes that the hypervisor has stopped.
-func (d *doctor) checkAbsentGuest(p *engine.PortStatus, hypervisors hypervisor.Processes) {
-	socket := (&engine.VMPort{At: p.At}).Path()
+func (d *doctor) checkAbsentGuest(p *status.Port, hypervisors hypervisor.Processes) {
+	socket := (&config.VMPort{At: p.At}).Path()
 	process := hypervisors.Using(socket)
 	switch {
 	case p.Dial && d.reportDeniedGateway(p.Name, socket):
@@ -145,7 +146,7 @@ func (d *doctor) reportDeniedGateway(port, socket string) bool {
 
 // reportDeniedHypervisor reports a socket that the hypervisor may not connect to, and returns true if it has.
 // If no process is known, it judges the user that the port names.
-func (d *doctor) reportDeniedHypervisor(p *engine.PortStatus, socket string, process *hypervisor.Process) bool {
+func (d *doctor) reportDeniedHypervisor(p *status.Port, socket string, process *hypervisor.Process) bool {
 	user, err := acl.LookUp(p.User)
 	isPortsUser := err == nil
 	who := "the hypervisor's user"
@@ -161,7 +162,7 @@ func (d *doctor) reportDeniedHypervisor(p *engine.PortStatus, socket string, pro
 	var fix remedy
 	denied := socket
 	switch {
-	case obstacles.Socket && p.Kind == engine.KindVhostUser && (isPortsUser || p.User == "") && d.isLibvirtUser(user):
+	case obstacles.Socket && p.Kind == config.KindVhostUser && (isPortsUser || p.User == "") && d.isLibvirtUser(user):
 		fix = fixf("give the port that user: %s", libvirtCommand(p))
 	case obstacles.Socket && isPortsUser:
 		fix = fixf("if the gateway's log names a cause, remove it; then run: %s", advice.Here("sheaf reload"))
@@ -185,7 +186,7 @@ func (d *doctor) isLibvirtUser(user acl.User) bool {
 }
 
 // libvirtCommand returns the command that admits libvirt's user to a port. It saves no port that may be temporary.
-func libvirtCommand(p *engine.PortStatus) advice.Command {
+func libvirtCommand(p *status.Port) advice.Command {
 	if p.From == "command" {
 		return advice.Here("sudo sheaf port add --libvirt", p.Name)
 	}

@@ -8,7 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/engine"
+	"sheaf/engine/config"
+	"sheaf/engine/status"
 	"sheaf/internal/base/acl"
 	"sheaf/internal/base/system"
 	"sheaf/netstack/link"
@@ -42,14 +43,14 @@ func TestWhyAHypervisorIsNotConnected(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	want := func(p engine.PortStatus, parts ...string) {
+	want := func(p status.Port, parts ...string) {
 		t.Helper()
 		var out bytes.Buffer
 		d := &doctor{host: h, out: &out}
 		d.account.UID = serviceUID
 		d.account.GID = serviceUID
 		p.Name = "m1"
-		p.Kind = engine.KindVhostUser
+		p.Kind = config.KindVhostUser
 		p.At = p.Kind + ":" + socket
 		d.checkGuest(&p, hypervisor.FindProcesses(h.Machine))
 		got := strings.ReplaceAll(out.String(), dir, "DIR")
@@ -58,22 +59,22 @@ func TestWhyAHypervisorIsNotConnected(t *testing.T) {
 			t.Errorf("doctor says to start something:\n%s", got)
 		}
 	}
-	want(engine.PortStatus{}, "warn", "no hypervisor has connected")
-	want(engine.PortStatus{User: "61001"}, "warn", "the hypervisor's user, 61001, has no permission for DIR/s", "the gateway's log")
-	want(engine.PortStatus{Dial: true}, "warn", "the gateway's user, 61002, has no permission for the hypervisor's socket")
+	want(status.Port{}, "warn", "no hypervisor has connected")
+	want(status.Port{User: "61001"}, "warn", "the hypervisor's user, 61001, has no permission for DIR/s", "the gateway's log")
+	want(status.Port{Dial: true}, "warn", "the gateway's user, 61002, has no permission for the hypervisor's socket")
 
 	write("/proc/7/cmdline", "qemu-system-x86_64\x00-chardev\x00socket,path="+socket+"\x00")
 	write("/proc/7/status", "Uid: 0 0 0 61001\nGid: 0 0 0 61001\nCapEff: 0\n")
-	want(engine.PortStatus{}, "warn", "running as process 7, but its user, 61001, has no permission for DIR/s", `user = "61001"`)
+	want(status.Port{}, "warn", "running as process 7, but its user, 61001, has no permission for DIR/s", `user = "61001"`)
 	write("/etc/libvirt/qemu.conf", `user = "+61001"`)
-	want(engine.PortStatus{Link: link.Status{Connects: 1}}, "warn", "sheaf port add --save --libvirt m1")
-	want(engine.PortStatus{From: "command"}, "warn", "sheaf port add --libvirt m1")
-	want(engine.PortStatus{User: "61003"}, "warn", `user = "61001"`)
+	want(status.Port{Link: link.Status{Connects: 1}}, "warn", "sheaf port add --save --libvirt m1")
+	want(status.Port{From: "command"}, "warn", "sheaf port add --libvirt m1")
+	want(status.Port{User: "61003"}, "warn", `user = "61001"`)
 	grant(socket, system.Write)
-	want(engine.PortStatus{}, "warn", "has no permission for DIR fix:", "setfacl -m u:61001:x DIR")
+	want(status.Port{}, "warn", "has no permission for DIR fix:", "setfacl -m u:61001:x DIR")
 	grant(dir, system.Search)
-	want(engine.PortStatus{}, "warn", "running as process 7, but is not connected")
+	want(status.Port{}, "warn", "running as process 7, but is not connected")
 
 	write("/proc/7/status", "Uid: 0 0 0 61003\nGid: 0 0 0 61003\nCapEff: 2\n")
-	want(engine.PortStatus{}, "warn", "running as process 7, but is not connected")
+	want(status.Port{}, "warn", "running as process 7, but is not connected")
 }

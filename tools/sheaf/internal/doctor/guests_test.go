@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"sheaf/engine"
+	gwconfig "sheaf/engine/config"
+	"sheaf/engine/status"
 	"sheaf/netstack/firsthop"
 	"sheaf/netstack/link"
 	"sheaf/tools/sheaf/internal/clitest"
@@ -41,9 +43,9 @@ func TestDoctorGuests(t *testing.T) {
 	want(examine(nil), "ok guests the sockets of 1 port can be created")
 	want(examine(&engine.Status{}), "warn guests the running gateway has no [vm]", "fix: restart")
 	running := clitest.GuestsStatus()
-	idle := engine.PortStatus{Name: "m6", Kind: engine.KindVhostUser, Link: link.Status{Up: true, Connects: 1}}
-	well := engine.PortStatus{Name: "m7", Kind: engine.KindVhostUser, Link: link.Status{Up: true, Connects: 1}, Counters: firsthop.Counters{Received: 1}, Addresses: running.Guests.Ports[0].Addresses}
-	dials := engine.PortStatus{Name: "m8", At: "vhost-user:/s/m8", Dial: true}
+	idle := status.Port{Name: "m6", Kind: gwconfig.KindVhostUser, Link: link.Status{Up: true, Connects: 1}}
+	well := status.Port{Name: "m7", Kind: gwconfig.KindVhostUser, Link: link.Status{Up: true, Connects: 1}, Counters: firsthop.Counters{Received: 1}, Addresses: running.Guests.Ports[0].Addresses}
+	dials := status.Port{Name: "m8", At: "vhost-user:/s/m8", Dial: true}
 	running.Guests.Ports = append(running.Guests.Ports, idle, well, dials)
 	want(examine(running), "FAIL guests m5.toml: line 1", "warn guests m1: 2 packets refused: the source address is not the guest's",
 		"FAIL guests m2: the guest was disconnected: no memory table", "docs/vm.md", "warn guests m3: no hypervisor has connected to vhost-user:/s/m3", "warn guests m4: the guest has disconnected",
@@ -63,12 +65,12 @@ func TestDoctorGuests(t *testing.T) {
 	well.Link.Dropped = 1
 	well.Counters.Spoofed.MAC = 1
 	well.RecentLosses = []string{"no guest"}
-	running.Guests = &engine.GuestsStatus{Ports: []engine.PortStatus{well}}
+	running.Guests = &status.Guests{Ports: []status.Port{well}}
 	if got := examine(running); strings.Contains(got, "warn") || len(view.Warnings(running)) > 0 {
 		t.Errorf("a healthy guest on a command's port: %s %v", got, view.Warnings(running))
 	}
 	well.Refusal = "address 10.1.0.12 was refused"
-	running.Guests.Ports = []engine.PortStatus{well, {Name: "m9", Link: link.Status{Idle: true}}}
+	running.Guests.Ports = []status.Port{well, {Name: "m9", Link: link.Status{Idle: true}}}
 	want(examine(running), "warn guests m7: "+well.Refusal, "m9: the hypervisor is connected, but", "share=on")
 }
 

@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"sheaf/engine"
+	"sheaf/engine/status"
 )
 
 // fixMissingPeerFile is for a hub that refuses a site which another hub accepts.
@@ -39,7 +40,7 @@ func (g *hubGroups) reportFailures() {
 
 // failPeer reports that a peer cannot be used. The cause may be empty. A site that has just joined needs only
 // one working hub, because the others cannot have its peer file yet.
-func (d *doctor) failPeer(p *engine.Peer, why engine.Cause, fix remedy, format string, args ...any) {
+func (d *doctor) failPeer(p *engine.Peer, why status.Cause, fix remedy, format string, args ...any) {
 	if p.Group == "" {
 		d.fail(subjectPeer, fix, format, args...)
 		return
@@ -47,9 +48,9 @@ func (d *doctor) failPeer(p *engine.Peer, why engine.Cause, fix remedy, format s
 	d.hubs.reports = append(d.hubs.reports, func() {
 		isServed := d.hubs.isServed(p)
 		switch {
-		case isServed && why == engine.CauseRefused:
+		case isServed && why == status.CauseRefused:
 			fix = plain(fixMissingPeerFile)
-		case isServed && why == engine.CauseKey:
+		case isServed && why == status.CauseKey:
 			fix = plain(`correct that hub's fingerprint or endpoint, with "sheaf set" on the hubs or in this site's [[peer]] table`)
 		}
 		if isServed && d.hasJustJoined {

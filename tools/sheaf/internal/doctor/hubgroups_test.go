@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"sheaf/engine"
+	"sheaf/engine/status"
 )
 
 func TestNewSiteNeedsOneHubOfItsGroup(t *testing.T) {
@@ -25,8 +26,8 @@ func TestNewSiteNeedsOneHubOfItsGroup(t *testing.T) {
 		d := &doctor{
 			host: &host{links: fakePath{}}, out: &out, hasJustJoined: test.hasJustJoined,
 			cfg: &engine.Config{Peers: []engine.Peer{{Name: "a", Group: test.groups[0]}, {Name: "b", Group: test.groups[1]}}},
-			running: &engine.Status{Peers: []engine.PeerStatus{
-				{Name: "a", Cause: engine.CauseRefused}, {Name: "b", Cause: engine.CauseRefused, Up: test.isUp},
+			running: &engine.Status{Peers: []status.Peer{
+				{Name: "a", Cause: status.CauseRefused}, {Name: "b", Cause: status.CauseRefused, Up: test.isUp},
 			}},
 		}
 		d.checkPeers(t.Context())

@@ -6,9 +6,10 @@ import (
 	"slices"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
+	"sheaf/engine/fleet/siteidentity"
 	"sheaf/internal/base/advice"
 	"sheaf/internal/base/usertext"
-	"sheaf/internal/store/siteidentity"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/identities"
 )
@@ -63,7 +64,7 @@ func (d *doctor) checkIdentityExpiry(rows []identities.Row) {
 
 // checkSitesHaveIdentities follows a handshake without a client certificate that a broker has
 // rejected. Doctor does not try the sites' certificates, because it must not log in as a device.
-func (d *doctor) checkSitesHaveIdentities(u *engine.Upstream, rejection error) {
+func (d *doctor) checkSitesHaveIdentities(u *config.Upstream, rejection error) {
 	fix := fixf(`give each site a certificate with "%s" or "%s", or set certificate and private_key in [[upstream]]`,
 		advice.Here("sheaf invite NAME --certificate FILE --key FILE"), advice.Here("sheaf identity add"))
 	peers, _ := engine.InspectPeers(d.cfg) // Another check reports bad peer files.

@@ -10,19 +10,20 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
+	"sheaf/engine/fleet/siteidentity"
+	"sheaf/engine/fleet/siteidentity/identitytest"
 	"sheaf/engine/status"
-	"sheaf/internal/store/siteidentity"
-	"sheaf/internal/store/siteidentity/identitytest"
-	"sheaf/netstack/certtest"
+	"sheaf/internal/testbed/certtest"
 	"sheaf/tunnel"
 )
 
 func TestSiteIdentities(t *testing.T) {
 	ca, dir := certtest.NewCA(t, "an authority"), t.TempDir()
 	broker := &tls.Config{Certificates: []tls.Certificate{ca.Issue(t, certtest.Leaf{Hosts: []string{"127.0.0.1"}})}, ClientAuth: tls.RequireAnyClientCert}
-	upstream := engine.Upstream{To: startBroker(t, "", broker), CA: filepath.Join(dir, "ca.crt")}
+	upstream := config.Upstream{To: startBroker(t, "", broker), CA: filepath.Join(dir, "ca.crt")}
 	certtest.WriteFile(t, upstream.CA, certtest.PEM("CERTIFICATE", ca.Certificate.Raw))
-	cfg := &engine.Config{PeersDir: filepath.Join(dir, "peers"), Upstreams: []engine.Upstream{upstream}, Peers: []engine.Peer{
+	cfg := &engine.Config{PeersDir: filepath.Join(dir, "peers"), Upstreams: []config.Upstream{upstream}, Peers: []engine.Peer{
 		{Name: "north", Fingerprint: engine.Fingerprints{tunnel.Fingerprint{1}.String()}},
 		{Name: "south", Fingerprint: engine.Fingerprints{tunnel.Fingerprint{2}.String()}},
 	}}

@@ -8,8 +8,9 @@ import (
 	"os"
 	"time"
 
-	"sheaf/engine"
+	"sheaf/engine/config"
 	"sheaf/engine/keylog"
+	"sheaf/engine/status"
 	"sheaf/internal/base/recent"
 	"sheaf/internal/base/system"
 	"sheaf/tools/sheaf/internal/base/display"
@@ -34,7 +35,7 @@ func (d *doctor) checkTLS() {
 }
 
 // checkKeyLog checks that a key log is readable and is being written.
-func (d *doctor) checkKeyLog(t *engine.TLS) {
+func (d *doctor) checkKeyLog(t *config.TLS) {
 	const manual = `; see docs/tls.md`
 	file := keylog.Inspect(keylog.FileConfig{Path: t.KeyLog, Empty: t.Empty})
 	known := d.runningKeyLog(t.KeyLog)
@@ -105,7 +106,7 @@ func ownerOf(path string) (uint32, error) {
 }
 
 // runningKeyLog returns the running gateway's status for a key log, or nil.
-func (d *doctor) runningKeyLog(path string) *engine.KeyLogStatus {
+func (d *doctor) runningKeyLog(path string) *status.KeyLog {
 	if d.running == nil || d.running.Secrets == nil {
 		return nil
 	}
@@ -118,7 +119,7 @@ func (d *doctor) runningKeyLog(path string) *engine.KeyLogStatus {
 }
 
 // checkSecrets checks that the session keys match connections that pass through the gateway.
-func (d *doctor) checkSecrets(s *engine.SecretsStatus) {
+func (d *doctor) checkSecrets(s *status.Secrets) {
 	if d.recentCounts().Has(recent.BadLines, s.Bad) {
 		d.warn(subjectKeyLog, plain(cmp.Or(s.FirstBadLine, "check that only key log lines are written to the file")),
 			"%s could not be parsed", display.Count(s.Bad, "line"))
@@ -135,7 +136,7 @@ func (d *doctor) checkSecrets(s *engine.SecretsStatus) {
 }
 
 // checkKeysFromPeer checks that a peer could supply the session keys for each server.
-func (d *doctor) checkKeysFromPeer(t *engine.TLS) {
+func (d *doctor) checkKeysFromPeer(t *config.TLS) {
 	for _, text := range t.Servers {
 		server, err := netip.ParseAddrPort(text)
 		if err != nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/engine/status"
 )
 
 // TestDoctorKeyLog holds what is made of key logs, of what the running gateway
@@ -22,21 +23,21 @@ func TestDoctorKeyLog(t *testing.T) {
 	nothing := func(string) error { return nil }
 	// now is the patient's clock.
 	now := time.Date(2027, 1, 2, 3, 4, 5, 0, time.UTC)
-	secrets := func(s engine.SecretsStatus, k engine.KeyLogStatus) func(path string) *engine.SecretsStatus {
-		return func(path string) *engine.SecretsStatus {
+	secrets := func(s status.Secrets, k status.KeyLog) func(path string) *status.Secrets {
+		return func(path string) *status.Secrets {
 			k.Path = path
-			s.KeyLogs = []engine.KeyLogStatus{k}
+			s.KeyLogs = []status.KeyLog{k}
 			return &s
 		}
 	}
-	grew := engine.KeyLogStatus{Grew: now.Add(-75 * time.Second)}
+	grew := status.KeyLog{Grew: now.Add(-75 * time.Second)}
 	const keylog = "server = [\"10.2.0.10:8883\"]\nkeylog = \"PATH\"\n"
 	for _, test := range []struct {
 		name    string
 		table   string
 		make    func(path string) error
-		running func(path string) *engine.SecretsStatus // nil: no gateway runs
-		lines   []string                                // each in what it says, in order
+		running func(path string) *status.Secrets // nil: no gateway runs
+		lines   []string                          // each in what it says, in order
 		fix     string
 	}{
 		{"not there", keylog, nothing, nil, []string{"warn key log PATH does not exist"}, "to write its key log there"},
@@ -45,15 +46,15 @@ func TestDoctorKeyLog(t *testing.T) {
 		{"no folder", "server = [\"10.2.0.10:8883\"]\nkeylog = \"PATH/none/keys\"\n", write(0o600), nil, []string{"FAIL key log"}, "directory and file system"},
 		{"well", keylog, write(0o600), nil, []string{"ok key log PATH was last written"}, ""},
 		{"empty", keylog, func(path string) error { return os.WriteFile(path, nil, 0o600) }, nil, []string{"warn key log PATH is empty"}, "has accepted connections"},
-		{"running", keylog, write(0o600), secrets(engine.SecretsStatus{Connections: 7, Asked: 5}, grew),
+		{"running", keylog, write(0o600), secrets(status.Secrets{Connections: 7, Asked: 5}, grew),
 			[]string{"ok key log PATH was last written 1 min 15 s ago", "ok key log session keys for 7 connections, 5 seen"}, ""},
-		{"running, and nothing came", keylog, write(0o600), secrets(engine.SecretsStatus{}, engine.KeyLogStatus{}), []string{"warn key log PATH is empty"}, "has accepted connections"},
-		{"running, nothing matches", keylog, write(0o600), secrets(engine.SecretsStatus{Connections: 7}, grew),
+		{"running, and nothing came", keylog, write(0o600), secrets(status.Secrets{}, status.KeyLog{}), []string{"warn key log PATH is empty"}, "has accepted connections"},
+		{"running, nothing matches", keylog, write(0o600), secrets(status.Secrets{Connections: 7}, grew),
 			[]string{"ok key log PATH was last written", "warn key log session keys for 7 connections, none seen"}, "that clients connect to"},
-		{"running, bad lines", keylog, write(0o600), secrets(engine.SecretsStatus{Connections: 1, Asked: 1, Bad: 3}, grew),
+		{"running, bad lines", keylog, write(0o600), secrets(status.Secrets{Connections: 1, Asked: 1, Bad: 3}, grew),
 			[]string{"ok key log PATH was last written", "warn key log 3 lines could not be parsed", "ok key log session keys for 1 connection, 1 seen"}, "only key log lines"},
-		{"running, a fault", keylog, write(0o600), secrets(engine.SecretsStatus{}, engine.KeyLogStatus{Fault: "not emptied"}), []string{"FAIL key log the running gateway cannot use the file: not emptied"}, "check the gateway's log"},
-		{"running with another configuration", keylog, write(0o600), func(string) *engine.SecretsStatus { return nil }, []string{"warn key log the running gateway does not read PATH"}, "restart the gateway"},
+		{"running, a fault", keylog, write(0o600), secrets(status.Secrets{}, status.KeyLog{Fault: "not emptied"}), []string{"FAIL key log the running gateway cannot use the file: not emptied"}, "check the gateway's log"},
+		{"running with another configuration", keylog, write(0o600), func(string) *status.Secrets { return nil }, []string{"warn key log the running gateway does not read PATH"}, "restart the gateway"},
 		{"the peer tells", "server = [\"10.2.0.10:8883\", \"[fd00:2::10]:8883\"]\n", nothing, nil,
 			[]string{"ok TLS 10.2.0.10:8883: datacentre supplies the session keys", "ok TLS [fd00:2::10]:8883: datacentre supplies"}, ""},
 		{"nobody tells", "server = [\"10.7.0.10:8883\"]\n", nothing, nil, []string{"warn TLS 10.7.0.10:8883 is not in any peer's subnets"}, "set keylog"},

@@ -58,7 +58,7 @@ func TestOutageIsExplainedFromTheBottomUp(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*machine.Network)
 		lookup error
-		cause  engine.Cause
+		cause  status.Cause
 		want   string
 	}{
 		"no route to the resolver":    {noRoutes, silent, "", "modem, because there is no route to 192.0.2.53"},
@@ -66,9 +66,9 @@ func TestOutageIsExplainedFromTheBottomUp(t *testing.T) {
 		"no carrier for the resolver": {noCarrier, silent, "", "modem, because eth0 has no carrier"},
 		"a silent resolver":           {healthy, silent, "", fixUnansweredLookup},
 		"a wrong name":                {healthy, &net.DNSError{IsNotFound: true}, "", "fix: correct the endpoint"},
-		"no route to the peer":        {noRoutes, nil, engine.CauseRoute, "datacentre is down: there is no route to 192.0.2.2"},
+		"no route to the peer":        {noRoutes, nil, status.CauseRoute, "datacentre is down: there is no route to 192.0.2.2"},
 		"no carrier for the peer":     {noCarrier, nil, "", "eth0 has no carrier"},
-		"a route in another table":    {otherTable, nil, engine.CauseClosed, "fix: start the peer's gateway"},
+		"a route in another table":    {otherTable, nil, status.CauseClosed, "fix: start the peer's gateway"},
 	} {
 		h := newFakeHost(t)
 		h.config = strings.Replace(h.config, "127.0.0.1:9", "gw.test:4747", 1)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
 )
 
 func TestNetworkd(t *testing.T) {
@@ -38,7 +39,7 @@ func TestNetworkd(t *testing.T) {
 			h.set(t, path, text)
 		}
 		var out strings.Builder
-		d := &doctor{host: h.host, out: &out, cfg: &engine.Config{TUN: &engine.TUN{Fallback: tt.fallback}}}
+		d := &doctor{host: h.host, out: &out, cfg: &engine.Config{TUN: &config.TUN{Fallback: tt.fallback}}}
 		d.checkNetworkd()
 		if got := out.String(); !strings.Contains(got, tt.want) || tt.want == "" && got != "" {
 			t.Errorf("%s: got %q, want %q", name, got, tt.want)

@@ -10,7 +10,7 @@ import (
 	"os"
 	"time"
 
-	"sheaf/engine"
+	"sheaf/engine/status"
 	"sheaf/internal/base/linksize"
 	"sheaf/tunnel"
 )
@@ -42,7 +42,7 @@ type pathNetwork interface {
 
 // fixForOutage is like fixForCause. If the cause is unknown, it first tests whether the path
 // drops large packets, which looks like a firewall to the tunnel.
-func (d *doctor) fixForOutage(ctx context.Context, endpoint string, why engine.Cause) remedy {
+func (d *doctor) fixForOutage(ctx context.Context, endpoint string, why status.Cause) remedy {
 	if fix := d.fixForPortal(ctx, endpoint, why); !fix.IsEmpty() {
 		return fix
 	}

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 
 	"sheaf/engine"
+	"sheaf/engine/status"
 	"sheaf/tunnel"
 )
 
@@ -65,7 +66,7 @@ func TestPathMTUIsNotBlamedOnFirewalls(t *testing.T) {
 			d := &doctor{
 				host: &host{links: test.path}, out: &out,
 				cfg:     &engine.Config{Carrier: test.carriers, Peers: []engine.Peer{{Name: "hub", Endpoint: "127.0.0.1:9"}}},
-				running: &engine.Status{Peers: []engine.PeerStatus{{Name: "hub", Error: "no answer"}}},
+				running: &engine.Status{Peers: []status.Peer{{Name: "hub", Error: "no answer"}}},
 			}
 			d.checkPeers(t.Context())
 			if got := out.String(); !strings.Contains(got, test.want) || strings.Contains(got, firewall) == strings.Contains(got, "path MTU") {

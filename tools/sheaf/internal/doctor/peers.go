@@ -14,9 +14,9 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
+	"sheaf/engine/config/configedit"
+	"sheaf/engine/health"
 	"sheaf/engine/status"
-	"sheaf/internal/core/peererror"
-	"sheaf/internal/store/configedit"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/cli"
@@ -75,7 +75,7 @@ func (d *doctor) checkRunningPeers(ctx context.Context, lookups []lookup) {
 		d.fail(subjectPeer, plain("check the servers in [health] and the routes to them"),
 			"this hub refuses its sites: %s", why)
 	}
-	running := make(map[string]*engine.PeerStatus, len(d.running.Peers))
+	running := make(map[string]*status.Peer, len(d.running.Peers))
 	for i := range d.running.Peers {
 		running[d.running.Peers[i].Name] = &d.running.Peers[i]
 	}
@@ -153,7 +153,7 @@ func (d *doctor) lookUp(ctx context.Context) []lookup {
 func (d *doctor) resolve(p *engine.Peer, found lookup) bool {
 	addresses, err := found()
 	if err != nil {
-		d.failPeer(p, engine.CauseName,
+		d.failPeer(p, status.CauseName,
 			d.fixForLookup(err, "correct the endpoint, which the DNS servers in /etc/resolv.conf do not know"),
 			"%s: %v", p.Name, err)
 		return false
@@ -163,7 +163,7 @@ func (d *doctor) resolve(p *engine.Peer, found lookup) bool {
 	}
 	fault := d.uplinkFault(addresses...)
 	if fault != "" {
-		d.failPeer(p, engine.CauseRoute, plain(fixUplink+`, and the route with "ip route get ADDRESS"`),
+		d.failPeer(p, status.CauseRoute, plain(fixUplink+`, and the route with "ip route get ADDRESS"`),
 			"%s is down: %s", p.Name, fault)
 	}
 	return fault == ""
@@ -277,15 +277,15 @@ const fixClonedKey = `if one gateway replaces the other, stop the old one, keep 
 	`and run "sheaf join" with the token of "sheaf invite NEW_NAME" (without enrolment, give it a new key and its own [[peer]] table)`
 
 // causeLane applies to a connected peer whose lanes are down for an unknown reason.
-const causeLane engine.Cause = "lane"
+const causeLane status.Cause = "lane"
 
 // isDeferral reports whether a hub has asked its site to come back later.
-func isDeferral(why engine.Cause) bool {
+func isDeferral(why status.Cause) bool {
 	return why == status.CauseDrained || why == status.CauseDeferred
 }
 
 // fixForInvitedSite returns the fix if a site that has joined with a token and its hub do not know each other's key.
-func (d *doctor) fixForInvitedSite(why engine.Cause) remedy {
+func (d *doctor) fixForInvitedSite(why status.Cause) remedy {
 	facts, _ := configedit.ReadJoinFacts(d.path) // The check of the configuration reports an error.
 	if facts.Name == "" {
 		return remedy{}
@@ -297,9 +297,9 @@ func (d *doctor) fixForInvitedSite(why engine.Cause) remedy {
 	steps := fixf("it needs a new invitation: run on the hub, with any --map that it had: %s", onHub(invite)).
 		then("join")
 	switch why {
-	case engine.CauseRefused:
+	case status.CauseRefused:
 		return fixf("if the hub has removed or replaced this site, %s", steps)
-	case engine.CauseKey:
+	case status.CauseKey:
 		return fixf("if the hub has changed its key, set the fingerprint of this [[peer]] to the new one; "+
 			"if the hub was set up again and has lost this site, %s",
 			steps)
@@ -308,7 +308,7 @@ func (d *doctor) fixForInvitedSite(why engine.Cause) remedy {
 }
 
 // fixForCause says what to do about a peer that is not up.
-func (d *doctor) fixForCause(endpoint string, why engine.Cause) remedy {
+func (d *doctor) fixForCause(endpoint string, why status.Cause) remedy {
 	port := cli.PortOf(endpoint)
 	fingerprint := "the output of \"sheaf keygen KEY_FILE\" on this host"
 	if d.key != nil {
@@ -328,26 +328,26 @@ func (d *doctor) fixForCause(endpoint string, why engine.Cause) remedy {
 		return fix
 	}
 	switch why {
-	case engine.CauseOlder:
+	case status.CauseOlder:
 		return plain("upgrade sheaf on this host; it is too old for the peer")
-	case engine.CauseNewer:
+	case status.CauseNewer:
 		return plain("upgrade sheaf on the peer; it is too old for this gateway")
-	case engine.CauseVersion, engine.CauseLimit:
+	case status.CauseVersion, status.CauseLimit:
 		return plain("upgrade the older gateway, or both")
-	case engine.CauseKey:
+	case status.CauseKey:
 		return plain("set the fingerprint of this [[peer]] to what \"sheaf keygen KEY_FILE\" prints on the peer; " +
 			"if it already matches, the endpoint points to another gateway")
-	case engine.CauseRefused:
+	case status.CauseRefused:
 		return fixf("in the peer's configuration, set this gateway's fingerprint to %s", fingerprint)
-	case engine.CauseProtocol:
+	case status.CauseProtocol:
 		return plain("check that the endpoint is a sheaf gateway of a compatible version")
-	case engine.CauseClosed:
+	case status.CauseClosed:
 		return fixf("start the peer's gateway with listen = \":%s\"", port)
-	case engine.CauseRoute:
+	case status.CauseRoute:
 		return plain("check the route to the endpoint with \"ip route get ADDRESS\"")
-	case engine.CauseName:
+	case status.CauseName:
 		return plain(fixUnansweredLookup)
-	case engine.CauseReplaced:
+	case status.CauseReplaced:
 		return plain("if this repeats, another gateway is using this gateway's key: " + fixClonedKey)
 	case status.CauseDrained:
 		return fixf("the hub is drained, so wait until its maintenance ends, or run on the hub: %s",
@@ -368,4 +368,4 @@ func (d *doctor) fixForCause(endpoint string, why engine.Cause) remedy {
 }
 
 // describePeerError formats an error for a finding that already names the peer.
-func describePeerError(err error) string { return display.OneLine(peererror.Text(err)) }
+func describePeerError(err error) string { return display.OneLine(health.Text(err)) }

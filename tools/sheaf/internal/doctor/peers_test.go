@@ -27,30 +27,30 @@ func TestDoctorLoop(t *testing.T) {
 // TestDoctorAsks holds what is made of the states of a running gateway's peers.
 func TestDoctorAsks(t *testing.T) {
 	for _, test := range []struct {
-		peer   engine.PeerStatus
+		peer   status.Peer
 		called bool // by the peer: it has no endpoint
 		line   string
 		fix    string
 	}{
-		{engine.PeerStatus{Connected: true, Up: true, Carrier: "quic", Remote: "x", RTT: time.Second, Loss: 0.1}, false, "ok peer datacentre is up over quic with x, round trip 1000.0 ms, loss 10.0%", ""},
-		{engine.PeerStatus{Connected: true, Error: "versions 2 to 2 here, 1 to 1 there", Cause: engine.CauseNewer}, false, "FAIL peer datacentre is connected, but: versions 2 to 2 here, 1 to 1 there", "upgrade sheaf on the peer"},
-		{engine.PeerStatus{Connected: true, Error: "e", Cause: engine.CauseOlder}, true, "FAIL peer datacentre is connected, but: e", "upgrade sheaf on this host"},
-		{engine.PeerStatus{Connected: true, Error: "e", Cause: engine.CauseVersion}, true, "FAIL peer", "upgrade the older"},
-		{engine.PeerStatus{Connected: true, Error: "3 epochs in a row"}, false, "FAIL peer datacentre is connected, but: 3 epochs", "logs of both"},
-		{engine.PeerStatus{Error: "e", Cause: engine.CauseVersion}, true, "FAIL peer datacentre is down: e", "upgrade the older"},
-		{engine.PeerStatus{Error: "e", Cause: engine.CauseKey}, false, "FAIL peer datacentre is down: e", "fingerprint of this"},
-		{engine.PeerStatus{Error: "e", Cause: engine.CauseReplaced}, false, "FAIL peer datacentre is down: e", "key: if one gateway replaces the other, stop the old one, keep the new one's files, and restart"},
-		{engine.PeerStatus{Up: true, Symptoms: status.Symptoms{Clones: []string{"a", "b"}}}, true, "FAIL peer datacentre has a cloned key", "fix: if one gateway replaces the other, stop the old one, keep the new one's files, and restart"},
-		{engine.PeerStatus{Error: "e", NextAttempt: time.Time{}.Add(time.Minute)}, false, "FAIL peer datacentre is down: e; next attempt in 1 min 0 s", "start"},
-		{engine.PeerStatus{Endpoint: "127.0.0.1:9"}, false, "FAIL peer datacentre is down: no answer yet", "start the peer's gateway"},
-		{engine.PeerStatus{Error: "e"}, true, "warn peer datacentre has not connected", "this one on :4747; this gateway has refused 2 connection attempts"},
+		{status.Peer{Connected: true, Up: true, Carrier: "quic", Remote: "x", RTT: time.Second, Loss: 0.1}, false, "ok peer datacentre is up over quic with x, round trip 1000.0 ms, loss 10.0%", ""},
+		{status.Peer{Connected: true, Error: "versions 2 to 2 here, 1 to 1 there", Cause: status.CauseNewer}, false, "FAIL peer datacentre is connected, but: versions 2 to 2 here, 1 to 1 there", "upgrade sheaf on the peer"},
+		{status.Peer{Connected: true, Error: "e", Cause: status.CauseOlder}, true, "FAIL peer datacentre is connected, but: e", "upgrade sheaf on this host"},
+		{status.Peer{Connected: true, Error: "e", Cause: status.CauseVersion}, true, "FAIL peer", "upgrade the older"},
+		{status.Peer{Connected: true, Error: "3 epochs in a row"}, false, "FAIL peer datacentre is connected, but: 3 epochs", "logs of both"},
+		{status.Peer{Error: "e", Cause: status.CauseVersion}, true, "FAIL peer datacentre is down: e", "upgrade the older"},
+		{status.Peer{Error: "e", Cause: status.CauseKey}, false, "FAIL peer datacentre is down: e", "fingerprint of this"},
+		{status.Peer{Error: "e", Cause: status.CauseReplaced}, false, "FAIL peer datacentre is down: e", "key: if one gateway replaces the other, stop the old one, keep the new one's files, and restart"},
+		{status.Peer{Up: true, Symptoms: status.Symptoms{Clones: []string{"a", "b"}}}, true, "FAIL peer datacentre has a cloned key", "fix: if one gateway replaces the other, stop the old one, keep the new one's files, and restart"},
+		{status.Peer{Error: "e", NextAttempt: time.Time{}.Add(time.Minute)}, false, "FAIL peer datacentre is down: e; next attempt in 1 min 0 s", "start"},
+		{status.Peer{Endpoint: "127.0.0.1:9"}, false, "FAIL peer datacentre is down: no answer yet", "start the peer's gateway"},
+		{status.Peer{Error: "e"}, true, "warn peer datacentre has not connected", "this one on :4747; this gateway has refused 2 connection attempts"},
 	} {
 		p := newFakeHost(t)
 		if test.called {
 			p.config = "listen = \":4747\"\n" + strings.Replace(p.config, "endpoint = \"127.0.0.1:9\"\n", "", 1)
 		}
 		test.peer.Name = "datacentre"
-		_, d := p.examine(t, &engine.Status{Strangers: 2, Peers: []engine.PeerStatus{test.peer}})
+		_, d := p.examine(t, &engine.Status{Strangers: 2, Peers: []status.Peer{test.peer}})
 		var out bytes.Buffer
 		d.out = &out
 		d.checkPeers(t.Context())
@@ -65,12 +65,12 @@ func TestDoctorAsks(t *testing.T) {
 func TestDoctorManyPeers(t *testing.T) {
 	cfg, running := &engine.Config{}, &engine.Status{}
 	for i := range 100 {
-		s := engine.PeerStatus{Name: fmt.Sprint("site", i), Up: i < 88}
+		s := status.Peer{Name: fmt.Sprint("site", i), Up: i < 88}
 		switch {
 		case i == 99:
-			s.Cause = engine.CauseKey
+			s.Cause = status.CauseKey
 		case i >= 99-maxSimilar:
-			s.Cause = engine.CauseRoute
+			s.Cause = status.CauseRoute
 		}
 		cfg.Peers = append(cfg.Peers, engine.Peer{Name: s.Name, Endpoint: fmt.Sprint("127.0.0.1:", 4000+i)})
 		running.Peers = append(running.Peers, s)

@@ -8,19 +8,19 @@ import (
 	"net/netip"
 	"slices"
 
-	"sheaf/engine"
-	"sheaf/internal/base/addrscope"
-	"sheaf/internal/core/hubname"
+	"sheaf/engine/health"
+	"sheaf/engine/status"
+	"sheaf/internal/base/cidr"
 )
 
 // realName exists, and has no subdomains that could match a random label (RFC 2606 section 3).
 const realName = "example.com."
 
 // unprovenCauses lists the causes of an outage that do not show that the peer itself has answered.
-var unprovenCauses = []engine.Cause{"", engine.CauseClosed, engine.CauseRoute, engine.CauseKey, engine.CauseProtocol}
+var unprovenCauses = []status.Cause{"", status.CauseClosed, status.CauseRoute, status.CauseKey, status.CauseProtocol}
 
 // fixForPortal returns the fix for an outage if a portal seems to answer in the DNS's place.
-func (d *doctor) fixForPortal(ctx context.Context, endpoint string, why engine.Cause) remedy {
+func (d *doctor) fixForPortal(ctx context.Context, endpoint string, why status.Cause) remedy {
 	if !slices.Contains(unprovenCauses, why) {
 		return remedy{}
 	}
@@ -28,9 +28,9 @@ func (d *doctor) fixForPortal(ctx context.Context, endpoint string, why engine.C
 	fix := fixf("the DNS answers every name with %v, as a portal does: top up or unblock the SIM, or log in to the network's portal",
 		portal)
 	switch {
-	case !portal.IsValid(), addrscope.IsPublic(portal) && hubname.Of(endpoint) == "":
+	case !portal.IsValid(), cidr.IsPublic(portal) && health.Of(endpoint) == "":
 		return remedy{}
-	case addrscope.IsPublic(portal): // A network that permits only the peer may answer in the same way.
+	case cidr.IsPublic(portal): // A network that permits only the peer may answer in the same way.
 		return fixf("%s; if that is the peer's own address, %s", fix, d.fixForCause(endpoint, why))
 	}
 	return fix
@@ -45,7 +45,7 @@ func (d *doctor) findPortal(ctx context.Context, endpoint string) netip.Addr {
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	known, _ := d.host.lookUp(ctx, "ip", cmp.Or(hubname.Of(endpoint), realName)) // A failure is no sign of a portal.
+	known, _ := d.host.lookUp(ctx, "ip", cmp.Or(health.Of(endpoint), realName)) // A failure is no sign of a portal.
 	if len(known) == 0 {
 		return netip.Addr{}
 	}

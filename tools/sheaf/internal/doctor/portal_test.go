@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"sheaf/engine"
+	"sheaf/engine/status"
 )
 
 func TestPortalAnswersEveryName(t *testing.T) {
@@ -32,10 +33,10 @@ func TestPortalAnswersEveryName(t *testing.T) {
 			return c.known, nil
 		}
 		d := &doctor{host: &host{lookUp: lookUp}, cfg: new(engine.Config)}
-		if fix := d.fixForOutage(t.Context(), c.endpoint, engine.CauseClosed); strings.Contains(fix.Words, "SIM") != c.want {
+		if fix := d.fixForOutage(t.Context(), c.endpoint, status.CauseClosed); strings.Contains(fix.Words, "SIM") != c.want {
 			t.Errorf("%s: the fix is %s, want the SIM mentioned: %v", name, fix, c.want)
 		}
-		if fix := d.fixForOutage(t.Context(), c.endpoint, engine.CauseRefused); strings.Contains(fix.Words, "SIM") {
+		if fix := d.fixForOutage(t.Context(), c.endpoint, status.CauseRefused); strings.Contains(fix.Words, "SIM") {
 			t.Errorf("%s, although the hub has answered: %s", name, fix)
 		}
 	}

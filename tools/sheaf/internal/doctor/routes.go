@@ -13,6 +13,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
+	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
 	"sheaf/internal/base/cidr"
 	"sheaf/netstack"
@@ -233,7 +234,7 @@ func (d *doctor) peerRoutes() map[netip.Prefix]bool {
 }
 
 // subnetsOf returns the subnets of a running peer.
-func subnetsOf(p *engine.PeerStatus) (all []netip.Prefix) {
+func subnetsOf(p *status.Peer) (all []netip.Prefix) {
 	for _, text := range p.Allowed {
 		if prefix, err := netip.ParsePrefix(text); err == nil { // The running gateway may have another version.
 			all = append(all, prefix)

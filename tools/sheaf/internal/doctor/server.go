@@ -10,10 +10,10 @@ import (
 	"strings"
 
 	"sheaf/engine"
+	"sheaf/engine/config/configedit"
+	"sheaf/engine/health"
 	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
-	"sheaf/internal/core/permit"
-	"sheaf/internal/store/configedit"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/base/machine"
 )
@@ -68,7 +68,7 @@ func (d *doctor) checkServer(ctx context.Context) {
 				"%v was not tested: %v", to, err)
 		default:
 			d.reportTrial(to, &t)
-			if t.Outcome != engine.OutcomeConnected {
+			if t.Outcome != status.OutcomeConnected {
 				d.failedTrials = append(d.failedTrials, to)
 			}
 		}
@@ -91,14 +91,14 @@ func (d *doctor) forwardTarget(at netip.AddrPort) netip.AddrPort {
 const ignoredPing = "%v neither refuses nor answers a ping over UDP, which an MQTT-SN gateway may ignore; test it with a client"
 
 // success says what a server has done in a trial that has succeeded.
-func success(t *engine.Trial) string {
+func success(t *status.Trial) string {
 	if t.UDP {
 		return "answers over UDP"
 	}
 	return "accepts connections"
 }
 
-func (d *doctor) reportTrial(to netip.AddrPort, t *engine.Trial) {
+func (d *doctor) reportTrial(to netip.AddrPort, t *status.Trial) {
 	where := "from this host, outside the tunnel"
 	atPeer := advice.On(t.Peer, fmt.Sprintf("sudo sheaf doctor '%v'", to))
 	var next advice.Text
@@ -110,29 +110,29 @@ func (d *doctor) reportTrial(to netip.AddrPort, t *engine.Trial) {
 		`"listener %d %[1]v", beside the listeners that it has)`,
 		t.Server.Addr(), t.Server.Port())
 	switch t.Outcome {
-	case engine.OutcomeConnected:
+	case status.OutcomeConnected:
 		d.ok(subjectServer, "%v %s %s (%s)", t.Server, success(t), where, display.Duration(t.Took))
 	case status.OutcomeInconclusive:
 		d.skip(subjectServer, ignoredPing, t.Server)
-	case engine.OutcomeNoRoute:
+	case status.OutcomeNoRoute:
 		d.fail(subjectServer, d.fixForUnroutedServer(to),
 			"%v is in no peer's allowed list, and peers cannot reach it at this end", to.Addr())
 		return
-	case engine.OutcomePeerDown:
+	case status.OutcomePeerDown:
 		d.fail(subjectServer, plain("fix the connection to the peer first"),
 			"the tunnel to %v is down: %s", to, cmp.Or(t.Error, "no peer is available"))
-	case engine.OutcomeNoSource:
+	case status.OutcomeNoSource:
 		d.caution(subjectServer, plain("test it from a client, or from the other end"),
 			"%v was not tested: this gateway has no address to connect from, or passes it on by name", to)
-	case engine.OutcomeDenied:
+	case status.OutcomeDenied:
 		d.fail(subjectServer, fixf("to see how to permit it, run on %s: %s", t.Peer, atPeer),
 			"peer %s rejects %v, which is outside its reach list for this gateway", t.Peer, to)
-	case engine.OutcomeRefused:
+	case status.OutcomeRefused:
 		d.fail(subjectServer, fixf("start the server, check the port, and %s%s", listen, next),
 			"%v refuses connections %s", t.Server, where)
-	case engine.OutcomeLoopbackOnly:
+	case status.OutcomeLoopbackOnly:
 		d.fail(subjectServer, listen, "the server on port %d listens only on loopback", t.Server.Port())
-	case engine.OutcomeSilent:
+	case status.OutcomeSilent:
 		if t.UDP {
 			where = "over UDP " + where
 		}
@@ -153,7 +153,7 @@ func (d *doctor) reportTrial(to netip.AddrPort, t *engine.Trial) {
 		say = d.fail
 	}
 	for _, peer := range t.Denied {
-		words, line := permit.Fix(to.String(), peer, d.isSite(peer))
+		words, line := health.PermitFix(to.String(), peer, d.isSite(peer))
 		say(subjectServer, fixf("%s: %s", words, line), "%v is outside the reach list of peer %s", to, peer)
 	}
 }

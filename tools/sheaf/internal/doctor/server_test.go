@@ -7,7 +7,8 @@ import (
 	"testing"
 
 	"sheaf/engine"
-	"sheaf/internal/store/configedit"
+	"sheaf/engine/config/configedit"
+	"sheaf/engine/status"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 
@@ -35,7 +36,7 @@ func TestJoinedSiteGetsAServersRouteFromItsHub(t *testing.T) {
 		clitest.Must(t, configedit.JoinFacts{Name: c.site}.Store(path))
 		d := &doctor{out: &out, path: path, cfg: &engine.Config{SettingsFrom: c.settingsFrom}}
 
-		d.reportTrial(netip.MustParseAddrPort(c.server), &engine.Trial{Outcome: engine.OutcomeNoRoute})
+		d.reportTrial(netip.MustParseAddrPort(c.server), &status.Trial{Outcome: status.OutcomeNoRoute})
 		if !strings.HasSuffix(out.String(), c.want+"\n") {
 			t.Errorf("%+v: doctor prints %q, want it to end in %q", c, &out, c.want)
 		}

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"sheaf/engine/status"
+	"sheaf/engine/status/waycount"
 	"sheaf/internal/base/advice"
-	"sheaf/internal/waycount"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/view"
 )

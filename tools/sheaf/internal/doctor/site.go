@@ -9,9 +9,10 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
+	"sheaf/engine/config/configedit"
 	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
-	"sheaf/internal/store/configedit"
 	"sheaf/tools/sheaf/internal/cli"
 )
 
@@ -69,7 +70,7 @@ func (d *doctor) awaitHub(ctx context.Context, started bool) {
 		s, err := client.Status(ctx)
 		late := time.Now().After(deadline) || ctx.Err() != nil
 		switch ours := err == nil && d.key != nil && s.Fingerprint == d.key.Fingerprint().String(); {
-		case ours && (late || slices.ContainsFunc(s.Peers, func(p engine.PeerStatus) bool { return p.Up })):
+		case ours && (late || slices.ContainsFunc(s.Peers, func(p status.Peer) bool { return p.Up })):
 			d.running = &s
 			return
 		case !ours && !started:
@@ -101,7 +102,7 @@ func (d *doctor) invitedBrokers() []netip.AddrPort {
 	note, _ := d.joinNote()
 	return slices.DeleteFunc(note.Brokers, func(broker netip.AddrPort) bool {
 		return !slices.ContainsFunc(d.cfg.Peers, func(p engine.Peer) bool {
-			return slices.ContainsFunc(p.Allowed, func(subnet engine.Prefix) bool {
+			return slices.ContainsFunc(p.Allowed, func(subnet config.Prefix) bool {
 				return subnet.Contains(broker.Addr())
 			})
 		})
@@ -117,11 +118,11 @@ func (d *doctor) checkBrokers(ctx context.Context, brokers []netip.AddrPort) {
 		case err != nil:
 			d.caution(subjectBroker, fixf("run: %s", command("doctor", broker.String())),
 				"%v was not tested: %v", broker, err)
-		case t.Outcome == engine.OutcomeConnected:
+		case t.Outcome == status.OutcomeConnected:
 			d.ok(subjectBroker, "%v %s through the tunnel", broker, success(&t))
 		case t.Outcome == status.OutcomeInconclusive:
 			d.skip(subjectBroker, ignoredPing, broker)
-		case t.Outcome == engine.OutcomeRefused:
+		case t.Outcome == status.OutcomeRefused:
 			d.warn(subjectBroker,
 				plain(`run "sheaf doctor" on the hub; without a "listener" line, mosquitto listens only on loopback`),
 				"%v refuses connections", broker)

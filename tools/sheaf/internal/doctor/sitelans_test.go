@@ -168,7 +168,7 @@ func TestRemovedSiteNeedsAnInvitation(t *testing.T) {
 	x := &trial{T: t, fakeHost: newFakeHost(t)}
 	x.joinAsRouter([]netip.Prefix{siteLAN}, nil)
 	_, site := x.examine(t, x.status)
-	fix := site.fixForCause("hub:4747", engine.CauseRefused)
+	fix := site.fixForCause("hub:4747", status.CauseRefused)
 	clitest.WantWords(t, fix.Words+fix.next.Line, "sudo sheaf invite plant-7 --subnet 192.168.1.0/24", "sudo sheaf join")
 
 	var out strings.Builder

@@ -8,6 +8,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
+	"sheaf/engine/status"
 	"sheaf/tunnel"
 )
 
@@ -15,7 +16,7 @@ var errNoKey = errors.New("there is no usable key")
 
 // verifyStandbys starts to test whether the hubs that are not in use would accept this site. The result has
 // one entry per peer, which is nil unless the peer is on standby.
-func (d *doctor) verifyStandbys(ctx context.Context, running map[string]*engine.PeerStatus) []chan error {
+func (d *doctor) verifyStandbys(ctx context.Context, running map[string]*status.Peer) []chan error {
 	results := make([]chan error, len(d.cfg.Peers))
 	for i := range results {
 		p := &d.cfg.Peers[i]
@@ -44,7 +45,7 @@ func (d *doctor) reportStandby(hub *engine.Peer, result <-chan error) {
 		d.caution(subjectPeer, plain(`run "sheaf doctor" on that hub`),
 			"%s is on standby, and takes no sites at present: %s", hub.Name, why)
 	case errors.Is(err, tunnel.ErrRefused):
-		d.failPeer(hub, engine.CauseRefused, plain(fixMissingPeerFile),
+		d.failPeer(hub, status.CauseRefused, plain(fixMissingPeerFile),
 			"%s is on standby, and would refuse this site: it does not know the key %v", hub.Name, d.key.Fingerprint())
 	default:
 		cause := engine.CauseOf(err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/engine/status"
 	"sheaf/tunnel"
 )
 
@@ -57,7 +58,7 @@ func TestDoctorTestsAStandbyHub(t *testing.T) {
 		d := &doctor{
 			host: &host{links: fakePath{}}, key: test.own, out: &out,
 			cfg:     &engine.Config{Carrier: []string{test.carrier}, Peers: []engine.Peer{peer}},
-			running: &engine.Status{Peers: []engine.PeerStatus{{Name: peer.Name, State: string(tunnel.StateStandby)}}},
+			running: &engine.Status{Peers: []status.Peer{{Name: peer.Name, State: string(tunnel.StateStandby)}}},
 		}
 		d.checkPeers(t.Context())
 		if text := strings.Join(strings.Fields(out.String()), " "); !strings.Contains(text, test.want) {

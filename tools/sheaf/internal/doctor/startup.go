@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/engine/status"
 )
 
 const (
@@ -29,6 +30,6 @@ func awaitStartup(timeout time.Duration, query func() (engine.Status, error)) (e
 }
 
 // mayBeConnecting reports whether a peer that this gateway dials is down for no known cause.
-func mayBeConnecting(p engine.PeerStatus) bool {
+func mayBeConnecting(p status.Peer) bool {
 	return p.Endpoint != "" && !p.Up && !p.Standby() && p.Cause == ""
 }

@@ -7,11 +7,10 @@ import (
 	"slices"
 
 	"sheaf/engine/status"
-	"sheaf/internal/base/addrscope"
+	"sheaf/engine/status/waycount"
 	"sheaf/internal/base/advice"
 	"sheaf/internal/base/cidr"
-	"sheaf/internal/base/containernet"
-	"sheaf/internal/waycount"
+	"sheaf/netstack/tun"
 	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/firewall"
 	"sheaf/tools/sheaf/internal/view"
@@ -63,7 +62,7 @@ func (d *doctor) checkSteering(ctx context.Context) {
 		}
 		if s.NeedsTLS {
 			d.ok(subjectAdoption, "%v has a private address, so connections without TLS have no direct path; to keep it %s",
-				s.Server, addrscope.PrivateAPN)
+				s.Server, cidr.PrivateAPN)
 		}
 	}
 	d.checkMarkRules()
@@ -97,6 +96,6 @@ func (d *doctor) hasOnlyGuests(p netip.Prefix) bool {
 // gateway gives it back if the firewall drops the packets of one.
 func (d *doctor) isContainerNetwork(p netip.Prefix) bool {
 	return d.net != nil && slices.ContainsFunc(d.net.Within(p), func(r machine.Entry) bool {
-		return r.Prefix == p && containernet.IsBridge(r.Interface)
+		return r.Prefix == p && tun.IsBridge(r.Interface)
 	})
 }

@@ -9,7 +9,7 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/config"
 	"sheaf/engine/status"
-	"sheaf/internal/waycount"
+	"sheaf/engine/status/waycount"
 	"sheaf/tools/sheaf/internal/firewall"
 )
 

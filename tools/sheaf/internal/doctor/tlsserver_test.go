@@ -12,8 +12,9 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
 	"sheaf/engine/status"
-	"sheaf/netstack/certtest"
+	"sheaf/internal/testbed/certtest"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 
@@ -30,7 +31,7 @@ func TestDoctorTLSServer(t *testing.T) {
 	for _, test := range []struct {
 		name   string
 		until  time.Duration // of the certificate, from now on
-		change func(*engine.TLS)
+		change func(*config.TLS)
 		want   string // of the first line
 		fix    string
 	}{
@@ -38,17 +39,17 @@ func TestDoctorTLSServer(t *testing.T) {
 		{"14 days", 14*24*time.Hour + time.Minute, nil, "ok TLS server 10.2.0.10:8883: CERT is valid until ", ""},
 		{"soon", 14*24*time.Hour - time.Minute, nil, "warn TLS server 10.2.0.10:8883: CERT expires on ", "renew it"},
 		{"expired", -time.Minute, nil, "FAIL TLS server 10.2.0.10:8883: CERT expired on ", "renew it"},
-		{"no key", 24 * time.Hour, func(t *engine.TLS) { t.PrivateKey += ".none" }, "FAIL TLS server 10.2.0.10:8883: open ", "correct the file"},
-		{"a key for others", 24 * time.Hour, func(t *engine.TLS) { _ = os.Chmod(t.PrivateKey, 0o644) }, "FAIL TLS server 10.2.0.10:8883: other users can read the private key", ""},
+		{"no key", 24 * time.Hour, func(t *config.TLS) { t.PrivateKey += ".none" }, "FAIL TLS server 10.2.0.10:8883: open ", "correct the file"},
+		{"a key for others", 24 * time.Hour, func(t *config.TLS) { _ = os.Chmod(t.PrivateKey, 0o644) }, "FAIL TLS server 10.2.0.10:8883: other users can read the private key", ""},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			certificate, key := certtest.Write(t, t.TempDir(), "server", ca.Issue(t, certtest.Leaf{Hosts: []string{"broker.test"}, Until: now.Add(test.until)}))
-			table := engine.TLS{Servers: []string{"10.2.0.10:8883"}, To: l.Addr().String(), Certificate: certificate, PrivateKey: key}
+			table := config.TLS{Servers: []string{"10.2.0.10:8883"}, To: l.Addr().String(), Certificate: certificate, PrivateKey: key}
 			if test.change != nil {
 				test.change(&table)
 			}
 			var out bytes.Buffer
-			d := &doctor{host: &host{now: func() time.Time { return now }}, out: &out, cfg: &engine.Config{TLS: []engine.TLS{{Servers: []string{"10.2.0.11:8883"}}, table}}}
+			d := &doctor{host: &host{now: func() time.Time { return now }}, out: &out, cfg: &engine.Config{TLS: []config.TLS{{Servers: []string{"10.2.0.11:8883"}}, table}}}
 			d.checkTLSServers(t.Context())
 			text := strings.Join(strings.Fields(out.String()), " ")
 			if want := strings.Replace(test.want, "CERT", certificate, 1); !strings.HasPrefix(text, want) {
@@ -63,7 +64,7 @@ func TestDoctorTLSServer(t *testing.T) {
 		})
 	}
 	var out bytes.Buffer
-	d := &doctor{host: &host{now: time.Now}, out: &out, cfg: &engine.Config{TLS: []engine.TLS{{To: "127.0.0.1:1", Certificate: filepath.Join(t.TempDir(), "none")}}}}
+	d := &doctor{host: &host{now: time.Now}, out: &out, cfg: &engine.Config{TLS: []config.TLS{{To: "127.0.0.1:1", Certificate: filepath.Join(t.TempDir(), "none")}}}}
 	d.checkTLSServers(t.Context())
 	if text := strings.Join(strings.Fields(out.String()), " "); !strings.Contains(text, "warn TLS server cannot connect to backend 127.0.0.1:1") {
 		t.Errorf("doctor prints %q, want a warning that the backend 127.0.0.1:1 is unreachable", text)
@@ -71,14 +72,14 @@ func TestDoctorTLSServer(t *testing.T) {
 }
 
 func TestSiteTLS(t *testing.T) {
-	cfg := &engine.Config{Peers: []engine.Peer{{Name: "hub", Allowed: []engine.Prefix{{Prefix: netip.MustParsePrefix("10.2.0.0/24")}}}}}
+	cfg := &engine.Config{Peers: []engine.Peer{{Name: "hub", Allowed: []config.Prefix{{Prefix: netip.MustParsePrefix("10.2.0.0/24")}}}}}
 	for want, split := range map[string]status.Split{
 		"backend 10.2.0.10:1883 was not tested":                   {Active: true},
 		"not terminated here for 10.2.0.10:1883, because of this": {Why: "of this"},
 	} {
 		var out bytes.Buffer
 		d := &doctor{cfg: cfg, out: &out, running: &engine.Status{Peers: []status.Peer{{Name: "hub", Split: &split}}}}
-		table := &engine.TLS{Servers: []string{"10.2.0.10:8883"}, To: "10.2.0.10:1883", ClientAuth: "request"}
+		table := &config.TLS{Servers: []string{"10.2.0.10:8883"}, To: "10.2.0.10:1883", ClientAuth: "request"}
 		d.checkSiteTLS(table, netip.MustParseAddrPort(table.To))
 		clitest.WantWords(t, out.String(), "restart the gateway")
 		out.Reset()

@@ -6,8 +6,8 @@ import (
 	"io/fs"
 	"time"
 
-	"sheaf/engine"
-	"sheaf/internal/store/siteidentity"
+	"sheaf/engine/config"
+	"sheaf/engine/fleet/siteidentity"
 	"sheaf/tools/sheaf/internal/brokercheck"
 	"sheaf/tools/sheaf/internal/view"
 )
@@ -52,7 +52,7 @@ func (d *doctor) checkUpstreams(ctx context.Context) {
 }
 
 // checkUpstream checks that the gateway and the broker accept each other's certificates.
-func (d *doctor) checkUpstream(ctx context.Context, u *engine.Upstream) {
+func (d *doctor) checkUpstream(ctx context.Context, u *config.Upstream) {
 	if u.Plaintext && d.skipRemoteBackend(subjectUpstream, u.To) {
 		return
 	}
@@ -77,7 +77,7 @@ func (d *doctor) checkUpstream(ctx context.Context, u *engine.Upstream) {
 
 // checkPassthrough tries the port of an upstream with passthrough. Many providers serve nothing there, so a failure
 // matters only when the running gateway has one with a device.
-func (d *doctor) checkPassthrough(ctx context.Context, u *engine.Upstream) {
+func (d *doctor) checkPassthrough(ctx context.Context, u *config.Upstream) {
 	c, err := brokercheck.Dial(ctx, u.To, dialTimeout)
 	if err != nil {
 		d.skip(subjectUpstream, "%s accepts no connection, which matters only if devices use that port: %v", u.To, err)

@@ -14,7 +14,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
-	"sheaf/netstack/certtest"
+	"sheaf/internal/testbed/certtest"
 )
 
 // startBroker runs a server that sends a greeting, then uses TLS if cfg is set, and sends one line.
@@ -69,15 +69,15 @@ func TestUpstreamAndBackend(t *testing.T) {
 			}
 			out.Reset()
 		}
-		d.checkUpstream(t.Context(), &engine.Upstream{To: to, ServerName: "broker.test", CA: caFile})
+		d.checkUpstream(t.Context(), &config.Upstream{To: to, ServerName: "broker.test", CA: caFile})
 		expect(test.upstream)
-		d.checkBackend(t.Context(), &engine.TLS{To: to})
+		d.checkBackend(t.Context(), &config.TLS{To: to})
 		expect(test.backend)
 
 		// Through the tunnel, the handshake of these checks would look like a client's.
-		d.cfg.Peers = []config.Peer{{Name: "hub", Allowed: []engine.Prefix{{Prefix: netip.MustParsePrefix("127.0.0.0/8")}}}}
-		d.checkUpstream(t.Context(), &engine.Upstream{To: to, Plaintext: true})
-		d.checkBackend(t.Context(), &engine.TLS{To: to})
+		d.cfg.Peers = []config.Peer{{Name: "hub", Allowed: []config.Prefix{{Prefix: netip.MustParsePrefix("127.0.0.0/8")}}}}
+		d.checkUpstream(t.Context(), &config.Upstream{To: to, Plaintext: true})
+		d.checkBackend(t.Context(), &config.TLS{To: to})
 		expect("^skip upstream .* behind peer hub.* skip TLS server .* behind peer hub")
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"sheaf/internal/base/addrscope"
 	"sheaf/internal/base/brokeraddr"
+	"sheaf/internal/base/cidr"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/mosquitto"
 )
@@ -50,7 +50,7 @@ func (h *Host) publicHost(bound netip.Addr, endpoint string) string {
 	// Behind a cloud's one-to-one NAT, the host's only address stands for its public one.
 	isBehindNAT := len(h.Attached) == 1 && h.Attached[0].Addr() == bound
 	switch {
-	case addrscope.IsPublic(bound):
+	case cidr.IsPublic(bound):
 		return bound.String()
 	case bound.IsUnspecified(), bound.String() == endpoint, isBehindNAT:
 		return endpoint

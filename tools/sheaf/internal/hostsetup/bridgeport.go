@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strconv"
 
-	"sheaf/internal/base/portguard"
-	"sheaf/internal/store/bridgerecord"
+	"sheaf/engine/bridge"
+	"sheaf/engine/bridge/portguard"
 )
 
 // This file reserves the bridge's loopback port where the gateway cannot do that itself: before it has started, and
@@ -15,7 +15,7 @@ import (
 
 // IsBridgePortOpen reports whether another user could serve the port of a record, which may be nil.
 // It reports false if this user may not read the kernel's rules.
-func (h *Host) IsBridgePortOpen(record *bridgerecord.Record) bool {
+func (h *Host) IsBridgePortOpen(record *bridge.Record) bool {
 	if h.Root != "" || record.ReservedPort() == 0 {
 		return false
 	}
@@ -24,7 +24,7 @@ func (h *Host) IsBridgePortOpen(record *bridgerecord.Record) bool {
 }
 
 // ReserveBridgePort reserves the port of a record for the gateway that is known to listen there.
-func (h *Host) ReserveBridgePort(record *bridgerecord.Record) error {
+func (h *Host) ReserveBridgePort(record *bridge.Record) error {
 	if h.Root != "" || record.ReservedPort() == 0 {
 		return nil
 	}
@@ -41,7 +41,7 @@ func (h *Host) ReserveBridgePort(record *bridgerecord.Record) error {
 
 // HoldBridgePort reserves the port of a record for root, until a gateway starts and takes the reservation over. That
 // gateway must have a TUN interface, so that it has the privileges. A port that is reserved or in use stays as it is.
-func (h *Host) HoldBridgePort(record *bridgerecord.Record) error {
+func (h *Host) HoldBridgePort(record *bridge.Record) error {
 	if !h.IsBridgePortOpen(record) {
 		return nil
 	}
@@ -52,9 +52,9 @@ func (h *Host) HoldBridgePort(record *bridgerecord.Record) error {
 }
 
 // WriteBridgeRecord replaces or removes the record in a file, and ends the reservation of a port that it no longer has.
-func (h *Host) WriteBridgeRecord(file string, record *bridgerecord.Record) error {
-	former, _ := bridgerecord.Read(file) // The port of a damaged record stays reserved until the host reboots.
-	if err := bridgerecord.Write(file, record); err != nil {
+func (h *Host) WriteBridgeRecord(file string, record *bridge.Record) error {
+	former, _ := bridge.Read(file) // The port of a damaged record stays reserved until the host reboots.
+	if err := bridge.Write(file, record); err != nil {
 		return err
 	}
 	if port := former.ReservedPort(); h.Root == "" && port != 0 && port != record.ReservedPort() {
@@ -63,7 +63,7 @@ func (h *Host) WriteBridgeRecord(file string, record *bridgerecord.Record) error
 	return nil
 }
 
-func (h *Host) bridgeListener(record *bridgerecord.Record) (socketRow, bool) {
+func (h *Host) bridgeListener(record *bridge.Record) (socketRow, bool) {
 	rows, _ := h.socketRows(tcpTables) // Without them, there is no known listener.
 	i := slices.IndexFunc(rows, func(row socketRow) bool { return row.local == record.Address() })
 	if i < 0 {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"sheaf/internal/base/forwarding"
+	"sheaf/engine/host/forwarding"
 	"sheaf/internal/base/lazyregexp"
 	"sheaf/tools/sheaf/internal/base/display"
 )

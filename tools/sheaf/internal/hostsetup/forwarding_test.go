@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/internal/base/forwarding"
+	"sheaf/engine/host/forwarding"
 	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/clitest"
 )

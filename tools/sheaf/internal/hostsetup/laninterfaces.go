@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"sheaf/internal/base/forwarding"
+	"sheaf/engine/host/forwarding"
 	"sheaf/tools/sheaf/internal/base/machine"
 )
 

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
+	"sheaf/engine/host/forwarding"
 	"sheaf/internal/base/boundedfile"
 	"sheaf/internal/base/durable"
-	"sheaf/internal/base/forwarding"
 	"sheaf/tools/sheaf/internal/base/display"
 )
 

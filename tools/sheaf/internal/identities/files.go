@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"sheaf/engine"
+	"sheaf/engine/fleet/siteidentity"
 	"sheaf/internal/base/advice"
-	"sheaf/internal/store/siteidentity"
 	"sheaf/tools/sheaf/internal/cli"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"sheaf/engine"
-	"sheaf/internal/store/siteidentity"
+	"sheaf/engine/fleet/siteidentity"
 )
 
 // A Row describes an identity without its key.

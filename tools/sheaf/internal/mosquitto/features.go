@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"sheaf/engine/bridge"
 	"sheaf/internal/base/mqttpacket"
-	"sheaf/internal/store/bridgerecord"
 )
 
 // This file decides what a bridge uses, given both brokers and the gateway between them.
@@ -138,11 +138,11 @@ func (r Recipe) Arriving() (filters []string) {
 }
 
 // Record returns what the gateway must know about the bridge, or nil if it does not serve it.
-func (r Recipe) Record(s Setting) *bridgerecord.Record {
+func (r Recipe) Record(s Setting) *bridge.Record {
 	if s.GatewayPort == 0 {
 		return nil
 	}
-	record := &bridgerecord.Record{Port: s.GatewayPort, Broker: r.Address, ClientID: r.Identifier(), In: r.Arriving()}
+	record := &bridge.Record{Port: s.GatewayPort, Broker: r.Address, ClientID: r.Identifier(), In: r.Arriving()}
 	if !r.IsRelayed(s) {
 		return record
 	}
@@ -154,7 +154,7 @@ func (r Recipe) Record(s Setting) *bridgerecord.Record {
 	case r.stallsAtLimit(s):
 		inflight = defaultInflight
 	}
-	record.Relay = &bridgerecord.Relay{
+	record.Relay = &bridge.Relay{
 		MaxInflight: uint16(min(inflight, math.MaxUint16)),
 		MaxCommand:  min(r.maxPacket(), cmp.Or(s.Own.number("max_packet_size"), MaxMaxSize)),
 	}

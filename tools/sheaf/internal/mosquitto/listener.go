@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"sheaf/internal/base/addrscope"
+	"sheaf/internal/base/cidr"
 )
 
 // These are the standard ports of MQTT.
@@ -77,7 +77,7 @@ func (l Listener) isLocal() bool {
 
 // isPublic reports whether the listener is open to the Internet, as far as its own options say.
 func (l Listener) isPublic() bool {
-	return (l.isWildcard() || addrscope.IsPublic(l.addr())) && !l.Options.Has("bind_interface")
+	return (l.isWildcard() || cidr.IsPublic(l.addr())) && !l.Options.Has("bind_interface")
 }
 
 // occupies reports whether the listener keeps another one from binding to an address.

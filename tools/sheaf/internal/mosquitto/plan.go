@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"sheaf/internal/base/addrscope"
+	"sheaf/internal/base/cidr"
 )
 
 // A Request asks for listeners on further addresses.
@@ -160,7 +160,7 @@ func transportFor(listeners []Listener, model Listener, at []netip.AddrPort) (Op
 	if i >= 0 {
 		like = candidates[i]
 	}
-	isExposed := slices.ContainsFunc(at, func(a netip.AddrPort) bool { return addrscope.IsPublic(a.Addr()) })
+	isExposed := slices.ContainsFunc(at, func(a netip.AddrPort) bool { return cidr.IsPublic(a.Addr()) })
 	switch {
 	case i < 0 && port == TLSPort:
 		return nil, errors.New("it has no listener with TLS whose certificate a new one could use")

@@ -10,9 +10,9 @@ import (
 	"strconv"
 	"strings"
 
+	"sheaf/engine/bridge"
 	"sheaf/internal/base/lazyregexp"
 	"sheaf/internal/base/mqttpacket"
-	"sheaf/internal/store/bridgerecord"
 )
 
 // This file writes a recipe as a file of mosquitto, and reads it back.
@@ -234,7 +234,7 @@ func (r Recipe) renderWatch(t *recipeText, s Setting) {
 	}
 	t.line("\n# The gateway discards these copies. They let it tell the hub if the bridge stalls.")
 	t.line("connection %s\naddress %v", WatchName, r.Record(s).Address())
-	t.line("remote_clientid %s\nlocal_clientid %s\ncleansession true", bridgerecord.WatchID, WatchName)
+	t.line("remote_clientid %s\nlocal_clientid %s\ncleansession true", bridge.WatchID, WatchName)
 	t.line("restart_timeout 5 30\nkeepalive_interval 30\nbridge_attempt_unsubscribe false")
 	out, _ := r.Topics()
 	for _, filter := range out {

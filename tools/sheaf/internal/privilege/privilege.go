@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
 	"sheaf/internal/base/system"
 	"sheaf/netstack/vsock"
 )
@@ -55,7 +56,7 @@ type User struct {
 func (u User) IsCurrent() bool { return u.UID == os.Geteuid() }
 
 // Denied returns the files that the calling thread has no permission to access.
-func Denied(needs []engine.Need) (out []engine.Need) {
+func Denied(needs []config.Need) (out []config.Need) {
 	for _, n := range needs {
 		if err := system.Access(n.Path, n.Access); errors.Is(err, syscall.EACCES) || errors.Is(err, syscall.EROFS) {
 			out = append(out, n)
@@ -65,7 +66,7 @@ func Denied(needs []engine.Need) (out []engine.Need) {
 }
 
 // Describe explains the consequence of an inaccessible file.
-func Describe(n engine.Need) string {
+func Describe(n config.Need) string {
 	return fmt.Sprintf("%s will fail: after dropping privileges, the gateway has no permission for %s", n.For, n.Path)
 }
 

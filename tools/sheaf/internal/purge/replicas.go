@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"sheaf/internal/store/replica"
+	"sheaf/engine/fleet/replica"
 	"sheaf/tools/sheaf/internal/base/machine"
 )
 

@@ -37,7 +37,7 @@ func qualifyForecast(figures string, u status.Usage) string {
 }
 
 // countedSince qualifies bills that cover only a part of their month.
-func countedSince(f *engine.FleetBill) string {
+func countedSince(f *status.FleetBill) string {
 	if !f.Since.After(f.Start) {
 		return ""
 	}
@@ -45,7 +45,7 @@ func countedSince(f *engine.FleetBill) string {
 }
 
 // WriteFleetBill writes the sum of all peers' bills. A month that has ended has no forecast.
-func WriteFleetBill(w io.Writer, f *engine.FleetBill, ended bool) {
+func WriteFleetBill(w io.Writer, f *status.FleetBill, ended bool) {
 	used := pricedByBills(f.Link, f, costSoFar)
 	forecast := pricedByBills(f.Forecast, f, forecastCost)
 	total := f.Usage
@@ -68,7 +68,7 @@ func WriteFleetBill(w io.Writer, f *engine.FleetBill, ended bool) {
 }
 
 // writeRest writes how a month's total divides into the peers' bills and the rest, if there is a rest.
-func writeRest(w io.Writer, f *engine.FleetBill) {
+func writeRest(w io.Writer, f *status.FleetBill) {
 	if f.Unidentified+f.CarriedOver == 0 {
 		return
 	}
@@ -85,7 +85,7 @@ func writeRest(w io.Writer, f *engine.FleetBill) {
 
 // writeMonthField writes the summary's line about the month. It covers the whole link unless the
 // user has named peers.
-func writeMonthField(w io.Writer, s *engine.Status, peers []engine.PeerStatus, named bool) {
+func writeMonthField(w io.Writer, s *engine.Status, peers []status.Peer, named bool) {
 	switch {
 	case !named && s.Month != nil:
 		writeMonthCost(w, s.Month.Name, monthlyTotal(s.Month.Bytes, s.Month.Tariff, &billsOf(s).Current))
@@ -109,7 +109,7 @@ func writeMonthCost(w io.Writer, month, cost string) {
 }
 
 // sumBills formats the sum of some peers' bills, with a cost for each currency.
-func sumBills(peers []engine.PeerStatus) string {
+func sumBills(peers []status.Peer) string {
 	var bytes uint64
 	costs := map[string]float64{}
 	for i := range peers {
@@ -127,7 +127,7 @@ func sumBills(peers []engine.PeerStatus) string {
 }
 
 // writeBill writes a peer's bills for this month and the previous one.
-func writeBill(w io.Writer, s *engine.Status, p *engine.PeerStatus) {
+func writeBill(w io.Writer, s *engine.Status, p *status.Peer) {
 	if s.Bills == nil {
 		return
 	}

@@ -5,7 +5,8 @@ import (
 	"time"
 
 	"sheaf/engine"
-	"sheaf/internal/statustext"
+	"sheaf/engine/status"
+	"sheaf/engine/status/statustext"
 	"sheaf/tools/sheaf/internal/base/display"
 )
 
@@ -13,7 +14,7 @@ import (
 func timeOf(s *engine.Status) time.Time { return s.Since.Add(s.Uptime) }
 
 // Outage explains why a peer is not up, and adds the time of the next attempt if one is scheduled.
-func Outage(s *engine.Status, p *engine.PeerStatus) string {
+func Outage(s *engine.Status, p *status.Peer) string {
 	reason := display.Escape(statustext.DownReason(p))
 	if p.NextAttempt.IsZero() {
 		return reason
@@ -22,7 +23,7 @@ func Outage(s *engine.Status, p *engine.PeerStatus) string {
 }
 
 // nextAttempt formats when the gateway will next try to reach a peer.
-func nextAttempt(s *engine.Status, p *engine.PeerStatus) string {
+func nextAttempt(s *engine.Status, p *status.Peer) string {
 	wait := p.NextAttempt.Sub(timeOf(s)).Round(time.Second)
 	if wait <= 0 {
 		return "now"

@@ -47,7 +47,7 @@ func budgetShare(bytes uint64, t bill.Tariff) string {
 }
 
 // pricedByBills formats bytes, followed by one amount of the bills in each of their currencies.
-func pricedByBills(bytes uint64, f *engine.FleetBill, amount func(status.FleetCost) float64) string {
+func pricedByBills(bytes uint64, f *status.FleetBill, amount func(status.FleetCost) float64) string {
 	text := display.Size(float64(bytes))
 	for _, c := range f.Costs {
 		text += ", " + Money(amount(c), bill.Tariff{Currency: c.Currency})
@@ -64,7 +64,7 @@ func savedCost(c status.FleetCost) float64    { return c.SavedCost }
 func billsOf(s *engine.Status) *status.Bills { return cmp.Or(s.Bills, new(status.Bills)) }
 
 // monthlyTotal is like [Monthly] for the gateway's total in the month of some bills.
-func monthlyTotal(bytes uint64, t bill.Tariff, f *engine.FleetBill) string {
+func monthlyTotal(bytes uint64, t bill.Tariff, f *status.FleetBill) string {
 	if !f.HasOwnPrices {
 		return Monthly(bytes, t)
 	}
@@ -121,7 +121,7 @@ func writeMonth(w io.Writer, s *engine.Status, allPeers bool) {
 }
 
 // writeLink divides the bytes on the link by purpose.
-func writeLink(w io.Writer, p *engine.PeerStatus) {
+func writeLink(w io.Writer, p *status.Peer) {
 	t := display.NewTable("on the link", "\tsent", "\treceived", "\tshare")
 	back := maps.Collect(p.Received.Link.All)
 	total := p.Sent.BytesWire + p.Received.BytesWire

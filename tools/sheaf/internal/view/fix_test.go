@@ -6,8 +6,8 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/status"
+	"sheaf/engine/status/statustext"
 	"sheaf/internal/base/advice"
-	"sheaf/internal/statustext"
 )
 
 func TestFixHasItsCommandOnce(t *testing.T) {

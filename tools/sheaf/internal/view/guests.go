@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
+	"sheaf/engine/status"
 	"sheaf/tools/sheaf/internal/base/display"
 )
 
@@ -21,7 +23,7 @@ func writeGuests(w io.Writer, s *engine.Status, now time.Time, v *Options) {
 		return
 	}
 	t := display.NewTable("guest", "state", "for", "addresses", "MAC", "\tsent", "\treceived", "\tdropped", "socket")
-	ports := ranked(g.Ports, v.Sort, func(p *engine.PortStatus) Portion {
+	ports := ranked(g.Ports, v.Sort, func(p *status.Port) Portion {
 		from, to := portPackets(p)
 		return Portion{Name: p.Name, Count: from + to}
 	})
@@ -49,19 +51,19 @@ func writeGuests(w io.Writer, s *engine.Status, now time.Time, v *Options) {
 }
 
 // portPackets returns the number of packets from and to a guest.
-func portPackets(p *engine.PortStatus) (from, to uint64) {
-	if p.Kind == engine.KindVsock {
+func portPackets(p *status.Port) (from, to uint64) {
+	if p.Kind == config.KindVsock {
 		return p.Link.Received, p.Link.Sent
 	}
 	return p.Counters.Passed, p.Counters.Sent
 }
 
 // isRoutineDrop reports whether a drop reason is normal for a healthy guest.
-func isRoutineDrop(why string) bool { return why == engine.LossGroup || why == engine.LossLocal }
+func isRoutineDrop(why string) bool { return why == status.LossGroup || why == status.LossLocal }
 
 // needsAttention reports whether a port's drops of one reason deserve a warning. Every guest is absent while it
 // starts or pauses, and many send frames that are not IP, such as those of LLDP.
-func needsAttention(p *engine.PortStatus, why string) bool {
+func needsAttention(p *status.Port, why string) bool {
 	if isRoutineDrop(why) || !slices.Contains(p.RecentLosses, why) {
 		return false
 	}
@@ -70,13 +72,13 @@ func needsAttention(p *engine.PortStatus, why string) bool {
 	rest.Counters.Unresolved = 0
 	rest.Counters.Foreign = 0
 	if p.Refusal != "" { // The refusal has its own warning.
-		rest.Counters.Spoofed = engine.PortStatus{}.Counters.Spoofed
+		rest.Counters.Spoofed = status.Port{}.Counters.Spoofed
 	}
 	return rest.Losses()[why] > 0
 }
 
 // PortState describes the state of a port in one word.
-func PortState(p *engine.PortStatus) string {
+func PortState(p *status.Port) string {
 	switch {
 	case p.Link.Up:
 		return "up"

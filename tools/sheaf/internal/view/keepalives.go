@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"sheaf/engine"
 	"sheaf/engine/status"
 	"sheaf/tools/sheaf/internal/base/display"
 )
@@ -17,7 +16,7 @@ const maxCrossingSites = 3
 
 // writeKeepalives writes how many keepalives of the peers, whose sum is all, have stayed off the link, and why the
 // others have not.
-func writeKeepalives(w io.Writer, peers []engine.PeerStatus, all *status.Split) {
+func writeKeepalives(w io.Writer, peers []status.Peer, all *status.Split) {
 	k := all.Summarise(nil)
 	if len(peers) == 1 {
 		k = all.Summarise(peers[0].Recent)
@@ -61,14 +60,14 @@ func writeCrossing(w io.Writer, why, cure string) {
 }
 
 // sitesWithReason names the peers whose keepalives have lately crossed mainly for one reason, beginning with the worst.
-func sitesWithReason(peers []engine.PeerStatus, c status.Crossing) string {
-	var sites []*engine.PeerStatus
+func sitesWithReason(peers []status.Peer, c status.Crossing) string {
+	var sites []*status.Peer
 	for i := range peers {
 		if p := &peers[i]; p.Split != nil && p.Split.Keepalives.IsRecent && p.Split.Keepalives.Reason == c.Reason {
 			sites = append(sites, p)
 		}
 	}
-	slices.SortStableFunc(sites, func(a, b *engine.PeerStatus) int { return cmp.Compare(b.Recent[c.Name()], a.Recent[c.Name()]) })
+	slices.SortStableFunc(sites, func(a, b *status.Peer) int { return cmp.Compare(b.Recent[c.Name()], a.Recent[c.Name()]) })
 
 	var names []string
 	for _, p := range sites[:min(len(sites), maxCrossingSites)] {

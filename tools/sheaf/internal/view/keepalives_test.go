@@ -4,14 +4,13 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/engine"
 	"sheaf/engine/status"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 
 // siteWithPayloads returns a site at which 100 pings have crossed for their payload, so many of them lately.
-func siteWithPayloads(name string, lately uint64) engine.PeerStatus {
-	p := engine.PeerStatus{Name: name, Up: true, Recent: map[string]uint64{"crossed_payload": lately}}
+func siteWithPayloads(name string, lately uint64) status.Peer {
+	p := status.Peer{Name: name, Up: true, Recent: map[string]uint64{"crossed_payload": lately}}
 	p.Split = &status.Split{Active: true, PingsAnswered: 3, PingsAssumed: 7, CrossedPayload: 100, CrossedFirst: 2}
 	p.Split.Keepalives = p.Split.Summarise(p.Recent)
 	return p
@@ -27,13 +26,13 @@ func TestSummarySaysWhyKeepalivesCross(t *testing.T) {
 		t.Errorf("want no remedy once the pings have stopped crossing in:\n%s", cured)
 	}
 
-	fleet := []engine.PeerStatus{siteWithPayloads("a", 0), siteWithPayloads("b", 1), siteWithPayloads("c", 3), siteWithPayloads("d", 2)}
+	fleet := []status.Peer{siteWithPayloads("a", 0), siteWithPayloads("b", 1), siteWithPayloads("c", 3), siteWithPayloads("d", 2)}
 	clitest.WantWords(t, summary(fleet...), "about 40 stayed local, 408 crossed", "at c, d, b lately "+why+cure)
 	clitest.WantWords(t, summary(append(fleet, siteWithPayloads("e", 9))...), "at e, c, d and 1 other site lately "+why)
 
-	clitest.WantWords(t, summary(engine.PeerStatus{Name: "a", Split: &status.Split{PingsAnswered: 3}}), "keepalives 3 stayed local, 0 crossed")
-	clitest.WantWords(t, summary(engine.PeerStatus{Name: "a", Split: &status.Split{CrossedTLS: 3}}), "keepalives 0 stayed local, about 3 crossed")
-	if text := summary(engine.PeerStatus{Name: "a", Split: &status.Split{Active: true}}); strings.Contains(text, "keepalives") {
+	clitest.WantWords(t, summary(status.Peer{Name: "a", Split: &status.Split{PingsAnswered: 3}}), "keepalives 3 stayed local, 0 crossed")
+	clitest.WantWords(t, summary(status.Peer{Name: "a", Split: &status.Split{CrossedTLS: 3}}), "keepalives 0 stayed local, about 3 crossed")
+	if text := summary(status.Peer{Name: "a", Split: &status.Split{Active: true}}); strings.Contains(text, "keepalives") {
 		t.Errorf("want no line without keepalives in:\n%s", text)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"sheaf/engine"
+	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
 	"sheaf/tools/sheaf/internal/base/display"
 )
@@ -58,8 +59,8 @@ func (v *Options) CheckPeers(s *engine.Status) error {
 }
 
 // SelectPeers returns the peers that were asked for.
-func (v *Options) SelectPeers(s *engine.Status) []engine.PeerStatus {
-	return slices.DeleteFunc(slices.Clone(s.Peers), func(p engine.PeerStatus) bool {
+func (v *Options) SelectPeers(s *engine.Status) []status.Peer {
+	return slices.DeleteFunc(slices.Clone(s.Peers), func(p status.Peer) bool {
 		return len(v.Peers) > 0 && !slices.Contains(v.Peers, p.Name)
 	})
 }

@@ -20,24 +20,24 @@ func optionsWithTopics(events int) *Options {
 // crowded is the status of a gateway with 1,000 guests and so many peers. Each fifth is down, and
 // each has 1,000 routes and clients, and has sent 16,384 events.
 func crowded(peers int) *engine.Status {
-	s := &engine.Status{Guests: &engine.GuestsStatus{Ports: make([]engine.PortStatus, 1000)}}
+	s := &engine.Status{Guests: &status.Guests{Ports: make([]status.Port, 1000)}}
 	for i := range s.Guests.Ports {
 		p := &s.Guests.Ports[i]
 		p.Name, p.Counters.Passed, p.Link.Fault = fmt.Sprint("vm", i), uint64(i), "a broken ring"
 	}
 	for i := range uint64(peers) {
-		events := []engine.EventStatus{
+		events := []status.Event{
 			{Protocol: "mqtt", Message: "PUBLISH", Rest: true, Messages: 16_284, BytesIn: 290_000},
 			{Protocol: "tls", Message: "application_data", Encrypted: true, Messages: 1, BytesIn: 100_000},
 		}
-		devices := []engine.DeviceStatus{{Packets: 900, Bytes: 5050}}
+		devices := []status.Device{{Packets: 900, Bytes: 5050}}
 		for j := range 100 {
-			devices = append(devices, engine.DeviceStatus{Address: netip.AddrFrom4([4]byte{10, 1, 0, byte(j)}), Packets: 1, Bytes: uint64(j), BytesSent: uint64(j)})
-			events = append(events, engine.EventStatus{Protocol: "mqtt", Message: "PUBLISH", Event: fmt.Sprint("t/", i, "/", j), Messages: 1, BytesIn: 100, BytesLink: float64(j)})
+			devices = append(devices, status.Device{Address: netip.AddrFrom4([4]byte{10, 1, 0, byte(j)}), Packets: 1, Bytes: uint64(j), BytesSent: uint64(j)})
+			events = append(events, status.Event{Protocol: "mqtt", Message: "PUBLISH", Event: fmt.Sprint("t/", i, "/", j), Messages: 1, BytesIn: 100, BytesLink: float64(j)})
 		}
-		s.Peers = append(s.Peers, engine.PeerStatus{
+		s.Peers = append(s.Peers, status.Peer{
 			Name: fmt.Sprint("site", i), Up: i%5 > 0, Error: "no answer", Allowed: strings.Fields(strings.Repeat("::/0 ", 1000)),
-			Sent: engine.Traffic{Bytes: 1000 * i, BytesWire: 100 - i}, Lanes: []engine.LaneStatus{{Events: events, Dropped: i}}, Devices: devices,
+			Sent: status.Traffic{Bytes: 1000 * i, BytesWire: 100 - i}, Lanes: []status.Lane{{Events: events, Dropped: i}}, Devices: devices,
 			Verdicts: []status.Verdict{{Answer: status.AnswerNo, Text: fmt.Sprint(i, " packets dropped")}}[:min(i, 1)],
 		})
 	}

@@ -1,6 +1,9 @@
 package view
 
-import "sheaf/engine"
+import (
+	"sheaf/engine"
+	"sheaf/engine/status"
+)
 
 const stateDown = "down"
 
@@ -13,6 +16,6 @@ func StateAtHub(state string, otherReplicas int) string {
 }
 
 // MayBeElsewhere reports whether a peer may be connected to another replica of the hub.
-func MayBeElsewhere(s *engine.Status, p *engine.PeerStatus) bool {
+func MayBeElsewhere(s *engine.Status, p *status.Peer) bool {
 	return s.OtherReplicas > 0 && p.Endpoint == "" && p.Condition() == stateDown
 }

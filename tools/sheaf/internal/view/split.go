@@ -4,13 +4,12 @@ import (
 	"cmp"
 	"fmt"
 
-	"sheaf/engine"
 	"sheaf/engine/status"
 	"sheaf/tools/sheaf/internal/base/display"
 )
 
 // sumSplit adds the split connections and counters of a peer to those of a sum of peers.
-func sumSplit(sum, p *engine.PeerStatus) {
+func sumSplit(sum, p *status.Peer) {
 	if p.Split == nil {
 		return
 	}
@@ -40,7 +39,7 @@ func describeSplit(s *status.Split) string {
 }
 
 // estimateMark returns what follows a figure of bytes without sheaf. Split mode can only estimate those.
-func estimateMark(p *engine.PeerStatus) string {
+func estimateMark(p *status.Peer) string {
 	if p.Split != nil && p.Split.Opened > 0 {
 		return " (estimated)"
 	}

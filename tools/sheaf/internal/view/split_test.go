@@ -4,13 +4,12 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/engine"
 	"sheaf/engine/status"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 
 func TestSummaryOfSplitMode(t *testing.T) {
-	p := engine.PeerStatus{Name: "hub", Up: true, Sent: engine.Traffic{Bytes: 9600}}
+	p := status.Peer{Name: "hub", Up: true, Sent: status.Traffic{Bytes: 9600}}
 	if text := summary(p); strings.Contains(text, "split") || strings.Contains(text, "estimated") {
 		t.Errorf("in packet mode:\n%s", text)
 	}
@@ -22,7 +21,7 @@ func TestSummaryOfSplitMode(t *testing.T) {
 }
 
 func TestOnlyANoIsAWarning(t *testing.T) {
-	text := summary(engine.PeerStatus{Name: "hub", Up: true, Refusals: engine.Refusals{Source: 1}, Verdicts: []status.Verdict{
+	text := summary(status.Peer{Name: "hub", Up: true, Refusals: status.Refusals{Source: 1}, Verdicts: []status.Verdict{
 		{Answer: status.AnswerYes}, {Answer: status.AnswerUnknown}, {Answer: status.AnswerNo, Text: "it fails", Fix: "run", Command: "sheaf set"},
 	}})
 	clitest.WantWords(t, text, "warning: hub: it fails fix: run: sheaf set")
@@ -32,14 +31,14 @@ func TestOnlyANoIsAWarning(t *testing.T) {
 }
 
 func TestSummaryCountsTheDevicesOnEachWay(t *testing.T) {
-	site := func(why string) engine.PeerStatus {
-		return engine.PeerStatus{Name: "plant", Up: true, Ways: []status.WayCount{
+	site := func(why string) status.Peer {
+		return status.Peer{Name: "plant", Up: true, Ways: []status.WayCount{
 			{Way: status.WayAtSite, Devices: 14}, {Way: status.WayEncrypted, Devices: 1, Why: why, Cure: "renew it"},
 		}}
 	}
 	clitest.WantWords(t, summary(site("it has expired"), site("it has expired")),
 		"devices 28 decrypted at the site 2 encrypted through the tunnel, because it has expired to save more: renew it")
-	var fleet []engine.PeerStatus
+	var fleet []status.Peer
 	for i := range maxWays {
 		if text := summary(append(fleet, site(""))...); i < maxWays-1 && strings.Contains(text, "further") {
 			t.Errorf("want no further ways mentioned below maxWays in:\n%s", text)

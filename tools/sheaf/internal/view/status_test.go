@@ -17,7 +17,7 @@ import (
 func TestPeersClock(t *testing.T) {
 	for offset, want := range map[time.Duration]string{time.Second: "agrees", -time.Second: "agrees", time.Second + 1: "ahead", -time.Second - 1: "behind"} {
 		var b strings.Builder
-		WriteAbout(&b, &engine.About{ClockOffset: offset})
+		WriteAbout(&b, &status.About{ClockOffset: offset})
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("with a clock offset of %v, the output is %q, want %q in it", offset, &b, want)
 		}
@@ -31,7 +31,7 @@ func TestStatusOfGuests(t *testing.T) {
 	WriteStatus(&b, s, nil, optionsWithTopics(0))
 	clitest.Golden(t, "guests.golden", b.String())
 	b.Reset()
-	writeGuests(&b, &engine.Status{Guests: &engine.GuestsStatus{Networks: s.Guests.Networks}}, s.Since, optionsWithTopics(0))
+	writeGuests(&b, &engine.Status{Guests: &status.Guests{Networks: s.Guests.Networks}}, s.Since, optionsWithTopics(0))
 	writeGuests(&b, &engine.Status{}, s.Since, optionsWithTopics(0))
 	if b.String() != "  no VM ports in 10.1.0.0/24\n" {
 		t.Errorf("got %q", b.String())
@@ -49,81 +49,81 @@ func sampleStatus(seconds uint64) *engine.Status {
 		Since:       since,
 		Uptime:      time.Duration(seconds) * time.Second,
 		Unroutable:  3,
-		Losses:      engine.DeviceLosses{Malformed: 1, Unsplit: 2, Untaken: 4},
+		Losses:      status.DeviceLosses{Malformed: 1, Unsplit: 2, Untaken: 4},
 		Joined:      5,
 		Stack: &netstack.StackStats{
 			Stray: 6, Dropped: 7, Forward: netstack.EndStats{Active: 1, Opened: 2, Refused: 3, Failed: 4}, Terminal: netstack.EndStats{Failed: 1, Evicted: 8},
 		},
-		Secrets: &engine.SecretsStatus{
+		Secrets: &status.Secrets{
 			Servers: []string{"10.2.0.10:8883", "10.2.0.10:4222"}, Connections: 40, Asked: 38, Known: 39, Evicted: 1, Lines: 205, Bad: 2,
-			KeyLogs: []engine.KeyLogStatus{
+			KeyLogs: []status.KeyLog{
 				{Path: "/run/sheaf/keys", Bytes: 41_234, Grew: since.Add(time.Duration(seconds-3) * time.Second)},
 				{Path: "/tmp/keys\x07", Fault: "others may read it\nchmod 600"},
 			},
 		},
-		Link: engine.LinkTotal{Sent: 145*n + 2456, Received: 65*n + 1200},
-		Month: &engine.MonthStatus{
+		Link: status.LinkTotal{Sent: 145*n + 2456, Received: 65*n + 1200},
+		Month: &status.Month{
 			Tariff: bill.Tariff{Currency: "EUR", PerGB: 4, Budget: 500e6}, Fault: "not saved: no space left on device",
-			MonthCost: engine.MonthCost{Name: "2026-03", Cost: bill.Cost{Bytes: 61e6}}, Previous: engine.MonthCost{Name: "2026-02", Cost: bill.Cost{Bytes: 510e6}},
+			MonthCost: status.MonthCost{Name: "2026-03", Cost: bill.Cost{Bytes: 61e6}}, Previous: status.MonthCost{Name: "2026-02", Cost: bill.Cost{Bytes: 510e6}},
 		},
 		Faults: []string{"the device is down", "route 10.2.0.0/24 is missing"},
-		Peers: []engine.PeerStatus{
+		Peers: []status.Peer{
 			{
 				Name: "plant-7", Up: true, Loss: 0.012, Carrier: "quic", Remote: "198.51.100.7:4747", RTT: 41_240 * time.Microsecond,
 				Since: since.Add(90 * time.Second), Error: "dial quic: no answer\ndial tls: refused",
-				Allowed: []string{"10.1.0.0/16", "fd00:1::/64"}, Refused: 1, Refusals: engine.Refusals{Source: 1},
-				Sent: engine.Traffic{Packets: 20 * n, Bytes: 4000 * n, Frames: n, BytesFrames: 100 * n, BytesWire: 145 * n,
-					Link: engine.LinkBytes{Frames: 100 * n, Headers: 30 * n, Handshakes: n, Keepalives: 2 * n, Acknowledgements: 8 * n, Retransmissions: 4 * n}},
-				Received: engine.Traffic{Packets: 10 * n, Bytes: 600 * n, Frames: n, BytesFrames: 20 * n, BytesWire: 65 * n,
-					Link: engine.LinkBytes{Frames: 20 * n, Headers: 45 * n}},
-				Devices: []engine.DeviceStatus{{Address: netip.MustParseAddr("10.1.0.7"), Packets: 30 * n, Bytes: 4600 * n, BytesSent: 4000 * n, BytesReceived: 600 * n}},
+				Allowed: []string{"10.1.0.0/16", "fd00:1::/64"}, Refused: 1, Refusals: status.Refusals{Source: 1},
+				Sent: status.Traffic{Packets: 20 * n, Bytes: 4000 * n, Frames: n, BytesFrames: 100 * n, BytesWire: 145 * n,
+					Link: status.LinkBytes{Frames: 100 * n, Headers: 30 * n, Handshakes: n, Keepalives: 2 * n, Acknowledgements: 8 * n, Retransmissions: 4 * n}},
+				Received: status.Traffic{Packets: 10 * n, Bytes: 600 * n, Frames: n, BytesFrames: 20 * n, BytesWire: 65 * n,
+					Link: status.LinkBytes{Frames: 20 * n, Headers: 45 * n}},
+				Devices: []status.Device{{Address: netip.MustParseAddr("10.1.0.7"), Packets: 30 * n, Bytes: 4600 * n, BytesSent: 4000 * n, BytesReceived: 600 * n}},
 				Advice: []status.Advice{{
 					Setting: "split", BytesLink: 750_000, Period: time.Hour,
 					Text:     "Split mode would save an estimated 41% of the link's bytes. Connected clients must connect again to use it.",
 					Commands: &[]status.Command{{On: "the peer", Line: "sudo sheaf set --local split.enabled=true"}, {Line: "sudo sheaf set --local split.enabled=true --reconnect"}},
 				}},
-				Datagrams: engine.DatagramStatus{Sent: 7000, Repeated: 5, Losses: 2},
-				Lanes: []engine.LaneStatus{
+				Datagrams: status.Datagrams{Sent: 7000, Repeated: 5, Losses: 2},
+				Lanes: []status.Lane{
 					{
 						Class: "messages", Up: true, Epochs: 2, Ended: "no progress for 2s", Dropped: 1200, Verbatim: 7, Contexts: 40,
 						Packets: 2000, Waits: 2000, Waited: 3400 * time.Millisecond, Longest: 31 * time.Millisecond,
 						Flushes: map[string]uint64{"window": 5, "complete": 7000, "quiet": 0},
 						Hits:    map[string]uint64{"event": 7100, "content": 2},
-						Where: map[string]engine.WhereTotal{
+						Where: map[string]status.WhereTotal{
 							"frames":  {BytesOut: 8 * float64(n)},
 							"headers": {BytesIn: 1000 * n, BytesOut: 2 * float64(n)},
 							"bodies":  {BytesIn: 3000 * n, BytesOut: 90 * float64(n)},
 						},
-						TLS: engine.TLSStatus{
+						TLS: status.TLS{
 							Connections: 38, Records: 20 * n, Bytes: 2900 * n,
 							Carried: map[string]uint64{"no secrets": 12, "cipher suite": 0, "secrets do not fit": 0, "server not named": 30},
 						},
-						Events: []engine.EventStatus{
+						Events: []status.Event{
 							{Protocol: "mqtt", Message: "PUBLISH", Event: "plant/4/alarms", Messages: 19 * n, BytesIn: 3000 * n, BytesOut: 9.5 * float64(n), BytesLink: 9.5 * float64(n) * overhead},
 							{Protocol: "mqtt", Message: "PUBLISH", Event: "a/\x1b[2J\xff\n" + strings.Repeat("long", 20) + "/end", Messages: 12, BytesIn: 1500, BytesOut: 700, BytesLink: 700 * overhead},
 							{Protocol: "mqtt", Message: "PINGRESP", Messages: 4, BytesIn: 216, BytesOut: 10, BytesLink: 10 * overhead},
 							{Protocol: "nats", Message: "MSG", Event: "orders.eu", Messages: 1, BytesIn: 99, BytesOut: 40, BytesLink: 40 * overhead},
 						},
-						ReceivedEvents: []engine.EventStatus{
+						ReceivedEvents: []status.Event{
 							{Protocol: "mqtt", Message: "PUBLISH", Event: "plant/7/\x1b[2Jstate", Messages: n, BytesIn: 100 * n, BytesOut: 5 * float64(n), BytesLink: 55 * float64(n)},
 						},
 					},
 					{
 						Class: "bulk", Epochs: 1, Flushes: map[string]uint64{"complete": 50, "full": 3},
-						Where: map[string]engine.WhereTotal{"verbatim": {BytesIn: 60, BytesOut: 60}},
-						TLS: engine.TLSStatus{
+						Where: map[string]status.WhereTotal{"verbatim": {BytesIn: 60, BytesOut: 60}},
+						TLS: status.TLS{
 							Carried: map[string]uint64{"no secrets": 0, "cipher suite": n},
 							Suites:  map[string]uint64{"TLS_RSA_WITH_AES_128_CBC_SHA": 2, "0x1306": 1},
 						},
-						Events: []engine.EventStatus{
+						Events: []status.Event{
 							{Protocol: "opaque", Messages: 3 * n, BytesIn: 2000 * n, BytesOut: 1900 * float64(n), BytesLink: 1900 * float64(n) * overhead},
 							{Protocol: "tls", Encrypted: true, Message: "application_data", Messages: n, BytesIn: 300 * n, BytesOut: 290 * float64(n), BytesLink: 290 * float64(n) * overhead},
 						},
 					},
 				},
 			},
-			{Name: "vessel\x07", Error: "no answer", NextAttempt: since.Add(7350 * time.Second), Sent: engine.Traffic{BytesWire: 2456, Link: engine.LinkBytes{Handshakes: 2456}},
-				Lanes: []engine.LaneStatus{{Class: "messages"}, {Class: "bulk"}}},
+			{Name: "vessel\x07", Error: "no answer", NextAttempt: since.Add(7350 * time.Second), Sent: status.Traffic{BytesWire: 2456, Link: status.LinkBytes{Handshakes: 2456}},
+				Lanes: []status.Lane{{Class: "messages"}, {Class: "bulk"}}},
 		},
 	}
 }
@@ -140,18 +140,18 @@ func TestGoldenStatus(t *testing.T) {
 
 // TestStatusOfStates holds what is said of peers by their connection and lanes.
 func TestStatusOfStates(t *testing.T) {
-	lanes := []engine.LaneStatus{{Class: "messages", Fault: "x"}, {Class: "bulk", Up: true}}
+	lanes := []status.Lane{{Class: "messages", Fault: "x"}, {Class: "bulk", Up: true}}
 	for _, test := range []struct {
-		peer      engine.PeerStatus
+		peer      status.Peer
 		row, line string
 	}{
-		{engine.PeerStatus{Name: "p", Connected: true, Up: true, Error: "e"}, "p state up ", "last disconnect: e"},
-		{engine.PeerStatus{Name: "p", Connected: true, Error: "messages lane: versions 2 to 2 here, 1 to 1 there"}, "p state fault ", "reason messages lane: versions 2 to 2 here, 1 to 1 there"},
-		{engine.PeerStatus{Name: "p", Error: "e"}, "p state down ", "reason e"},
+		{status.Peer{Name: "p", Connected: true, Up: true, Error: "e"}, "p state up ", "last disconnect: e"},
+		{status.Peer{Name: "p", Connected: true, Error: "messages lane: versions 2 to 2 here, 1 to 1 there"}, "p state fault ", "reason messages lane: versions 2 to 2 here, 1 to 1 there"},
+		{status.Peer{Name: "p", Error: "e"}, "p state down ", "reason e"},
 	} {
 		test.peer.Lanes = lanes
 		var out bytes.Buffer
-		WriteStatus(&out, &engine.Status{Peers: []engine.PeerStatus{test.peer}}, nil, optionsWithTopics(0))
+		WriteStatus(&out, &engine.Status{Peers: []status.Peer{test.peer}}, nil, optionsWithTopics(0))
 		if text := strings.Join(strings.Fields(out.String()), " "); !strings.Contains(text, test.row) || !strings.Contains(text, test.line) {
 			t.Errorf("%q and %q are not both in\n%s", test.row, test.line, &out)
 		}

@@ -7,7 +7,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/status"
-	"sheaf/internal/waycount"
+	"sheaf/engine/status/waycount"
 	"sheaf/tools/sheaf/internal/base/display"
 )
 

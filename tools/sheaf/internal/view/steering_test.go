@@ -6,7 +6,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/status"
-	"sheaf/internal/waycount"
+	"sheaf/engine/status/waycount"
 )
 
 func TestSiteShowsTheRemedyForAClient(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"sheaf/tools/sheaf/internal/clitest"
 )
 
-func summary(peers ...engine.PeerStatus) string {
+func summary(peers ...status.Peer) string {
 	var out strings.Builder
 	s := &engine.Status{Since: sampleStatus(0).Since, Uptime: 7320 * time.Second, Peers: peers}
 	WriteStatus(&out, s, nil, &Options{Top: 10})
@@ -23,12 +23,12 @@ func summary(peers ...engine.PeerStatus) string {
 
 func TestNamedPeersShowTheirOwnMonth(t *testing.T) {
 	euro := bill.Tariff{Currency: "EUR", PerGB: 4}
-	peer := func(name string, bytes uint64) engine.PeerStatus {
-		return engine.PeerStatus{Name: name, Bill: status.Bill{Month: "2026-03", Usage: status.Usage{Link: bytes}, Tariff: euro, Cost: euro.Of(bytes).Money}}
+	peer := func(name string, bytes uint64) status.Peer {
+		return status.Peer{Name: name, Bill: status.Bill{Month: "2026-03", Usage: status.Usage{Link: bytes}, Tariff: euro, Cost: euro.Of(bytes).Money}}
 	}
 	s := &engine.Status{
-		Peers: []engine.PeerStatus{peer("idle", 0), peer("a", 1e9), peer("b", 2e9), peer("c", 4e9)},
-		Month: &engine.MonthStatus{Tariff: euro, Name: "2026-03", Bytes: 8e9},
+		Peers: []status.Peer{peer("idle", 0), peer("a", 1e9), peer("b", 2e9), peer("c", 4e9)},
+		Month: &status.Month{Tariff: euro, Name: "2026-03", Bytes: 8e9},
 		Bills: &status.Bills{Current: status.FleetBill{Usage: status.Usage{Link: 7e9}, Unidentified: 1e9}},
 		Saved: bill.Savings{Month: bill.Period{Plain: 9e9, Link: 8e9}},
 	}
@@ -49,8 +49,8 @@ func TestFleetCostsTheSumOfItsBills(t *testing.T) {
 	}
 	saved := bill.Period{Plain: 9e9, Link: 8e9}
 	s := &engine.Status{
-		Link: engine.LinkTotal{Sent: 2e9},
-		Month: &engine.MonthStatus{
+		Link: status.LinkTotal{Sent: 2e9},
+		Month: &status.Month{
 			Tariff: bill.Tariff{Currency: "EUR", PerGB: 4, Budget: 16e9}, Name: "2026-03", Bytes: 8e9,
 			Previous: status.MonthCost{Name: "2026-02", Bytes: 4e9},
 		},
@@ -70,10 +70,10 @@ func TestFleetCostsTheSumOfItsBills(t *testing.T) {
 }
 
 func TestSummaryExcludesSetupFromRatio(t *testing.T) {
-	text := summary(engine.PeerStatus{
+	text := summary(status.Peer{
 		Name: "hub", Up: true, Carrier: "quic", Remote: "192.0.2.1:4747", RTT: 10 * time.Second, Loss: 0.1,
-		Sent:     engine.Traffic{Bytes: 9600, BytesWire: 12_300, Link: engine.LinkBytes{Handshakes: 12_000}},
-		Received: engine.Traffic{Bytes: 400, BytesWire: 10_200, Link: engine.LinkBytes{Handshakes: 10_000}},
+		Sent:     status.Traffic{Bytes: 9600, BytesWire: 12_300, Link: status.LinkBytes{Handshakes: 12_000}},
+		Received: status.Traffic{Bytes: 400, BytesWire: 10_200, Link: status.LinkBytes{Handshakes: 10_000}},
 	})
 	clitest.WantWords(t, text, "state up", "transport quic", "round trip 10000.0 ms, loss 10.0%",
 		"without sheaf 10.0 kB with sheaf 500 B ratio 20x less tunnel set-up 22.0 kB")
@@ -89,17 +89,17 @@ func TestSummaryOfDownPeer(t *testing.T) {
 	clitest.WantWords(t, summary(p), "state down for 2 h 2 min (refused)")
 	p.NextAttempt = p.NextAttempt.Add(-time.Minute)
 	clitest.WantWords(t, summary(p), "next attempt now")
-	clitest.WantWords(t, summary(engine.PeerStatus{Name: "site"}), "waiting for the peer to connect")
+	clitest.WantWords(t, summary(status.Peer{Name: "site"}), "waiting for the peer to connect")
 }
 
 // A topic that makes up all the traffic must have the same ratio as the total.
 func TestTopicRatioIncludesOverhead(t *testing.T) {
-	s := &engine.Status{Peers: []engine.PeerStatus{{
+	s := &engine.Status{Peers: []status.Peer{{
 		Name: "hub",
-		Sent: engine.Traffic{Bytes: 81_000, BytesFrames: 150, BytesWire: 9519, Link: engine.LinkBytes{Handshakes: 9000}},
-		Lanes: []engine.LaneStatus{{
-			Where:  map[string]engine.WhereTotal{"frames": {BytesOut: 50}},
-			Events: []engine.EventStatus{{Event: "alarms", Messages: 1, BytesIn: 81_000, BytesOut: 100, BytesLink: 519}},
+		Sent: status.Traffic{Bytes: 81_000, BytesFrames: 150, BytesWire: 9519, Link: status.LinkBytes{Handshakes: 9000}},
+		Lanes: []status.Lane{{
+			Where:  map[string]status.WhereTotal{"frames": {BytesOut: 50}},
+			Events: []status.Event{{Event: "alarms", Messages: 1, BytesIn: 81_000, BytesOut: 100, BytesLink: 519}},
 		}},
 	}}}
 	for range 2 { // Rendering must not change the status.
@@ -111,15 +111,15 @@ func TestTopicRatioIncludesOverhead(t *testing.T) {
 
 func TestSummaryWaitsForEnoughTraffic(t *testing.T) {
 	for link, want := range map[uint64]string{display.MinRatioBytes - 1: "too little traffic", display.MinRatioBytes: "10x more"} {
-		clitest.WantWords(t, summary(engine.PeerStatus{Sent: engine.Traffic{Bytes: 1000, BytesWire: link}}), "ratio "+want)
+		clitest.WantWords(t, summary(status.Peer{Sent: status.Traffic{Bytes: 1000, BytesWire: link}}), "ratio "+want)
 	}
 }
 
 // The gateway sends only the selected peer, but its link totals include the others.
 func TestOtherPeersAreNotUnauthenticated(t *testing.T) {
 	s := &engine.Status{
-		Link: engine.LinkTotal{Sent: 9000}, Month: &engine.MonthStatus{},
-		Peers: []engine.PeerStatus{{Name: "a", Sent: engine.Traffic{Bytes: 5000, BytesWire: 1000}}},
+		Link: status.LinkTotal{Sent: 9000}, Month: &status.Month{},
+		Peers: []status.Peer{{Name: "a", Sent: status.Traffic{Bytes: 5000, BytesWire: 1000}}},
 	}
 	for _, selected := range [][]string{nil, {"a"}} {
 		var out strings.Builder
@@ -140,28 +140,28 @@ func TestNewFleetShowsNoMisleadingFigure(t *testing.T) {
 	} {
 		u.Saved, u.Forecast = -19_100, 228_000
 		var out strings.Builder
-		WriteFleetBill(&out, &engine.FleetBill{Usage: u, TotalSaved: u.Saved, End: time.Date(2030, 7, 1, 0, 0, 0, 0, time.UTC)}, false)
+		WriteFleetBill(&out, &status.FleetBill{Usage: u, TotalSaved: u.Saved, End: time.Date(2030, 7, 1, 0, 0, 0, 0, time.UTC)}, false)
 		clitest.WantWords(t, out.String(), want)
 	}
 	for loss, want := range map[int64]string{maxSetupLoss: "nothing yet", maxSetupLoss + 1: "-100.0 kB"} {
 		clitest.WantWords(t, Saved(status.Usage{Saved: -loss, Early: true}), want)
 	}
-	site := engine.PeerStatus{Name: "site", Sent: engine.Traffic{Bytes: 100, BytesWire: 900}}
+	site := status.Peer{Name: "site", Sent: status.Traffic{Bytes: 100, BytesWire: 900}}
 	clitest.WantWords(t, summary(site, site), "100 B 900 B -")
 }
 
 func TestSummaryShowsAddresses(t *testing.T) {
-	site := engine.PeerStatus{Name: "site", Addresses: []netip.Addr{netip.MustParseAddr("10.99.0.2")}}
+	site := status.Peer{Name: "site", Addresses: []netip.Addr{netip.MustParseAddr("10.99.0.2")}}
 	clitest.WantWords(t, summary(site), "address 10.99.0.2")
-	if text := summary(slices.Repeat([]engine.PeerStatus{site}, 12)...); strings.Count(text, "10.99.0.2") != 10 {
+	if text := summary(slices.Repeat([]status.Peer{site}, 12)...); strings.Count(text, "10.99.0.2") != 10 {
 		t.Errorf("want an address in each of ten rows:\n%s", text)
 	}
-	clitest.WantWords(t, summary(engine.PeerStatus{Allowed: strings.Fields("a b c d")}), "subnets a, b, c, d without")
-	clitest.WantWords(t, summary(engine.PeerStatus{Allowed: strings.Fields("a b c d e")}), "subnets a, b, c, d and 1 more")
+	clitest.WantWords(t, summary(status.Peer{Allowed: strings.Fields("a b c d")}), "subnets a, b, c, d without")
+	clitest.WantWords(t, summary(status.Peer{Allowed: strings.Fields("a b c d e")}), "subnets a, b, c, d and 1 more")
 }
 
 func TestMonthWithABillingDayIsAligned(t *testing.T) {
-	s := &engine.Status{Month: &engine.MonthStatus{Name: "2026-03-15", Bytes: 8e9}}
+	s := &engine.Status{Month: &status.Month{Name: "2026-03-15", Bytes: 8e9}}
 	var out strings.Builder
 	WriteStatus(&out, s, nil, &Options{Sort: "in"})
 	for _, want := range []string{"\n  with sheaf     0 B\n", "\n  month          from 2026-03-15: 8.0 GB\n"} {

@@ -6,35 +6,35 @@ import (
 	"io"
 	"slices"
 
-	"sheaf/engine"
+	"sheaf/engine/status"
 	"sheaf/tools/sheaf/internal/base/display"
 )
 
 // writeMessages writes the messages of one direction by type and by topic.
-func writeMessages(w io.Writer, direction string, rows []engine.EventStatus, v *Options) {
-	kinds := sumEvents(rows, v.Sort, func(e *engine.EventStatus) {
+func writeMessages(w io.Writer, direction string, rows []status.Event, v *Options) {
+	kinds := sumEvents(rows, v.Sort, func(e *status.Event) {
 		e.Event = ""
 		e.Rest = false
 	})
 	writeSums(w, direction+" by type", kinds, len(kinds), false)
-	events := slices.DeleteFunc(sumEvents(rows, v.Sort, nil), func(e engine.EventStatus) bool {
+	events := slices.DeleteFunc(sumEvents(rows, v.Sort, nil), func(e status.Event) bool {
 		return e.Event == "" && !e.Rest
 	})
 	writeSums(w, direction+" by topic", events, v.Topics, true)
-	if slices.ContainsFunc(events, func(e engine.EventStatus) bool { return e.IsLowerBound }) {
+	if slices.ContainsFunc(events, func(e status.Event) bool { return e.IsLowerBound }) {
 		fmt.Fprintln(w, "  Each topic's counts are lower bounds, because there were too many topics.")
 	}
 }
 
 // sumEvents merges the rows of all lanes that are equal after simplify, which may be nil. It sorts
 // them by one of SortKeys, with the rows of unlisted topics last.
-func sumEvents(rows []engine.EventStatus, order string, simplify func(*engine.EventStatus)) []engine.EventStatus {
+func sumEvents(rows []status.Event, order string, simplify func(*status.Event)) []status.Event {
 	type kind struct {
 		protocol, message, event string
 		rest                     bool
 	}
 	at := map[kind]int{}
-	var all []engine.EventStatus
+	var all []status.Event
 	for _, e := range rows {
 		if simplify != nil {
 			simplify(&e)
@@ -47,7 +47,7 @@ func sumEvents(rows []engine.EventStatus, order string, simplify func(*engine.Ev
 		at[key] = len(all)
 		all = append(all, e)
 	}
-	all = ranked(all, order, func(e *engine.EventStatus) Portion {
+	all = ranked(all, order, func(e *status.Event) Portion {
 		return Portion{
 			Name:  e.Event + " " + e.Protocol + " " + e.Message,
 			Count: e.Messages,
@@ -56,12 +56,12 @@ func sumEvents(rows []engine.EventStatus, order string, simplify func(*engine.Ev
 		}
 	})
 	last := map[bool]int{true: 1}
-	slices.SortStableFunc(all, func(a, b engine.EventStatus) int { return last[a.Rest] - last[b.Rest] })
+	slices.SortStableFunc(all, func(a, b status.Event) int { return last[a.Rest] - last[b.Rest] })
 	return all
 }
 
 // writeSums writes at most limit rows, and sums the rest in one row.
-func writeSums(w io.Writer, title string, all []engine.EventStatus, limit int, events bool) {
+func writeSums(w io.Writer, title string, all []status.Event, limit int, events bool) {
 	if len(all) == 0 {
 		return
 	}
@@ -76,7 +76,7 @@ func writeSums(w io.Writer, title string, all []engine.EventStatus, limit int, e
 	} else {
 		t.SetKeys(0, 1)
 	}
-	row := func(e *engine.EventStatus, cells ...string) {
+	row := func(e *status.Event, cells ...string) {
 		t.Add(append(cells, display.Number(e.Messages), display.Size(float64(e.BytesIn)), display.Size(e.BytesLink),
 			display.Average(e.BytesLink, e.Messages), display.Ratio(float64(e.BytesIn), e.BytesLink))...)
 	}
@@ -96,7 +96,7 @@ func writeSums(w io.Writer, title string, all []engine.EventStatus, limit int, e
 		row(&all[i], cells...)
 	}
 	if rest := all[shown:]; len(rest) > 0 {
-		var sum engine.EventStatus
+		var sum status.Event
 		for i := range rest {
 			sum.Add(&rest[i])
 		}

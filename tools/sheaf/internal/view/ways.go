@@ -4,11 +4,10 @@ import (
 	"fmt"
 	"io"
 
-	"sheaf/engine"
 	"sheaf/engine/status"
+	"sheaf/engine/status/statustext"
+	"sheaf/engine/status/waycount"
 	"sheaf/internal/base/advice"
-	"sheaf/internal/statustext"
-	"sheaf/internal/waycount"
 	"sheaf/tools/sheaf/internal/base/display"
 )
 
@@ -16,7 +15,7 @@ import (
 const maxWays = 8
 
 // writeWays writes how many devices of the peers take each way to the adopted servers, with the reason and the cure.
-func writeWays(w io.Writer, peers []engine.PeerStatus, shell advice.Shell) {
+func writeWays(w io.Writer, peers []status.Peer, shell advice.Shell) {
 	var all []status.WayCount
 	for i := range peers {
 		all = append(all, peers[i].Ways...)

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"time"
 
-	"sheaf/internal/base/addrscope"
+	"sheaf/internal/base/cidr"
 )
 
 // ConfirmWindowCaution returns the sentences that accompany a long confirm_window, or nil for a short
@@ -22,10 +22,10 @@ func ConfirmWindowCaution(window time.Duration) []string {
 
 // PublicSubnetCaution returns the line that accompanies a site's subnet, as the hub sees it, or "" for a private one.
 func PublicSubnetCaution(atHub netip.Prefix) string {
-	if !addrscope.IsPublic(atHub.Addr()) {
+	if !cidr.IsPublic(atHub.Addr()) {
 		return ""
 	}
 	return fmt.Sprintf("Devices in %v can now reach this host only through the tunnel, unless the site has NAT. "+
 		"To keep their direct path, use --map %v instead. %s.\n",
-		atHub, addrscope.MapRange(atHub), addrscope.MapCaution)
+		atHub, cidr.MapRange(atHub), cidr.MapCaution)
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
-	"sheaf/internal/base/iprule"
 	"sheaf/netstack"
+	"sheaf/netstack/tun"
 )
 
 // ReadNetwork reads the interfaces, addresses and routes over netlink. With an error, it returns what it could read.
@@ -81,7 +81,7 @@ func (n *Network) addRoute(r *netlink.Route, names map[int]string) {
 func readMarkRules() (found []MarkRule) {
 	rules, _ := netlink.RuleList(netlink.FAMILY_ALL)
 	for _, r := range rules {
-		if (r.Mark != 0 || r.Mask != nil) && !iprule.IsOwn(uint32(r.Table)) {
+		if (r.Mark != 0 || r.Mask != nil) && !tun.IsOwn(uint32(r.Table)) {
 			found = append(found, MarkRule{Priority: r.Priority, IsIPv6: r.Family == netlink.FAMILY_V6})
 		}
 	}

@@ -11,10 +11,10 @@ import (
 	"slices"
 	"time"
 
-	"sheaf/engine"
+	"sheaf/engine/config"
+	"sheaf/engine/credentials"
+	"sheaf/engine/fleet/siteidentity"
 	"sheaf/internal/base/boundedfile"
-	"sheaf/internal/base/certfile"
-	"sheaf/internal/store/siteidentity"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/hostsetup"
 	"sheaf/tools/sheaf/internal/mosquitto"
@@ -23,7 +23,7 @@ import (
 // This file lets a bridge present a client certificate, as the hub requires at a site with strict_identities.
 
 // tlsTableAt returns the [[tls]] table with which the site itself answers at an address, or nil.
-func (s *site) tlsTableAt(server netip.AddrPort) *engine.TLS {
+func (s *site) tlsTableAt(server netip.AddrPort) *config.TLS {
 	for i := range s.cfg.TLS {
 		if t := &s.cfg.TLS[i]; s.cfg.SiteTLSBackend(t).IsValid() && slices.Contains(serversOf(t), server) {
 			return t
@@ -50,7 +50,7 @@ func (s *site) tlsServerFor(backend netip.AddrPort) netip.AddrPort {
 	return netip.AddrPort{}
 }
 
-func serversOf(t *engine.TLS) (all []netip.AddrPort) {
+func serversOf(t *config.TLS) (all []netip.AddrPort) {
 	for _, text := range t.Servers {
 		server, _ := netip.ParseAddrPort(text) // The configuration has been validated.
 		all = append(all, server)
@@ -84,7 +84,7 @@ func (c *command) addCertificates(r *mosquitto.Recipe, b broker, plan *hostsetup
 		return err
 	}
 	if c.install {
-		r.Certificate = plan.AddCopy(hostsetup.IdentityCopy, certfile.Encode(id.Chain, id.Key))
+		r.Certificate = plan.AddCopy(hostsetup.IdentityCopy, credentials.Encode(id.Chain, id.Key))
 		r.Key = r.Certificate
 		return nil
 	}
@@ -113,7 +113,7 @@ func (c *command) addBrokerCA(r *mosquitto.Recipe, plan *hostsetup.BridgePlan) e
 		r.CA, err = filepath.Abs(c.given.CA)
 		return err
 	}
-	blocks, err := certfile.Authorities(text)
+	blocks, err := credentials.Authorities(text)
 	if err != nil {
 		return fmt.Errorf("--broker-ca: %s holds no certificate: %w", c.given.CA, err)
 	}

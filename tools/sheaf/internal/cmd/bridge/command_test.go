@@ -18,7 +18,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sheaf/netstack/certtest"
+	"sheaf/internal/testbed/certtest"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
 	"sheaf/tools/sheaf/internal/hostsetup"

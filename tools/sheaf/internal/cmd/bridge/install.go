@@ -10,9 +10,9 @@ import (
 	"syscall"
 	"time"
 
+	"sheaf/engine/bridge"
 	"sheaf/engine/status"
 	"sheaf/internal/base/mqttpacket"
-	"sheaf/internal/store/bridgerecord"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/doctor"
 	"sheaf/tools/sheaf/internal/hostsetup"
@@ -211,7 +211,7 @@ func (in *installer) apply(ctx context.Context, change hostsetup.BridgeChange) (
 }
 
 // tellGateway writes the gateway's record of a recipe. If the gateway cannot serve that, the bridge does without it.
-func (in *installer) tellGateway(ctx context.Context, r mosquitto.Recipe) (*bridgerecord.Record, error) {
+func (in *installer) tellGateway(ctx context.Context, r mosquitto.Recipe) (*bridge.Record, error) {
 	record := r.Record(in.plan.Setting)
 	err := in.host.WriteBridgeRecord(in.site.cfg.BridgePath(), record)
 	if record == nil {
@@ -230,14 +230,14 @@ func (in *installer) tellGateway(ctx context.Context, r mosquitto.Recipe) (*brid
 	}
 	in.warn("the bridge does without the gateway's help, so a stall does not show on the hub: %v", err)
 	in.plan.Setting.GatewayPort = 0
-	if earlier, _ := bridgerecord.Read(in.site.cfg.BridgePath()); earlier == nil {
+	if earlier, _ := bridge.Read(in.site.cfg.BridgePath()); earlier == nil {
 		return nil, nil
 	}
 	return nil, in.host.WriteBridgeRecord(in.site.cfg.BridgePath(), nil)
 }
 
 // reservePort keeps other users from answering mosquitto in the gateway's place. record may be nil.
-func (in *installer) reservePort(record *bridgerecord.Record, isServed bool) {
+func (in *installer) reservePort(record *bridge.Record, isServed bool) {
 	var err error
 	switch {
 	case isServed:

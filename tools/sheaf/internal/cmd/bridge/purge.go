@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sheaf/internal/store/bridgerecord"
+	"sheaf/engine/bridge"
 	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/hostsetup"
 )
@@ -19,7 +19,7 @@ func PlanRemoval(
 	if err != nil {
 		return nil, err
 	}
-	record, recordErr := bridgerecord.Read(s.cfg.BridgePath())
+	record, recordErr := bridge.Read(s.cfg.BridgePath())
 	hasRecord := record != nil || recordErr != nil
 	if !hasRecord && (isClaimed || machine.IsRootless(config)) {
 		return nil, nil

@@ -13,12 +13,12 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/engine/bridge"
 	"sheaf/engine/config"
+	"sheaf/engine/config/configedit"
 	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
 	"sheaf/internal/base/brokeraddr"
-	"sheaf/internal/store/bridgerecord"
-	"sheaf/internal/store/configedit"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/cli"
@@ -300,7 +300,7 @@ func (s *site) servedBridge(ctx context.Context) (*status.Bridge, error) {
 
 // bridgeCheck returns the check for the bridge that is installed now.
 func (s *site) bridgeCheck(host *hostsetup.Host, plan *hostsetup.BridgePlan) doctor.BridgeCheck {
-	record, _ := bridgerecord.Read(s.cfg.BridgePath()) // The command replaces one that it cannot read.
+	record, _ := bridge.Read(s.cfg.BridgePath()) // The command replaces one that it cannot read.
 	return doctor.BridgeCheck{
 		Host:    host,
 		Shell:   host.Shell(s.cfg.File()),

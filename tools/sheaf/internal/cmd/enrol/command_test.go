@@ -14,8 +14,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"sheaf/internal/testbed/porttest"
 	_ "sheaf/internal/testbed/testenv"
-	"sheaf/netstack/porttest"
 	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"

@@ -15,8 +15,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
+	"sheaf/engine/config/binding"
 	"sheaf/internal/base/brokeraddr"
-	"sheaf/internal/core/binding"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/hostsetup"
 )
@@ -245,7 +246,7 @@ func (c *initCommand) isMetered(cmd *cobra.Command) bool {
 		return c.metered
 	}
 	if cfg, err := engine.LoadConfig(c.config); err == nil {
-		return cfg.Profile == engine.ProfileMetered
+		return cfg.Profile == config.ProfileMetered
 	}
 	return cli.Prompt(cmd.InOrStdin(), cmd.ErrOrStderr(), cli.DefaultYes)(meteredQuestion)
 }

@@ -11,13 +11,14 @@ import (
 	"strings"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/cli"
 )
 
 // terminatesTLS reports whether a site answers its devices' TLS itself.
 func terminatesTLS(cfg *engine.Config) bool {
-	return slices.ContainsFunc(cfg.TLS, func(t engine.TLS) bool { return cfg.SiteTLSBackend(&t).IsValid() })
+	return slices.ContainsFunc(cfg.TLS, func(t config.TLS) bool { return cfg.SiteTLSBackend(&t).IsValid() })
 }
 
 // savedEndpoint returns the hub's endpoint in the existing configuration, or "".

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"sheaf/engine"
-	"sheaf/netstack/porttest"
+	"sheaf/internal/testbed/porttest"
 	"sheaf/tools/sheaf/internal/clitest"
 	"sheaf/tunnel"
 )

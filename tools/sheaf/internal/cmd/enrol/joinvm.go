@@ -8,10 +8,10 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
+	"sheaf/engine/config/configedit"
 	"sheaf/internal/base/cidr"
 	"sheaf/internal/base/durable"
 	"sheaf/internal/base/usertext"
-	"sheaf/internal/store/configedit"
 	"sheaf/netstack"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/cli"

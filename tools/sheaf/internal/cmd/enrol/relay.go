@@ -12,9 +12,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
+	"sheaf/engine/credentials"
 	"sheaf/internal/base/boundedfile"
 	"sheaf/internal/base/brokeraddr"
-	"sheaf/internal/base/certfile"
 	"sheaf/tools/sheaf/internal/brokercheck"
 	"sheaf/tools/sheaf/internal/cli"
 )
@@ -62,8 +63,8 @@ func (f *relayFlags) addUpstreams(cmd *cobra.Command, brokers []broker, o *engin
 var webPorts = []uint16{443, 8443}
 
 // passthroughUpstreams returns the tables for the other services of the broker for whose name a site may answer.
-func passthroughUpstreams(brokers []broker, o *engine.InitOptions) (all []engine.Upstream) {
-	i := slices.IndexFunc(o.Upstreams, func(u engine.Upstream) bool {
+func passthroughUpstreams(brokers []broker, o *engine.InitOptions) (all []config.Upstream) {
+	i := slices.IndexFunc(o.Upstreams, func(u config.Upstream) bool {
 		_, notIP := netip.ParseAddr(u.Credentials().ServerName)
 		return !u.Plaintext && notIP != nil
 	})
@@ -82,7 +83,7 @@ func passthroughUpstreams(brokers []broker, o *engine.InitOptions) (all []engine
 		if isTaken || (port == ownPort && len(named.ALPN) == 0) { // Without ALPN, nothing tells MQTT from HTTPS there.
 			continue
 		}
-		all = append(all, engine.Upstream{
+		all = append(all, config.Upstream{
 			Servers:     serversOnHub(o.Pool, port),
 			To:          joinAddress(name, port),
 			CA:          named.CA,
@@ -124,8 +125,8 @@ func (f *relayFlags) checkFlags(brokers []broker) error {
 }
 
 // upstream returns the table that serves a broker on the hub's tunnel addresses.
-func (f *relayFlags) upstream(b broker, pools []netip.Prefix) engine.Upstream {
-	u := engine.Upstream{Servers: serversOnHub(pools, b.relayPort), To: b.address(), Plaintext: !f.usesTLS(b)}
+func (f *relayFlags) upstream(b broker, pools []netip.Prefix) config.Upstream {
+	u := config.Upstream{Servers: serversOnHub(pools, b.relayPort), To: b.address(), Plaintext: !f.usesTLS(b)}
 	if !u.Plaintext {
 		u.CA = f.ca
 		u.ALPN = f.alpn
@@ -134,7 +135,7 @@ func (f *relayFlags) upstream(b broker, pools []netip.Prefix) engine.Upstream {
 }
 
 // tryUpstream connects to a broker, and adapts the table to what it finds.
-func tryUpstream(cmd *cobra.Command, u *engine.Upstream, b broker, endpoint string) brokercheck.Result {
+func tryUpstream(cmd *cobra.Command, u *config.Upstream, b broker, endpoint string) brokercheck.Result {
 	r := brokercheck.Try(cmd.Context(), u)
 	if r.Outcome == brokercheck.ExpectsTLS && b.tls == brokeraddr.TLSIfRequired {
 		u.Plaintext = false
@@ -157,7 +158,7 @@ func tryUpstream(cmd *cobra.Command, u *engine.Upstream, b broker, endpoint stri
 }
 
 // reportUpstream prints the result of a test, and returns an error if the hub could not use the broker.
-func reportUpstream(cmd *cobra.Command, u *engine.Upstream, r brokercheck.Result) error {
+func reportUpstream(cmd *cobra.Command, u *config.Upstream, r brokercheck.Result) error {
 	const invite = "add --certificate FILE --key FILE when you invite a site"
 	switch w := cmd.OutOrStdout(); {
 	case r.Outcome == brokercheck.CertificateRefused:
@@ -187,7 +188,7 @@ func readCertificates(path string) (certificates []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
-	blocks, err := certfile.Authorities(file)
+	blocks, err := credentials.Authorities(file)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}

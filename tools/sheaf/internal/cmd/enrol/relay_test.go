@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"sheaf/engine/config"
-	"sheaf/netstack/certtest"
-	"sheaf/netstack/porttest"
+	"sheaf/internal/testbed/certtest"
+	"sheaf/internal/testbed/porttest"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 

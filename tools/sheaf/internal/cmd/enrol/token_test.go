@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"sheaf/engine"
-	"sheaf/internal/store/configedit"
-	"sheaf/netstack/porttest"
+	"sheaf/engine/config/configedit"
+	"sheaf/internal/testbed/porttest"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 

@@ -10,7 +10,6 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"sheaf/engine"
 	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
 	"sheaf/internal/base/usertext"
@@ -19,7 +18,7 @@ import (
 )
 
 // writeBills writes the bill of each listed peer, and the sum of all bills.
-func writeBills(w io.Writer, list *engine.PeerList, q *engine.PeerQuery, shell advice.Shell) {
+func writeBills(w io.Writer, list *status.PeerList, q *status.PeerQuery, shell advice.Shell) {
 	t := display.NewTable("peer", "state", "last seen", "\twith sheaf",
 		"\tsaved", "\tcost", "\tper 30 days", "\tforecast", "\tbudget", "")
 	total := &list.Bills.Current
@@ -62,7 +61,7 @@ func writeBills(w io.Writer, list *engine.PeerList, q *engine.PeerQuery, shell a
 }
 
 // writePeersSaving explains why the column "saved" does not add up to the saving for all peers, if that is so.
-func writePeersSaving(w io.Writer, f *engine.FleetBill) {
+func writePeersSaving(w io.Writer, f *status.FleetBill) {
 	total := f.Usage
 	total.Saved = f.TotalSaved
 	if saved := view.Saved(f.Usage); saved != view.Saved(total) {
@@ -97,8 +96,8 @@ const csvHeader = "peer,state,last_seen,month,bytes_link,bytes_plain,bytes_saved
 	"budget_bytes,over_budget,price_per_gb,cost,forecast_cost,currency\n"
 
 // writeCSV writes a record for each listed peer. Only the name needs quoting.
-func writeCSV(w io.Writer, list *engine.PeerList, q *engine.PeerQuery) {
-	needsUnicode := func(p engine.PeerSummary) bool { return !isASCII(p.Name + q.BillOf(&p).Currency) }
+func writeCSV(w io.Writer, list *status.PeerList, q *status.PeerQuery) {
+	needsUnicode := func(p status.PeerSummary) bool { return !isASCII(p.Name + q.BillOf(&p).Currency) }
 	if slices.ContainsFunc(list.Peers, needsUnicode) {
 		fmt.Fprint(w, usertext.BOM) // Without it, Excel assumes a legacy encoding.
 	}

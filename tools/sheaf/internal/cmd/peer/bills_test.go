@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/engine"
 	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
 	"sheaf/tools/sheaf/internal/clitest"
@@ -23,7 +22,7 @@ const billedList = `{"at":"2030-06-20T12:00:00Z","states":{"up":1,"removed":1},"
  "previous":{"month":"2030-05-15","end":"2030-06-15T00:00:00Z","bytes_link":7}}}`
 
 func TestBillOutputs(t *testing.T) {
-	var list engine.PeerList
+	var list status.PeerList
 	if err := json.Unmarshal([]byte(billedList), &list); err != nil {
 		t.Fatal(err)
 	}
@@ -38,8 +37,8 @@ func TestBillOutputs(t *testing.T) {
 		true: {"ago 7 B 0 B - - - - old", "month 2030-05-15, all peers: 7 B; saved 0 B peer,", "Z,2030-05-15,7,0,0,7,false,,false,,,,"},
 	} {
 		var out strings.Builder
-		writeBills(&out, &list, &engine.PeerQuery{Previous: previous}, advice.Shell{})
-		writeCSV(&out, &list, &engine.PeerQuery{Previous: previous})
+		writeBills(&out, &list, &status.PeerQuery{Previous: previous}, advice.Shell{})
+		writeCSV(&out, &list, &status.PeerQuery{Previous: previous})
 		for _, part := range want {
 			if !strings.Contains(strings.Join(strings.Fields(out.String()), " "), part) {
 				t.Errorf("%s is missing from:\n%s", part, &out)
@@ -49,17 +48,17 @@ func TestBillOutputs(t *testing.T) {
 }
 
 func TestOnlyAnExceededBudgetIsCalledOver(t *testing.T) {
-	var list engine.PeerList
+	var list status.PeerList
 	clitest.Must(t, json.Unmarshal([]byte(billedList), &list))
 	for used, want := range map[uint64]string{5_000_000: "5.0 MB forecast over budget old", 5_000_001: "5.0 MB over budget old"} {
 		list.Peers[0].Bill.Link = used
 		var out strings.Builder
-		writeBills(&out, &list, &engine.PeerQuery{}, advice.Shell{})
+		writeBills(&out, &list, &status.PeerQuery{}, advice.Shell{})
 		clitest.WantWords(t, out.String(), want)
 	}
 	list.Bills.Previous.OverBudget = 1
 	var ended strings.Builder
-	writeBills(&ended, &list, &engine.PeerQuery{Previous: true}, advice.Shell{})
+	writeBills(&ended, &list, &status.PeerQuery{Previous: true}, advice.Shell{})
 	clitest.WantWords(t, ended.String(), "; 1 peer over budget")
 }
 
@@ -67,7 +66,7 @@ func TestSitesOfOtherReplicasHaveUnknownFigures(t *testing.T) {
 	const replica = `{"at":"2030-06-20T12:00:00Z","states":{"up":1,"down":1},"matched":2,"bills":{},"peers":[
 {"name":"here","state":"up","heard":"2030-06-20T11:59:00Z","bill":{"bytes_link":7,"bytes_saved":5,"forecast_bytes":9}},
 {"name":"there","state":"down","bill":{"currency":"EUR","price_per_gb":4,"budget_bytes":5000000}}]}`
-	var list engine.PeerList
+	var list status.PeerList
 	clitest.Must(t, json.Unmarshal([]byte(replica), &list))
 	for others, want := range map[int][]string{
 		0: {"there down never 0 B 0 B", "there down never - - 0 B 0 B"},
@@ -75,7 +74,7 @@ func TestSitesOfOtherReplicasHaveUnknownFigures(t *testing.T) {
 	} {
 		list.OtherReplicas = others
 		var out strings.Builder
-		writeBills(&out, &list, &engine.PeerQuery{}, advice.Shell{})
+		writeBills(&out, &list, &status.PeerQuery{}, advice.Shell{})
 		writeList(&out, &list, advice.Shell{})
 		clitest.WantWords(t, out.String(), append(want, "here up 1 min 0 s ago 7 B 5 B")...)
 	}
@@ -84,11 +83,11 @@ func TestSitesOfOtherReplicasHaveUnknownFigures(t *testing.T) {
 func TestTwoSavingsAreExplained(t *testing.T) {
 	const explanation = "the peers' bills show a saving of 277.4 kB; the month's saving also counts the bytes that are on no peer's bill"
 	for total, want := range map[int64]bool{272_600: true, 277_399: false, 0: true} {
-		list := engine.PeerList{Bills: new(status.Bills)}
+		list := status.PeerList{Bills: new(status.Bills)}
 		list.Bills.Current.Saved = 277_400
 		list.Bills.Current.TotalSaved = total
 		var out strings.Builder
-		writeBills(&out, &list, &engine.PeerQuery{}, advice.Shell{})
+		writeBills(&out, &list, &status.PeerQuery{}, advice.Shell{})
 		if strings.Contains(out.String(), explanation) != want {
 			t.Errorf("with a total of %d:\n%s", total, &out)
 		}

@@ -5,14 +5,14 @@ import (
 	"io"
 	"slices"
 
-	"sheaf/engine"
+	"sheaf/engine/status"
 	"sheaf/tools/sheaf/internal/base/display"
 )
 
-func hasDirect(p engine.PeerSummary) bool { return p.Paths != nil && p.Paths.Direct > 0 }
+func hasDirect(p status.PeerSummary) bool { return p.Paths != nil && p.Paths.Direct > 0 }
 
 // addDirect adds the devices on the direct path to a table with a row for each peer, if a listed site has any.
-func addDirect(t *display.Table, list *engine.PeerList) {
+func addDirect(t *display.Table, list *status.PeerList) {
 	if !slices.ContainsFunc(list.Peers, hasDirect) {
 		return
 	}
@@ -25,7 +25,7 @@ func addDirect(t *display.Table, list *engine.PeerList) {
 }
 
 // writeDirect says why listed sites have devices on the direct path.
-func writeDirect(w io.Writer, list *engine.PeerList) {
+func writeDirect(w io.Writer, list *status.PeerList) {
 	for i, shown := 0, 0; i < len(list.Peers) && shown < maxReasons; i++ {
 		if p := list.Peers[i]; hasDirect(p) {
 			text := fmt.Sprintf("%s: %s on the direct path: %s",

@@ -5,13 +5,12 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/engine"
 	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
 )
 
 func TestListCountsDirectDevices(t *testing.T) {
-	list := engine.PeerList{States: map[string]int{"up": 3}, Matched: 3, Peers: []engine.PeerSummary{
+	list := status.PeerList{States: map[string]int{"up": 3}, Matched: 3, Peers: []status.PeerSummary{
 		{Name: "banned", Paths: &status.Paths{Direct: 3, DirectWhy: "a\x1bban"}}, {Name: "fine", Paths: new(status.Paths)}, {Name: "old"},
 	}}
 	var out strings.Builder

@@ -11,8 +11,9 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
+	"sheaf/engine/config/setkeys"
+	"sheaf/engine/config/tabledir"
 	"sheaf/internal/base/usertext"
-	"sheaf/internal/store/setkeys"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/cli"
 )
@@ -47,7 +48,7 @@ To add a site without copying its fingerprint, use "sheaf invite" instead.`,
 			}
 			p.Name = args[0]
 			for _, prefix := range allowed {
-				p.Allowed = append(p.Allowed, engine.Prefix{Prefix: prefix})
+				p.Allowed = append(p.Allowed, config.Prefix{Prefix: prefix})
 			}
 			cfg, client, err := gateway.Open()
 			if err != nil {
@@ -112,10 +113,10 @@ func describeReach(reach []string) string {
 
 // savedPeer returns the peer that a file in the peer directory defines, or nil if there is no valid file.
 func savedPeer(cfg *engine.Config, name string) *engine.Peer {
-	if cfg.PeersDir == "" || config.CheckPeerName(name) != nil {
+	if cfg.PeersDir == "" || tabledir.CheckName(name) != nil {
 		return nil
 	}
-	text, _ := config.ReadPeerFile(config.PeerPath(cfg.PeersDir, name)) // An empty text is not valid.
+	text, _ := config.ReadPeerFile(tabledir.Path(cfg.PeersDir, name)) // An empty text is not valid.
 	p, err := config.ParsePeer(name, text)
 	if err != nil {
 		return nil

@@ -6,13 +6,12 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine"
 	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
 )
 
 func TestListShowsWhichPeersNeedAttention(t *testing.T) {
-	list := new(engine.PeerQuery).Apply([]engine.PeerSummary{
+	list := new(status.PeerQuery).Apply([]status.PeerSummary{
 		{Name: "fine", State: "up"},
 		{Name: "refused", State: "up", Warning: "x", Problems: []status.Question{status.QuestionReachability}, IsFailing: true},
 		{Name: "wasteful", State: "up", Warning: "x", Problems: []status.Question{status.QuestionSavings, status.QuestionBypass}},

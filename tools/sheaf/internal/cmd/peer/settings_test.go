@@ -5,20 +5,19 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine"
 	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
 )
 
 func TestListShowsSettings(t *testing.T) {
-	peers := []engine.PeerSummary{
+	peers := []status.PeerSummary{
 		{Name: "a", State: "up", Settings: &status.Settings{State: status.SettingsCurrent, Local: []string{"routes", "window"}}},
 		{Name: "b", State: "up", Settings: &status.Settings{State: status.SettingsFellBack, Why: "no\x1b[2J answer"}},
 		{Name: "c", State: "up"},
 	}
-	show := func(search string, peers ...engine.PeerSummary) string {
+	show := func(search string, peers ...status.PeerSummary) string {
 		var text strings.Builder
-		writeList(&text, new((&engine.PeerQuery{Search: search}).Apply(peers, time.Now())), advice.Shell{})
+		writeList(&text, new((&status.PeerQuery{Search: search}).Apply(peers, time.Now())), advice.Shell{})
 		return text.String()
 	}
 	all := show("", peers...)

@@ -12,9 +12,11 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
+	"sheaf/engine/config/setkeys"
+	"sheaf/engine/control"
+	"sheaf/engine/fleet/replica"
+	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
-	"sheaf/internal/store/replica"
-	"sheaf/internal/store/setkeys"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/cli"
@@ -82,7 +84,7 @@ func runSubnetEdit(gateway *cli.Gateway, edit func(*subnetEdit) error) func(*cob
 		if len(args) != 2 || args[0] == "" {
 			return cli.UsageError(cmd, errors.New("expected the name of a site and one prefix"))
 		}
-		var prefix engine.Prefix
+		var prefix config.Prefix
 		if err := prefix.UnmarshalText([]byte(args[1])); err != nil {
 			return cli.UsageError(cmd, err)
 		}
@@ -183,7 +185,7 @@ func (e *subnetEdit) commit(s setkeys.Subnet, added bool) error {
 	err := e.file.Commit(func() error {
 		routed, err := e.apply(e.cmd.Context(), s.AtHub)
 		switch {
-		case errors.Is(err, engine.ErrNotRunning):
+		case errors.Is(err, control.ErrNotRunning):
 			isStopped = true
 		case err != nil:
 			return err
@@ -219,7 +221,7 @@ func (e *subnetEdit) commit(s setkeys.Subnet, added bool) error {
 func (e *subnetEdit) apply(ctx context.Context, prefix netip.Prefix) (routed bool, err error) {
 	switch {
 	case e.client == nil:
-		err = engine.ErrNotRunning
+		err = control.ErrNotRunning
 	case e.file.IsPeerFile:
 		_, err = e.client.SyncPeer(ctx, e.site)
 	default:
@@ -229,7 +231,7 @@ func (e *subnetEdit) apply(ctx context.Context, prefix netip.Prefix) (routed boo
 		return false, err
 	}
 	routes, err := e.client.Routes(ctx)
-	return slices.ContainsFunc(routes, func(r engine.Route) bool { return r.Prefix == prefix && r.Peer == e.site }), err
+	return slices.ContainsFunc(routes, func(r status.Route) bool { return r.Prefix == prefix && r.Peer == e.site }), err
 }
 
 func describeSubnet(s setkeys.Subnet) string {

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"sheaf/engine"
+	"sheaf/engine/status"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/cli"
@@ -68,7 +69,7 @@ five minutes, except for "no guest", "unresolved" and "foreign".
 }
 
 // listPorts writes a row for each port.
-func listPorts(w io.Writer, ports []engine.PortStatus) error {
+func listPorts(w io.Writer, ports []status.Port) error {
 	t := display.NewTable("port", "state", "MAC", "addresses", "socket", "source")
 	for i := range ports {
 		p := &ports[i]

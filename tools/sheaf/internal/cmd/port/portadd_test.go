@@ -4,12 +4,13 @@ import (
 	"path/filepath"
 	"testing"
 
-	"sheaf/engine"
+	"sheaf/engine/config"
+	"sheaf/engine/status"
 	_ "sheaf/internal/testbed/testenv"
 )
 
 func TestGatewaysChooseDifferentSockets(t *testing.T) {
-	dir := filepath.Dir(engine.DefaultControlPath())
+	dir := filepath.Dir(config.DefaultControlPath())
 	for control, want := range map[string]string{
 		dir + "/control":         dir + "/m1.sock",
 		dir + "/b-a13f310f.sock": dir + "/b-a13f310f.m1.sock",
@@ -22,7 +23,7 @@ func TestGatewaysChooseDifferentSockets(t *testing.T) {
 }
 
 func TestChosenIdentifiersAreUnique(t *testing.T) {
-	taken := []engine.PortStatus{{MAC: freeMAC("key", "a", nil)}, {CID: 4}, {CID: 3}}
+	taken := []status.Port{{MAC: freeMAC("key", "a", nil)}, {CID: 4}, {CID: 3}}
 	for _, mac := range []string{freeMAC("key", "a", taken), freeMAC("key", "b", nil), freeMAC("other", "a", nil)} {
 		if mac == taken[0].MAC {
 			t.Errorf("%s was chosen twice", mac)

@@ -12,8 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
+	"sheaf/engine/config/configedit"
 	"sheaf/internal/base/acl"
-	"sheaf/internal/store/configedit"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/cli"
@@ -107,7 +108,7 @@ func (a *libvirtAccess) mayUseSession() bool {
 }
 
 // cannotDial reports whether QEMU would have to create a port's socket beside the control socket, and may not.
-func (a *libvirtAccess) cannotDial(p *engine.VMPort) bool {
+func (a *libvirtAccess) cannotDial(p *config.VMPort) bool {
 	return p.Dial && a.isForeign() && !a.mayUseSession() &&
 		filepath.Dir(p.Path()) == a.gatewayDir && !a.isDirectoryOpened()
 }
@@ -123,7 +124,7 @@ func (a *libvirtAccess) isDirectoryOpened() bool {
 }
 
 // chooseDirection makes a new port listen if it cannot dial.
-func (a *libvirtAccess) chooseDirection(p *engine.VMPort) {
+func (a *libvirtAccess) chooseDirection(p *config.VMPort) {
 	if a.cannotDial(p) {
 		p.Dial = false
 		a.note("This port listens in spite of --dial, because QEMU's user, %s, may not create a socket in %s.",
@@ -132,7 +133,7 @@ func (a *libvirtAccess) chooseDirection(p *engine.VMPort) {
 }
 
 // grant gives QEMU's user access to an open port, and sets the port's user. A port keeps the user that it has.
-func (a *libvirtAccess) grant(ctx context.Context, client *engine.Client, p *engine.VMPort) {
+func (a *libvirtAccess) grant(ctx context.Context, client *engine.Client, p *config.VMPort) {
 	switch {
 	case a.qemuUser == "" && p.User == "":
 		a.note("libvirt's user was not found, so only the gateway's user can use the socket. Install libvirt, and repeat this command.")
@@ -144,7 +145,7 @@ func (a *libvirtAccess) grant(ctx context.Context, client *engine.Client, p *eng
 		return
 	}
 	user := cmp.Or(p.User, a.qemuUser)
-	if err := client.AddPort(ctx, engine.VMPort{Name: p.Name, User: user}); err != nil {
+	if err := client.AddPort(ctx, config.VMPort{Name: p.Name, User: user}); err != nil {
 		a.note("The gateway could not give QEMU's user, %s, access to the socket: %s",
 			user, display.OneLine(err.Error()))
 		a.note("If you have upgraded sheaf since the gateway started, restart the gateway and repeat this command.")
@@ -155,7 +156,7 @@ func (a *libvirtAccess) grant(ctx context.Context, client *engine.Client, p *eng
 	a.explainObstacles(p)
 }
 
-func (a *libvirtAccess) explainDial(p *engine.VMPort) {
+func (a *libvirtAccess) explainDial(p *config.VMPort) {
 	switch {
 	case !a.isForeign():
 	case a.cannotDial(p):
@@ -171,7 +172,7 @@ func (a *libvirtAccess) explainDial(p *engine.VMPort) {
 }
 
 // explainObstacles says what still keeps a port's user from its socket.
-func (a *libvirtAccess) explainObstacles(p *engine.VMPort) {
+func (a *libvirtAccess) explainObstacles(p *config.VMPort) {
 	var obstacles acl.Obstacles
 	user, err := acl.LookUp(p.User)
 	if err == nil {

@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"sheaf/engine"
+	"sheaf/engine/config"
 )
 
 func TestPortDialsOnlyIfLibvirtCanListen(t *testing.T) {
@@ -24,7 +24,7 @@ func TestPortDialsOnlyIfLibvirtCanListen(t *testing.T) {
 		{os.Geteuid(), qemuUser, "/run/sheaf/a", os.Geteuid() != 0},
 	} {
 		a := libvirtAccess{qemuUser: c.qemu, gatewayUID: c.gateway, gatewayDir: "/run/sheaf"}
-		p := engine.VMPort{At: "vhost-user:" + c.at, Dial: true}
+		p := config.VMPort{At: "vhost-user:" + c.at, Dial: true}
 		a.chooseDirection(&p)
 		if p.Dial != c.want || len(a.notes) == 0 != c.want {
 			t.Errorf("%+v: got %v and %q", c, p.Dial, a.notes)
@@ -38,7 +38,7 @@ func TestPortDialsInADirectoryThatTheOperatorHasOpened(t *testing.T) {
 		if err := os.Chmod(a.gatewayDir, mode); err != nil {
 			t.Fatal(err)
 		}
-		p := engine.VMPort{At: "vhost-user:" + a.gatewayDir + "/a", Dial: true}
+		p := config.VMPort{At: "vhost-user:" + a.gatewayDir + "/a", Dial: true}
 		a.chooseDirection(&p)
 		if p.Dial != want {
 			t.Errorf("with mode %v, dial is %v", mode, p.Dial)

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
 	"sheaf/tools/sheaf/internal/cli"
 )
 
@@ -62,7 +63,7 @@ func ownConfiguration(gateway *cli.Gateway) (*engine.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--save: %w", err)
 	}
-	control, err := engine.ReadControlPath(path)
+	control, err := config.ReadControlPath(path)
 	if err != nil || !isSameSocket(control, gateway.ControlPath()) {
 		return nil, fmt.Errorf("--save: %s is not the configuration of the gateway at %s; name that with -c FILE",
 			path, gateway.ControlPath())
@@ -86,13 +87,13 @@ func configuredPlaces(gateway *cli.Gateway) ([]string, error) {
 }
 
 // savedPort returns the definition of a port that returns when the gateway restarts, or nil.
-func savedPort(gateway *cli.Gateway, p *engine.VMPort) *engine.VMPort {
+func savedPort(gateway *cli.Gateway, p *config.VMPort) *config.VMPort {
 	cfg, err := ownConfiguration(gateway)
 	if err != nil {
 		return nil
 	}
-	ports, _ := engine.InspectPorts(cfg) // A port with an invalid file does not return.
-	i := slices.IndexFunc(ports, func(saved engine.VMPort) bool { return saved.Name == p.Name && saved.At == p.At })
+	ports, _ := config.InspectPorts(cfg) // A port with an invalid file does not return.
+	i := slices.IndexFunc(ports, func(saved config.VMPort) bool { return saved.Name == p.Name && saved.At == p.At })
 	if i < 0 {
 		return nil
 	}

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"sheaf/tools/replay/forecast"
 	"sheaf/tools/sheaf/internal/base/display"
-	"sheaf/tools/sheaf/internal/forecast"
 )
 
 // A check is the outcome of --check for one input.

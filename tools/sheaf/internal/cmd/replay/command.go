@@ -11,17 +11,16 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sheaf/engine"
 	"sheaf/engine/aggregate"
+	"sheaf/engine/config"
 	"sheaf/engine/wire"
 	"sheaf/internal/base/advice"
 	"sheaf/internal/base/usertext"
 	"sheaf/parsers"
 	"sheaf/parsers/builtin"
 	"sheaf/tools/replay"
+	"sheaf/tools/replay/forecast"
 	"sheaf/tools/sheaf/internal/cli"
-	"sheaf/tools/sheaf/internal/forecast"
-	"sheaf/tools/sheaf/internal/timegap"
 )
 
 // These are the limits of the flags.
@@ -57,7 +56,7 @@ type options struct {
 	sites                  string
 	clientKeepalive        time.Duration
 	fields                 []string
-	gaps                   timegap.Policy
+	gaps                   Policy
 
 	layout layout
 	shell  advice.Shell
@@ -219,7 +218,7 @@ sheaf exceeds the budget or cannot be forecast.`,
 	f.Var(cli.Number(&o.rate, 0), "rate", "replay a message log at `N` messages per second instead of its own times")
 	f.StringArrayVar(&o.fields, "fields", nil,
 		"name the fields of a message log with a `LIST` such as time=ts,topic=destination,payload=raw")
-	f.Var(cli.Keyword(&o.gaps, timegap.Undecided), "gaps", "`ACTION` for an unusually long gap in time: keep or close")
+	f.Var(cli.Keyword(&o.gaps, Undecided), "gaps", "`ACTION` for an unusually long gap in time: keep or close")
 	f.StringVar(&o.sites, "sites", "", "give each site its own link; the `RULE` that names a site is "+forecast.Rules)
 	f.Var(cli.Duration(&o.clientKeepalive, time.Minute), "client-keepalive",
 		"MQTT keepalive of the clients in a message log; 0 disables their pings")
@@ -277,7 +276,7 @@ func (o *options) config() (replay.Config, error) {
 	if k := o.clientKeepalive; k < 0 || k > maxClientKeepalive || k%time.Second != 0 {
 		return cfg, fmt.Errorf("--client-keepalive %v: expected whole seconds from 0 to %v", k, maxClientKeepalive)
 	}
-	if o.gaps != timegap.Undecided && o.gaps != timegap.Keep && o.gaps != timegap.Close {
+	if o.gaps != Undecided && o.gaps != Keep && o.gaps != Close {
 		return cfg, fmt.Errorf("--gaps %q: expected keep or close", o.gaps)
 	}
 	if o.broker != "" {
@@ -293,7 +292,7 @@ func (o *options) lane() (aggregate.Config, error) {
 	cfg := aggregate.Config{
 		Registry: builtin.Registry(),
 		Pad:      o.pad,
-		Metered:  o.gateway.Profile == engine.ProfileMetered,
+		Metered:  o.gateway.Profile == config.ProfileMetered,
 	}
 	for _, d := range [...]struct {
 		flag  string

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"sheaf/engine/aggregate/seal"
-	"sheaf/internal/core/binding"
+	"sheaf/engine/config/binding"
 	"sheaf/tools/replay"
+	"sheaf/tools/replay/forecast"
 	"sheaf/tools/replay/msglog"
-	"sheaf/tools/sheaf/internal/forecast"
 	"sheaf/tunnel"
 )
 

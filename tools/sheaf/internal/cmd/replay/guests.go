@@ -8,6 +8,8 @@ import (
 	"regexp"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
+	"sheaf/engine/status"
 	"sheaf/internal/base/usertext"
 	"sheaf/tools/replay"
 	"sheaf/tools/sheaf/internal/base/display"
@@ -21,7 +23,7 @@ var jsonList = regexp.MustCompile(`^\s*\[\s*[{\]]`)
 func readGuests(paths []string) (map[netip.Addr]string, error) {
 	names := make(map[netip.Addr]string)
 	for _, path := range paths {
-		b, err := usertext.ReadFile(path, engine.MaxConfigSize)
+		b, err := usertext.ReadFile(path, config.MaxFileSize)
 		if err != nil {
 			return nil, fmt.Errorf("--guests: %w", err)
 		}
@@ -45,7 +47,7 @@ func readGuests(paths []string) (map[netip.Addr]string, error) {
 
 // addListed adds the guests of a list of ports.
 func addListed(names map[netip.Addr]string, b []byte) error {
-	var ports []engine.PortStatus
+	var ports []status.Port
 	if err := json.Unmarshal(b, &ports); err != nil {
 		return fmt.Errorf("expected a configuration or the output of \"sheaf port list --json\": %w", err)
 	}
@@ -63,7 +65,7 @@ func addConfigured(names map[netip.Addr]string, path string) error {
 	if err != nil {
 		return err
 	}
-	ports, _ := engine.InspectPorts(cfg) // Socket problems do not affect a replay.
+	ports, _ := config.InspectPorts(cfg) // Socket problems do not affect a replay.
 	for i := range ports {
 		for _, a := range ports[i].Addresses() {
 			names[a] = ports[i].Name

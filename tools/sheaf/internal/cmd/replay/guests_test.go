@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/engine"
+	"sheaf/engine/config"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
 )
@@ -84,7 +84,7 @@ func TestReplayGuestsOfConfiguration(t *testing.T) {
 }
 
 func TestGuestsFileAtSizeLimit(t *testing.T) {
-	list := bytes.Repeat([]byte{' '}, engine.MaxConfigSize)
+	list := bytes.Repeat([]byte{' '}, config.MaxFileSize)
 	copy(list, `[{"name":"meter","addresses":["10.1.1.1"]}]`)
 	if names, err := readGuests([]string{clitest.TempFile(t, "ports.json", list)}); err != nil || len(names) != 1 {
 		t.Errorf("readGuests = %v, %v, want one guest", names, err)

@@ -8,10 +8,9 @@ import (
 	"time"
 
 	"sheaf/pcap"
-	"sheaf/tools/internal/parallel"
 	"sheaf/tools/replay"
 	"sheaf/tools/replay/msglog"
-	"sheaf/tools/sheaf/internal/timegap"
+	"sheaf/tools/replay/parallel"
 )
 
 // An input supplies the packets of a capture or a message log.
@@ -22,7 +21,7 @@ type input struct {
 	packets *msglog.Synthesiser // packets is the source of a log.
 	records int
 	limits  *limits
-	times   *timegap.Timeline // times closes the wrong gaps. It is nil while the times are surveyed.
+	times   *Timeline // times closes the wrong gaps. It is nil while the times are surveyed.
 	// isSparse is set for a log whose pings are too many to replay.
 	isSparse bool
 	batch    parallel.Batch

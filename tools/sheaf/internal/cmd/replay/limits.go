@@ -4,9 +4,8 @@ import (
 	"math"
 	"time"
 
+	"sheaf/tools/replay/forecast"
 	"sheaf/tools/replay/msglog"
-	"sheaf/tools/sheaf/internal/forecast"
-	"sheaf/tools/sheaf/internal/timegap"
 )
 
 // limits checks one reading of an input. The survey refuses a file before its replay begins. The replay checks again,
@@ -28,7 +27,7 @@ func (r *runner) makesForecast() bool {
 }
 
 // checkSurvey checks the span of the surveyed times. They have none if they go back and forth.
-func (l *limits) checkSurvey(f timegap.Finding) error {
+func (l *limits) checkSurvey(f Finding) error {
 	if !l.boundsSpan || f.IsDisordered {
 		return nil
 	}

@@ -6,10 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/tools/replay/forecast"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
-	"sheaf/tools/sheaf/internal/forecast"
-	"sheaf/tools/sheaf/internal/timegap"
 )
 
 const (
@@ -75,7 +74,7 @@ func TestLimitsApplyDuringTheReplay(t *testing.T) {
 		r.forecast.Rule, _ = forecast.ParseRule(c.sites) // An empty rule stands for one link.
 		in, err := r.newInput(strings.NewReader(c.input))
 		clitest.Must(t, err)
-		in.times = new(timegap.Survey).Timeline(timegap.Undecided)
+		in.times = new(Survey).Timeline(Undecided)
 		for err == nil {
 			if in.log != nil {
 				_, err = in.nextMessage()

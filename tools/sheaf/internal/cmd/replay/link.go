@@ -13,6 +13,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/bill"
+	"sheaf/engine/config"
 	"sheaf/tools/replay"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/view"
@@ -61,7 +62,7 @@ func (o *options) inherit(c *engine.Config) (err error) {
 	o.gateway = c
 	o.flat = given("carrier-overhead")
 	if given("profile") {
-		c.Profile = engine.Profile(o.profile)
+		c.Profile = config.Profile(o.profile)
 		err = c.Profile.Check()
 	}
 	if given("price") && err == nil {

@@ -16,7 +16,6 @@ import (
 	"sheaf/tools/replay/msglog"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
-	"sheaf/tools/sheaf/internal/timegap"
 )
 
 // withoutNotes removes the notes that --check prints for a faultless log.
@@ -90,7 +89,7 @@ func TestWhichLogsAreSparse(t *testing.T) {
 			clitest.Must(t, err)
 		}
 		for _, more := range []time.Duration{0, time.Second} {
-			var times timegap.Survey
+			var times Survey
 			times.Add(1, time.Unix(0, 0))
 			times.Add(2, time.Unix(0, 0).Add(c.length+more))
 			for _, split := range []bool{false, true} {

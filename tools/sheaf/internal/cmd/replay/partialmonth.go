@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"sheaf/tools/replay/forecast"
 	"sheaf/tools/sheaf/internal/base/display"
-	"sheaf/tools/sheaf/internal/forecast"
 )
 
 // A partialMonth is the forecast from a capture that lacks much of a site's usual traffic. It supports no verdict,

@@ -10,7 +10,6 @@ import (
 	"sheaf/tools/replay"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/cli"
-	"sheaf/tools/sheaf/internal/frameview"
 )
 
 // frameFlags names the flags of replay that decide how a file is read, or which frames it becomes.
@@ -21,17 +20,17 @@ var frameFlags = []string{
 }
 
 // NewPlayer adds replay's flags for the input and the gateways to a command.
-func NewPlayer(cmd *cobra.Command) frameview.Player {
+func NewPlayer(cmd *cobra.Command) Player {
 	o := new(options)
 	flags := newCommand(o).Flags()
 	for _, name := range frameFlags {
 		cmd.Flags().AddFlag(flags.Lookup(name))
 	}
-	return func(name string, v frameview.Viewer) error { return play(cmd, o, name, v) }
+	return func(name string, v Viewer) error { return play(cmd, o, name, v) }
 }
 
 // play replays a file in packet mode for another command, which gets the frames instead of a report.
-func play(cmd *cobra.Command, o *options, name string, v frameview.Viewer) error {
+func play(cmd *cobra.Command, o *options, name string, v Viewer) error {
 	r, err := newRunner(cmd, o, []string{name})
 	if err != nil {
 		return cli.UsageError(cmd, err)

@@ -7,8 +7,8 @@ import (
 
 	"github.com/schollz/progressbar/v3"
 
+	"sheaf/tools/replay/forecast"
 	"sheaf/tools/sheaf/internal/base/display"
-	"sheaf/tools/sheaf/internal/forecast"
 )
 
 // progressAfter is how long a file must take before there is a progress bar.

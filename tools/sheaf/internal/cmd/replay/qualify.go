@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"sheaf/tools/replay"
+	"sheaf/tools/replay/forecast"
 	"sheaf/tools/sheaf/internal/base/display"
-	"sheaf/tools/sheaf/internal/forecast"
 	"sheaf/tools/sheaf/internal/view"
 )
 

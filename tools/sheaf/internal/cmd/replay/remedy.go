@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"sheaf/tools/internal/parallel"
 	"sheaf/tools/replay"
-	"sheaf/tools/sheaf/internal/forecast"
+	"sheaf/tools/replay/forecast"
+	"sheaf/tools/replay/parallel"
 )
 
 // A remedy lowers the month of the verdict further, in exchange for delay.

@@ -13,11 +13,10 @@ import (
 
 	"sheaf/pcap"
 	"sheaf/tools/replay"
+	"sheaf/tools/replay/forecast"
 	"sheaf/tools/replay/msglog"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/cli"
-	"sheaf/tools/sheaf/internal/forecast"
-	"sheaf/tools/sheaf/internal/timegap"
 )
 
 // stdinName is the file name that stands for standard input.
@@ -197,7 +196,7 @@ func (r *runner) replayFile(name string) (res result, err error) {
 	}
 	defer bar.end()
 
-	var times timegap.Survey
+	var times Survey
 	start, whole, isRegular := preview(file)
 	read := &countingReader{r: start}
 	in, err = r.newInput(read)

@@ -8,8 +8,8 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
-	"sheaf/internal/store/setkeys"
-	"sheaf/internal/store/sitekeys"
+	"sheaf/engine/config/setkeys"
+	"sheaf/engine/config/sitekeys"
 	"sheaf/tools/sheaf/internal/cli"
 )
 
@@ -33,7 +33,7 @@ func (o *options) load(stderr io.Writer) error {
 
 // meteredConfig returns the settings that "sheaf init --metered" gives to sites.
 func meteredConfig() *engine.Config {
-	return &engine.Config{Profile: engine.ProfileMetered, Split: new(config.Split)}
+	return &engine.Config{Profile: config.ProfileMetered, Split: new(config.Split)}
 }
 
 // adoptedPorts returns the ports of the servers that a site, or the sites of a hub, adopt.

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"sheaf/internal/base/brokeraddr"
+	"sheaf/tools/replay/forecast"
 	"sheaf/tools/sheaf/internal/base/display"
-	"sheaf/tools/sheaf/internal/forecast"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/config/splittimes"
 	"sheaf/tools/replay"
+	"sheaf/tools/replay/forecast"
 	"sheaf/tools/sheaf/internal/base/display"
-	"sheaf/tools/sheaf/internal/forecast"
 )
 
 // tolerableWindow is the longest usual window that stays below the 5 s after which common clients time out.

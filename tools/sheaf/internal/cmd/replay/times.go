@@ -9,7 +9,6 @@ import (
 
 	"sheaf/pcap"
 	"sheaf/tools/replay/msglog"
-	"sheaf/tools/sheaf/internal/timegap"
 )
 
 // maxPreview is how much of a pipe is kept in memory, so that its times can be surveyed before the replay.
@@ -39,7 +38,7 @@ func (r *runner) canSurvey(in *input, isRegular bool) bool {
 
 // survey reads the times of the input, and calls progress after each. It returns an error if the input exceeds its
 // limits. The replay reports any other error later.
-func (in *input) survey(times *timegap.Survey, gaps timegap.Policy, progress func()) error {
+func (in *input) survey(times *Survey, gaps Policy, progress func()) error {
 	if in.log == nil {
 		in.surveyCapture(times, progress)
 	} else if err := in.surveyLog(times, progress); err != nil {
@@ -48,7 +47,7 @@ func (in *input) survey(times *timegap.Survey, gaps timegap.Policy, progress fun
 	return in.limits.checkSurvey(times.Timeline(gaps).Finding())
 }
 
-func (in *input) surveyLog(times *timegap.Survey, progress func()) error {
+func (in *input) surveyLog(times *Survey, progress func()) error {
 	for {
 		m, err := in.log.Next()
 		if err != nil {
@@ -63,7 +62,7 @@ func (in *input) surveyLog(times *timegap.Survey, progress func()) error {
 	}
 }
 
-func (in *input) surveyCapture(times *timegap.Survey, progress func()) {
+func (in *input) surveyCapture(times *Survey, progress func()) {
 	for {
 		p, err := in.Next()
 		if err != nil {
@@ -92,7 +91,7 @@ const (
 )
 
 // isSparse reports whether the pings of a surveyed log are calculated instead of replayed. log is nil for a capture.
-func (o *options) isSparse(log *msglog.Reader, times *timegap.Survey) bool {
+func (o *options) isSparse(log *msglog.Reader, times *Survey) bool {
 	if log == nil || o.split || o.clientKeepalive == 0 {
 		return false
 	}

@@ -12,8 +12,8 @@ import (
 	"sheaf/engine/bill"
 	"sheaf/internal/base/brokeraddr"
 	"sheaf/tools/replay"
+	"sheaf/tools/replay/forecast"
 	"sheaf/tools/sheaf/internal/base/display"
-	"sheaf/tools/sheaf/internal/forecast"
 	"sheaf/tools/sheaf/internal/view"
 	"sheaf/tunnel"
 )

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"sheaf/engine"
+	"sheaf/engine/config/setkeys"
 	"sheaf/engine/status"
-	"sheaf/internal/store/setkeys"
 	"sheaf/tunnel"
 )
 

@@ -3,7 +3,6 @@ package rotate
 import (
 	"testing"
 
-	"sheaf/engine"
 	"sheaf/engine/status"
 )
 
@@ -21,7 +20,7 @@ func TestReadinessOfAnOfflineSite(t *testing.T) {
 		"a peer file without this hub": {own: map[string]bool{"site": false}},
 	} {
 		sent := announcement{listed: true, own: c.own}
-		site := engine.PeerSummary{Name: "site", State: "down", Settings: &status.Settings{State: status.SettingsCurrent, Local: c.local}}
+		site := status.PeerSummary{Name: "site", State: "down", Settings: &status.Settings{State: status.SettingsCurrent, Local: c.local}}
 		if why := whyNotReady(&site, sent.reaches(site.Name)); (why == "") != c.ready {
 			t.Errorf("with %s, the reason to wait is %q", name, why)
 		}

@@ -11,8 +11,8 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
+	"sheaf/engine/config/setkeys"
 	"sheaf/internal/base/cidr"
-	"sheaf/internal/store/setkeys"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/hostsetup"

@@ -11,10 +11,10 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
+	"sheaf/engine/config/setkeys"
+	"sheaf/engine/credentials/brokercert"
 	"sheaf/engine/status"
-	"sheaf/internal/base/addrscope"
-	"sheaf/internal/base/brokercert"
-	"sheaf/internal/store/setkeys"
+	"sheaf/internal/base/cidr"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/brokercheck"
 	"sheaf/tools/sheaf/internal/firewall"
@@ -150,7 +150,7 @@ func (c *command) noteAddresses(a *adoptee, host string) {
 	}
 	a.note("The hub resolves %s to %s. The sites adopt only the connections that go there.",
 		host, display.List(a.addresses))
-	if slices.ContainsFunc(a.addresses, addrscope.IsPublic) {
+	if slices.ContainsFunc(a.addresses, cidr.IsPublic) {
 		return
 	}
 	a.note("Warning: %s has only private addresses here. Devices that get another address for it stay beside the tunnel, and save nothing.",
@@ -161,13 +161,13 @@ func (c *command) noteAddresses(a *adoptee, host string) {
 
 // notePrivateAddress says that the unencrypted clients of a private address lose their direct path.
 func (a *adoptee) notePrivateAddress() {
-	i := slices.IndexFunc(a.addresses, func(address netip.Addr) bool { return !addrscope.IsPublic(address) })
+	i := slices.IndexFunc(a.addresses, func(address netip.Addr) bool { return !cidr.IsPublic(address) })
 	if i < 0 {
 		return
 	}
 	a.note("%v is a private address, so connections without TLS never go there directly, even while a site is stopped.",
 		a.addresses[i])
-	a.note("To keep that path %s.", addrscope.PrivateAPN)
+	a.note("To keep that path %s.", cidr.PrivateAPN)
 }
 
 // writeAdoption says what a change of the adopted servers does to the devices.
@@ -217,7 +217,7 @@ func (c *command) adoptionLimits() (reasons []string) {
 
 // confirmAdoption writes what keeps the running hub from serving the servers that the command adopts. It reports
 // false if the sites cannot have been sent one of them, or if the hub cannot use its certificate.
-func (c *command) confirmAdoption(ctx context.Context, peers []engine.PeerSummary) (ok bool, err error) {
+func (c *command) confirmAdoption(ctx context.Context, peers []status.PeerSummary) (ok bool, err error) {
 	if c.client == nil || len(c.adoptees) == 0 || len(peers) == 0 {
 		return true, nil
 	}

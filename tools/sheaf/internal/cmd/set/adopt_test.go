@@ -19,7 +19,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sheaf/netstack/certtest"
+	"sheaf/internal/testbed/certtest"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 

@@ -11,9 +11,9 @@ import (
 	"slices"
 	"time"
 
-	"sheaf/internal/base/brokercert"
+	"sheaf/engine/config/setkeys"
+	"sheaf/engine/credentials/brokercert"
 	"sheaf/internal/base/usertext"
-	"sheaf/internal/store/setkeys"
 	"sheaf/netstack"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/brokercheck"

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"sheaf/engine"
+	"sheaf/engine/config"
+	"sheaf/engine/config/setkeys"
+	"sheaf/engine/fleet/replica"
 	"sheaf/engine/status"
-	"sheaf/internal/store/replica"
-	"sheaf/internal/store/setkeys"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/hostsetup"
@@ -211,7 +211,7 @@ func (c *command) writeNotes(ctx context.Context, shown, inEffect []status.Setti
 		}
 	}
 	if profile := setkeys.Find(shown, "profile").Value; !c.scope.Local && profile != "" &&
-		profile != string(cmp.Or(c.cfg.Profile, engine.ProfileDefault)) {
+		profile != string(cmp.Or(c.cfg.Profile, config.ProfileDefault)) {
 		fmt.Fprintf(c.out,
 			"The hub keeps its own profile, which applies to all sites. To change that too, run:\n  %s\n",
 			c.sheaf("set --local profile="+profile))

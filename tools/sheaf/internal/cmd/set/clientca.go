@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"time"
 
-	"sheaf/internal/base/brokercert"
-	"sheaf/internal/base/clientcert"
+	"sheaf/engine/config/setkeys"
+	"sheaf/engine/credentials/brokercert"
+	"sheaf/engine/credentials/clientcert"
 	"sheaf/internal/base/usertext"
-	"sheaf/internal/store/setkeys"
 	"sheaf/tools/sheaf/internal/brokercheck"
 )
 

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/netstack/certtest"
+	"sheaf/internal/testbed/certtest"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 

@@ -8,10 +8,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"sheaf/internal/base/brokercert"
-	"sheaf/internal/store/setkeys"
+	"sheaf/engine/config/setkeys"
+	"sheaf/engine/credentials/brokercert"
 	"sheaf/tools/sheaf/internal/base/display"
-	"sheaf/tools/sheaf/internal/keystore"
 )
 
 // This file explains how to convert the key stores that the flags name.
@@ -44,11 +43,11 @@ func (c *command) explainFiles(server string, readErr error) error {
 	host, _, _ := net.SplitHostPort(server) // The server has its standard spelling.
 	target := filepath.Join(filepath.Dir(config), filepath.Base(brokercert.CopiesFor(config).Path(server)))
 	e := conversionError{renewal: "If the CA is ever renewed, repeat its conversion."}
-	broker, err := e.convert(c.broker, keystore.Request{Target: target, Host: host}, true)
+	broker, err := e.convert(c.broker, Request{Target: target, Host: host}, true)
 	if err != nil {
 		return err
 	}
-	ca, err := e.convert(c.clientCA, keystore.Request{Target: brokercert.CACopyBeside(target), Host: host}, false)
+	ca, err := e.convert(c.clientCA, Request{Target: brokercert.CACopyBeside(target), Host: host}, false)
 	if err != nil {
 		return err
 	}
@@ -67,7 +66,7 @@ func (c *command) explainFiles(server string, readErr error) error {
 }
 
 // convert adds the conversions that a certificate and its key need, and returns the files to name afterwards.
-func (e *conversionError) convert(files pairFlags, r keystore.Request, isBroker bool) (_ pairFlags, err error) {
+func (e *conversionError) convert(files pairFlags, r Request, isBroker bool) (_ pairFlags, err error) {
 	if !files.isComplete() {
 		return files, nil
 	}
@@ -75,7 +74,7 @@ func (e *conversionError) convert(files pairFlags, r keystore.Request, isBroker 
 		return files, err
 	}
 	r.Source = files.certificate.path
-	conversion, err := keystore.Convert(r)
+	conversion, err := Convert(r)
 	if err == nil && conversion != nil && !conversion.IsOnlyKey {
 		e.add(r.Source, conversion, isBroker)
 		files.certificate.path = r.Target
@@ -85,7 +84,7 @@ func (e *conversionError) convert(files pairFlags, r keystore.Request, isBroker 
 	}
 	if err == nil {
 		r.Source, r.Target = files.key.path, strings.TrimSuffix(r.Target, ".pem")+".key"
-		conversion, err = keystore.Convert(r)
+		conversion, err = Convert(r)
 	}
 	if err != nil {
 		return files, fmt.Errorf("%s: %w", r.Source, err)
@@ -97,7 +96,7 @@ func (e *conversionError) convert(files pairFlags, r keystore.Request, isBroker 
 	return files, nil
 }
 
-func (e *conversionError) add(source string, c *keystore.Conversion, isBroker bool) {
+func (e *conversionError) add(source string, c *Conversion, isBroker bool) {
 	e.files = append(e.files, source+" "+c.What)
 	e.steps = append(e.steps, "  "+c.Command)
 	if c.Remark != "" {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/netstack/certtest"
+	"sheaf/internal/testbed/certtest"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
+	"sheaf/engine/config/setkeys"
 	"sheaf/internal/base/brokeraddr"
-	"sheaf/internal/store/setkeys"
 	"sheaf/tools/sheaf/internal/firewall"
 	"sheaf/tunnel"
 )

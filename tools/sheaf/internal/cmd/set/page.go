@@ -9,10 +9,10 @@ import (
 	"strings"
 
 	"sheaf/engine"
+	"sheaf/engine/config/setkeys"
 	"sheaf/engine/page"
 	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
-	"sheaf/internal/store/setkeys"
 	"sheaf/tools/sheaf/internal/base/display"
 )
 

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"sheaf/engine"
+	"sheaf/engine/config/setkeys"
 	"sheaf/engine/status"
-	"sheaf/internal/store/setkeys"
 	"sheaf/tools/sheaf/internal/base/display"
 )
 
@@ -54,7 +54,7 @@ func (c *command) show(ctx context.Context) error {
 	}
 	fmt.Fprintln(c.out, defaultNote)
 	c.writeOverrides(keysOf(inEffect))
-	c.writeSites(slices.DeleteFunc(peers, func(p engine.PeerSummary) bool { return p.Settings == nil }), nil)
+	c.writeSites(slices.DeleteFunc(peers, func(p status.PeerSummary) bool { return p.Settings == nil }), nil)
 	return nil
 }
 

@@ -19,17 +19,17 @@ func TestOutcome(t *testing.T) {
 	declining := &status.Settings{State: status.SettingsCurrent, Local: []string{"adopt"}}
 	unable := &status.Settings{State: status.SettingsCurrent, Local: []string{"routes", "adopt"}, WhyRoutes: "declines a route: A", WhyAdopt: "cannot adopt B"}
 	for _, test := range []struct {
-		peer      engine.PeerSummary
+		peer      status.PeerSummary
 		key, want string
 		ok        bool
 	}{
-		{engine.PeerSummary{Name: "absent", State: "down", Settings: behind}, "hub", "Offline, and updated", true},
-		{engine.PeerSummary{Name: "lost", State: "down", Settings: behind}, "hub", "Offline since this command began", true},
-		{engine.PeerSummary{State: status.ConditionUp, Settings: kept}, "routes", "skips a route", false},
-		{engine.PeerSummary{State: status.ConditionUp, Settings: kept}, "quiet", "In effect", true},
-		{engine.PeerSummary{State: status.ConditionUp, Settings: declining}, "adopt", "adopt = false", false},
-		{engine.PeerSummary{State: status.ConditionUp, Settings: unable}, "adopt", "because the site cannot adopt B", false},
-		{engine.PeerSummary{State: status.ConditionUp, Settings: unable}, "routes", "because the site declines a route: A", false},
+		{status.PeerSummary{Name: "absent", State: "down", Settings: behind}, "hub", "Offline, and updated", true},
+		{status.PeerSummary{Name: "lost", State: "down", Settings: behind}, "hub", "Offline since this command began", true},
+		{status.PeerSummary{State: status.ConditionUp, Settings: kept}, "routes", "skips a route", false},
+		{status.PeerSummary{State: status.ConditionUp, Settings: kept}, "quiet", "In effect", true},
+		{status.PeerSummary{State: status.ConditionUp, Settings: declining}, "adopt", "adopt = false", false},
+		{status.PeerSummary{State: status.ConditionUp, Settings: unable}, "adopt", "because the site cannot adopt B", false},
+		{status.PeerSummary{State: status.ConditionUp, Settings: unable}, "routes", "because the site declines a route: A", false},
 	} {
 		if got, ok := c.outcome(&test.peer, []string{test.key}); !strings.Contains(got, test.want) || ok != test.ok {
 			t.Errorf("%+v: got %q, %v", test, got, ok)
@@ -39,7 +39,7 @@ func TestOutcome(t *testing.T) {
 
 func TestUnreadFirewallLimitsAdoption(t *testing.T) {
 	current := &status.Settings{State: status.SettingsCurrent}
-	peers := []engine.PeerSummary{
+	peers := []status.PeerSummary{
 		{Name: "a", State: status.ConditionUp, Settings: current, Paths: &status.Paths{FirewallFault: "no nft"}},
 		{Name: "b", State: status.ConditionUp, Settings: current, Paths: new(status.Paths)},
 	}
@@ -68,12 +68,12 @@ func TestSiteWithAnUnreadFirewallGetsTimeToFail(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			start := time.Now()
-			list := func(context.Context) ([]engine.PeerSummary, error) {
+			list := func(context.Context) ([]status.PeerSummary, error) {
 				settings := &status.Settings{State: status.SettingsCurrent}
 				if time.Since(start) >= test.failsAt {
 					settings.Local, settings.Why = []string{"adopt"}, "cannot adopt B"
 				}
-				return []engine.PeerSummary{{State: status.ConditionUp, Settings: settings, Paths: &status.Paths{FirewallFault: test.fault}}}, nil
+				return []status.PeerSummary{{State: status.ConditionUp, Settings: settings, Paths: &status.Paths{FirewallFault: test.fault}}}, nil
 			}
 			c, keys := command{out: io.Discard, cfg: new(engine.Config), timeout: defaultTimeout}, []string{test.key}
 			peers, _ := list(t.Context())
@@ -100,13 +100,13 @@ func TestAdoptionIsInEffectOnceTheDevicesHaveMoved(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			start := time.Now()
-			list := func(context.Context) ([]engine.PeerSummary, error) {
+			list := func(context.Context) ([]status.PeerSummary, error) {
 				paths := new(status.Paths)
 				if time.Since(start) < test.movesAt {
 					paths = &status.Paths{Direct: 3, DirectWhy: test.why}
 				}
 				settings := &status.Settings{State: status.SettingsCurrent}
-				return []engine.PeerSummary{{State: status.ConditionUp, Settings: settings, Paths: paths}}, nil
+				return []status.PeerSummary{{State: status.ConditionUp, Settings: settings, Paths: paths}}, nil
 			}
 			c := command{timeout: defaultTimeout}
 			peers, _ := list(t.Context())
@@ -119,7 +119,7 @@ func TestAdoptionIsInEffectOnceTheDevicesHaveMoved(t *testing.T) {
 
 func TestWindowsCannotActOnTLSThatCrossesTheLink(t *testing.T) {
 	current := &status.Settings{State: status.SettingsCurrent}
-	peers := []engine.PeerSummary{
+	peers := []status.PeerSummary{
 		{Name: "a", State: status.ConditionUp, Settings: current, CrossingTLS: "TLS to b:8883 ends at the hub"},
 		{Name: "b", State: status.ConditionUp, Settings: current},
 	}

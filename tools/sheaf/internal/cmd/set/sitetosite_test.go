@@ -87,7 +87,7 @@ func TestReachIsInEffectOnlyIfTrafficCanFlow(t *testing.T) {
 		var out strings.Builder
 		c, host := newWriter(cfg, &out), &hostsetup.Host{Machine: machine.Machine{Root: h.dir}, Firewall: h.firewall()}
 		c.remaining = c.findRemainingSteps(t.Context(), host, []string{test.destination})
-		c.writeSites([]engine.PeerSummary{{Name: "a", State: status.ConditionUp}}, []string{"reach"})
+		c.writeSites([]status.PeerSummary{{Name: "a", State: status.ConditionUp}}, []string{"reach"})
 		c.writeRemainingSteps(host)
 		clitest.WantWords(t, out.String(), test.want...)
 	}
@@ -109,7 +109,7 @@ func TestMissingEntriesAreNamedInParts(t *testing.T) {
 
 func TestAdoptionIsNotInEffectAtASiteWithoutALAN(t *testing.T) {
 	own := netip.MustParsePrefix("10.99.0.2/32")
-	peers := []engine.PeerSummary{
+	peers := []status.PeerSummary{
 		{Name: "a", State: status.ConditionUp, Addresses: []netip.Addr{own.Addr()}, Allowed: []netip.Prefix{own}},
 		{Name: "b", State: status.ConditionUp, Addresses: []netip.Addr{own.Addr()}, Allowed: []netip.Prefix{own, netip.MustParsePrefix("10.128.0.0/24")}},
 	}

@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"sheaf/engine"
-	"sheaf/internal/store/setkeys"
+	"sheaf/engine/config/setkeys"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/brokercheck"
 	"sheaf/tools/sheaf/internal/firewall"

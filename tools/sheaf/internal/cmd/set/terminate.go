@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"sheaf/engine/config"
+	"sheaf/engine/config/configedit"
+	"sheaf/engine/config/setkeys"
 	"sheaf/internal/base/boundedfile"
 	"sheaf/internal/base/cidr"
-	"sheaf/internal/store/configedit"
-	"sheaf/internal/store/setkeys"
 )
 
 // extendTerminate adds new destinations to the [terminate] table of a hub in userspace mode, which connects to nothing

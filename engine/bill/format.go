@@ -1,0 +1,93 @@
+package bill
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"os"
+
+	"sheaf/internal/base/boundedfile"
+)
+
+// A month file is two lines of slotSize bytes, which are overwritten in turn:
+//
+//	CRC-32 of the record in 8 hexadecimal digits, a space, the record as JSON, spaces, \n
+//
+// An interrupted write damages only one line, and the other is then used. Unlike a rename, this needs
+// neither free space nor access to the directory once the file is open.
+const slotSize = 4096 // This is the block size of most file systems, so the lines share no block.
+
+// maxText is the room for the record, between the checksum and the end of the line.
+const maxText = slotSize - len("01234567 \n")
+
+// formatVersion is written into every record. A record without a version has the same fields as
+// version 1. A later format must keep the slot layout, so that this code recognises the file and
+// leaves it alone.
+const formatVersion = 1
+
+// maxFileSize is the size beyond which a file is taken to be something other than a month file.
+// Such a file is refused instead of being renamed as damaged.
+const maxFileSize = 64 << 10
+
+// ErrDamaged reports that a file has no intact record.
+var ErrMonthfileDamaged = errors.New("damaged")
+
+// formatSlot encodes a record. It leaves out the bills if they do not fit.
+func formatSlot(r Record) []byte {
+	text, err := json.Marshal(struct {
+		Version int `json:"version"`
+		Record
+	}{formatVersion, r})
+	if r.Bills != nil && (err != nil || len(text) > maxText) {
+		r.Bills = nil
+		return formatSlot(r)
+	}
+	return fmt.Appendf(nil, "%08x %-*s\n", crc32.ChecksumIEEE(text), maxText, text)
+}
+
+// parseSlot decodes one slot. It returns the zero record if the slot is damaged, and an error if
+// it is intact but has a newer format.
+func parseSlot(b []byte) (Record, error) {
+	sum, text, _ := bytes.Cut(bytes.TrimSpace(b), []byte(" "))
+	var header struct{ Version int }
+	if string(sum) != fmt.Sprintf("%08x", crc32.ChecksumIEEE(text)) || json.Unmarshal(text, &header) != nil {
+		return Record{}, nil
+	}
+	if header.Version > formatVersion {
+		return Record{}, fmt.Errorf("format version %d needs a newer sheaf; this one reads up to version %d",
+			header.Version, formatVersion)
+	}
+	var r Record
+	if json.Unmarshal(text, &r) != nil {
+		return Record{}, nil
+	}
+	return r, nil
+}
+
+// load returns the newer record of a file, or the zero record if the file is empty.
+func load(f *os.File) (latest Record, err error) {
+	if info, err := f.Stat(); err == nil && info.Size() > maxFileSize {
+		return latest, &os.PathError{Op: "read", Path: f.Name(), Err: &boundedfile.TooLargeError{Limit: maxFileSize}}
+	}
+	b := make([]byte, 2*slotSize)
+	n, err := f.ReadAt(b, 0)
+	if err != nil && err != io.EOF {
+		return latest, err
+	}
+	for _, slot := range [][]byte{b[:min(n, slotSize)], b[slotSize:max(n, slotSize)]} {
+		r, err := parseSlot(slot)
+		if err != nil {
+			return Record{}, fmt.Errorf("%s: %w", f.Name(), err)
+		}
+		if r.Serial > latest.Serial {
+			latest = r
+		}
+	}
+	if n > 0 && latest.Serial == 0 {
+		return latest, fmt.Errorf("%s: %w", f.Name(), ErrMonthfileDamaged)
+	}
+	return latest, nil
+}

@@ -1,0 +1,109 @@
+// Package bridgerecord reads and writes the file in which sheaf bridge tells a site's gateway about its bridge.
+// The file lies beside the configuration, holds no secret, and exists only while a bridge is installed.
+
+package bridge
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"net/netip"
+
+	"sheaf/internal/base/boundedfile"
+	"sheaf/internal/base/durable"
+)
+
+const (
+	// WatchID is the client identifier of the connection on which mosquitto copies what its bridge must forward.
+	WatchID = "$watch"
+	// FirstPort and LastPort bound the ports that sheaf bridge chooses from.
+	FirstPort = 18830
+	LastPort  = 18929
+	// MaxFileSize limits the file.
+	MaxFileSize = 1 << 20
+	// version is that of the file's format. A release that adds a field keeps it.
+	version = 1
+)
+
+// A Record describes a bridge.
+type Record struct {
+	// Port is the port on the loopback address at which mosquitto connects to the gateway.
+	Port uint16 `json:"port"`
+	// Broker is the HOST:PORT of the central broker, and ClientID is the bridge's identifier there.
+	Broker   string `json:"broker"`
+	ClientID string `json:"client_id"`
+	// In holds the filters of the topics that come in. The bridge does not forward what arrives on them.
+	In []string `json:"in"`
+	// Relay is nil if mosquitto dials the central broker itself.
+	Relay *Relay `json:"relay,omitempty"`
+}
+
+// A Relay holds the limits of a bridge whose connection passes through the gateway. Zero means no limit.
+type Relay struct {
+	// MaxInflight limits the messages that await the central broker's acknowledgement.
+	MaxInflight uint16 `json:"max_inflight"`
+	// MaxCommand is the size of the largest packet that the site's broker accepts.
+	MaxCommand int `json:"max_command"`
+}
+
+type recordFile struct {
+	Version int `json:"version"`
+	*Record
+}
+
+// Address returns where mosquitto connects to the gateway.
+func (r *Record) Address() netip.AddrPort {
+	return netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), r.Port)
+}
+
+// ReservedPort returns the port that only the gateway's user may serve, or 0 for none. r may be nil. A port that was
+// chosen by hand is not reserved, because other programs may get it as the source port of their own connections.
+func (r *Record) ReservedPort() uint16 {
+	if r == nil || r.Port < FirstPort || r.Port > LastPort {
+		return 0
+	}
+	return r.Port
+}
+
+// Read returns the record in a file, or nil if there is no such file.
+func Read(path string) (*Record, error) {
+	text, err := boundedfile.Read(path, MaxFileSize)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	r, err := parse(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return r, nil
+}
+
+func parse(text []byte) (*Record, error) {
+	s := recordFile{Record: new(Record)}
+	if err := json.Unmarshal(text, &s); err != nil {
+		return nil, fmt.Errorf("the file is damaged: %w", err)
+	}
+	if s.Version != version {
+		return nil, fmt.Errorf("this release of sheaf cannot read format %d", s.Version)
+	}
+	if _, _, err := net.SplitHostPort(s.Broker); err != nil || s.Port == 0 {
+		return nil, errors.New("the file lacks a valid broker or port")
+	}
+	return s.Record, nil
+}
+
+// Write replaces the file with a record, or removes it if that is nil.
+func Write(path string, r *Record) error {
+	if r == nil {
+		if err := durable.Remove(path); !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		return nil
+	}
+	text, _ := json.MarshalIndent(recordFile{version, r}, "", "\t") // This type cannot fail.
+	return durable.Replace(path, append(text, '\n'), durable.Public)
+}

@@ -1,0 +1,172 @@
+// Package hubs moves sites between hubs. At a site, [Failover] selects one hub of each group and
+// makes the routes follow it. At a hub, a [Drainer] sends the sites away during a drain or a failure.
+//
+// A hub that has failed cannot close its connections to the broker. In split mode, the site therefore reports these
+// connections to its next hub, which resets them at the broker before it forwards a new CONNECT. That is not possible
+// if the site's gateway has crashed too.
+//
+// A hub that has lost its WAN keeps announcing an idle site. It stops when it fails to deliver a packet, or when the
+// site's next keepalive is overdue.
+
+package routes
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"os"
+	"sync"
+	"time"
+
+	"sheaf/engine/config"
+	"sheaf/engine/routing/peers"
+	"sheaf/tunnel"
+)
+
+// bypassDelay is how long a peer must be down before fallback = "plain" takes effect, so that a
+// quick change of epochs sends nothing unencrypted. It equals Linux's shortest retransmission
+// timeout (TCP_RTO_MIN), so hosts would gain little from a shorter one.
+const bypassDelay = 200 * time.Millisecond
+
+// Failover makes the routes follow the state of the peers. It selects one hub of each group, and
+// withdraws the kernel routes of absent peers if [tun] asks for that. It looks only at peers whose
+// connection or lanes have reported a change.
+type Failover struct {
+	// tun may be nil.
+	tun      *config.TUN
+	site     tunnel.Fingerprint
+	peers    *peers.Set
+	routes   *Editor
+	changes  *peers.Changes
+	log      *slog.Logger
+	onChange func()
+
+	// mu guards the maps and serialises decisions. It is taken before the route editor's lock.
+	mu     sync.Mutex
+	groups map[string]*hubGroup
+	// bypasses is used only with fallback = "plain".
+	bypasses map[*peers.Peer]*hubsBypass
+}
+
+// bypass tracks when a peer's traffic may leave without the tunnel.
+type hubsBypass struct {
+	holdDown
+	timer *time.Timer
+}
+
+// Config connects a [Failover] to the gateway.
+type Config struct {
+	// TUN may be nil.
+	TUN *config.TUN
+	// Site is the gateway's own fingerprint, which decides its order of preference among hubs.
+	Site    tunnel.Fingerprint
+	Peers   *peers.Set
+	Routes  *Editor
+	Changes *peers.Changes
+	Log     *slog.Logger
+	// OnChange is called after peers have changed and the hubs have been selected. It may be nil.
+	OnChange func()
+}
+
+// NewFailover returns a Failover that knows no groups yet.
+func NewFailover(c Config) *Failover {
+	return &Failover{
+		tun:      c.TUN,
+		site:     c.Site,
+		peers:    c.Peers,
+		routes:   c.Routes,
+		changes:  c.Changes,
+		log:      c.Log,
+		onChange: c.OnChange,
+		groups:   map[string]*hubGroup{},
+		bypasses: map[*peers.Peer]*hubsBypass{},
+	}
+}
+
+// Run handles changes until ctx ends.
+func (f *Failover) Run(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-f.changes.Ready():
+			for _, p := range f.changes.Take() {
+				f.update(p)
+			}
+			if f.onChange != nil {
+				f.onChange()
+			}
+		}
+	}
+}
+
+func (f *Failover) update(p *peers.Peer) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.peers.ByName(p.Name) != p {
+		return
+	}
+	if g := p.Role.Group.Load(); g != nil {
+		f.selectHub(f.groups[g.Name])
+	} else if f.follow(p) {
+		f.refresh(p)
+	}
+}
+
+// follow decides whether the peer's routes belong in the kernel, and reports whether that changed.
+func (f *Failover) follow(p *peers.Peer) (changed bool) {
+	s := &p.Role
+	if !f.tun.WithdrawsRoutes() {
+		return false
+	}
+	connected := p.Tunnel.Status().Connected
+	if !f.tun.Plain() { // Epochs do not count here, because each change travels to other routers.
+		return s.Tunnelled.Swap(connected) != connected
+	}
+	now := time.Now()
+	fault := p.Fault()
+	b := f.bypasses[p]
+	if b == nil {
+		b = new(hubsBypass)
+		f.bypasses[p] = b
+	}
+	tunnelled, deadline := b.update(now, fault == nil)
+	if !tunnelled && connected {
+		deadline = now.Add(bypassDelay) // An unstable lane becomes healthy without an event.
+	}
+	b.timer = f.changes.Reschedule(b.timer, p, deadline)
+	changed = s.Tunnelled.Swap(tunnelled) != tunnelled
+	switch {
+	case !changed || s.Spare.Load():
+	case tunnelled:
+		f.log.Info("traffic now uses the tunnel", "peer", p.Name)
+	default:
+		f.log.Warn("traffic now bypasses the tunnel, unencrypted", "peer", p.Name, "why", fault)
+	}
+	return changed
+}
+
+func (f *Failover) refresh(p *peers.Peer) {
+	if err := f.routes.Refresh(p); err != nil && !errors.Is(err, os.ErrClosed) && !errors.Is(err, net.ErrClosed) {
+		f.log.Error("cannot update routes for failover", "peer", p.Name, "err", err)
+	}
+}
+
+// holdDown delays the change from up to down by bypassDelay. The zero value is down.
+type holdDown struct {
+	wasUp bool
+	until time.Time
+}
+
+// update returns the delayed state, and the time at which that will change by itself or zero.
+func (h *holdDown) update(now time.Time, up bool) (held bool, deadline time.Time) {
+	if h.wasUp {
+		h.until = now.Add(bypassDelay)
+	}
+	h.wasUp = up
+	if !up && now.Before(h.until) {
+		return true, h.until
+	}
+	return up, time.Time{}
+}

@@ -1,0 +1,219 @@
+package conncore
+
+import (
+	"math"
+	"time"
+
+	"sheaf/engine/split/hold"
+	"sheaf/engine/split/keepalive"
+	"sheaf/engine/split/retained"
+	"sheaf/engine/split/stream"
+)
+
+// This file keeps the retained messages of different connections in order, as package retained describes.
+//
+// Writing them to the broker in order is not enough, because a broker reads its ready sockets in any order. A message
+// therefore waits until the broker has answered a ping that follows the earlier one. That ping stays off the link, and
+// is sent only when two connections write the same topic.
+
+const (
+	// maxOrderWait is how long after its arrival a retained message can hold up those of other connections.
+	maxOrderWait = 500 * time.Millisecond
+	// readTime is how long a broker is given to read a message if no ping can follow it, as inside WebSocket.
+	readTime = 10 * time.Millisecond
+)
+
+// A receiptState says how a connection is finding out that its broker has read some bytes.
+type receiptState uint8
+
+const (
+	noReceipt      receiptState = iota
+	receiptByPing               // The broker has yet to answer a ping.
+	receiptByDelay              // The broker has yet to have readTime.
+)
+
+// A receipt is the wait for evidence that the broker has read a connection's first bytes.
+type receipt struct {
+	state receiptState
+	bytes int64
+	since time.Duration
+}
+
+// A retainedOrder is a connection's part in the order of retained messages.
+type retainedOrder struct {
+	// arrivedAt is the argument of [Conn.Arrived] at the client's end.
+	arrivedAt time.Duration
+
+	// The other fields serve the broker's end.
+	wake    func()
+	finder  hold.RetainedFinder
+	scanned int64 // scanned counts the stream's bytes that finder has seen.
+	end     int64 // end is that of the connection's last message in the link's log, or 0.
+	receipt receipt
+	isHeld  bool // isHeld is set if Read has stopped at a message that must wait.
+}
+
+// joinOrder prepares a new connection. The function wake asks the driver for a step.
+func (c *Conn) joinOrder(wake func()) {
+	if c.side == keepalive.Client {
+		c.in.flow.ListRetained(&c.link.found)
+		return
+	}
+	c.retained.wake = wake
+	c.link.retained.Wake = func(c *Conn) { c.retained.wake() }
+	c.orderReceived()
+}
+
+// Arrived records when the bytes of the next Write reached the gateway. That orders the retained messages of different
+// connections, whose calls of Write can overtake each other. Without it, the time of Write counts.
+func (c *Conn) Arrived(at time.Duration) { c.retained.arrivedAt = at }
+
+// orderSent passes the retained messages among the pending bytes to the stream, at the client's end.
+func (c *Conn) orderSent(now time.Duration) {
+	arrivedAt := c.retained.arrivedAt
+	if arrivedAt == 0 {
+		arrivedAt = now
+	}
+	written := c.stream.Written()
+	for _, m := range c.link.found.Messages {
+		c.stream.Retain(m.Topic, written+int64(m.Start), written+int64(m.End), arrivedAt)
+	}
+}
+
+// orderReceived adds the retained messages among the stream's new bytes to the link's log, at the broker's end. It is
+// called for each segment, because only the order of the segments shows that of the messages.
+func (c *Conn) orderReceived() {
+	r := &c.retained
+	data, _ := c.stream.Peek()
+	seen := r.scanned - c.host.given
+	if c.side != keepalive.Broker || c.phase == aborted || seen >= int64(len(data)) {
+		return
+	}
+
+	l := c.link
+	now := l.Session.LastHeard()
+	start := r.scanned
+	r.scanned += int64(len(data)) - seen
+	r.finder.Find(&l.found, l.policy(), c.stream.Key(), data[seen:])
+	if len(l.found.Messages) == 0 || c.isBrokerBehind(now) {
+		return
+	}
+
+	l.retained.Expire(now - maxOrderWait)
+	for _, m := range l.found.Messages {
+		r.end = start + int64(m.End)
+		l.retained.Add(retained.Message[*Conn]{
+			Conn: c, Topic: m.Topic, Start: start + int64(m.Start), End: r.end, ArrivedAt: now,
+		})
+	}
+}
+
+// isBrokerBehind reports whether the broker reads this connection so slowly that no other should wait for it.
+func (c *Conn) isBrokerBehind(now time.Duration) bool {
+	receipt := &c.retained.receipt
+	return c.host.isSlow(now) || (receipt.state != noReceipt && now >= receipt.since+maxOrderWait)
+}
+
+// inOrder is like [stream.Stream.Peek], but stops at a message that waits for another connection.
+func (c *Conn) inOrder() []byte {
+	r := &c.retained
+	data, _ := c.stream.Peek()
+	if r.end == 0 {
+		return data
+	}
+	m, _ := c.link.retained.Blocked(c)
+	if m == nil || m.Start-c.host.given >= int64(len(data)) {
+		return data
+	}
+	r.isHeld = true
+	return data[:max(m.Start-c.host.given, 0)]
+}
+
+// stepRetained finds out when the broker has read the messages that others wait for, and ends this connection's wait.
+func (c *Conn) stepRetained(now time.Duration) {
+	r := &c.retained
+	if r.end == 0 && r.receipt.state == noReceipt && !r.isHeld {
+		return
+	}
+	log := &c.link.retained
+	log.Expire(now - maxOrderWait)
+	if c.hasReceipt(now) {
+		c.passRetained(r.receipt.bytes)
+		r.receipt = receipt{}
+	}
+	if r.receipt.state == noReceipt && log.IsAwaited(c, c.host.given) {
+		c.requestReceipt(now)
+	}
+	if r.receipt.state == receiptByDelay && c.host.delivery != writing {
+		c.stepBy(r.receipt.since + readTime)
+	}
+
+	m, leader := log.Blocked(c)
+	if m != nil {
+		c.stepBy(leader.ArrivedAt + maxOrderWait)
+	}
+	if r.isHeld && (m == nil || m.Start > c.host.given) {
+		r.isHeld = false
+		c.actions.WakeReader = true
+	}
+}
+
+// requestReceipt begins to find out whether the broker has read the bytes that it has been given.
+func (c *Conn) requestReceipt(now time.Duration) {
+	c.retained.receipt = receipt{state: receiptByDelay, bytes: c.host.given, since: now}
+	if c.canPing() {
+		c.retained.receipt.state = receiptByPing
+		c.mqtt.Ping()
+		c.actions.WakeReader = true
+	}
+}
+
+// canPing reports whether the gateway may ping the broker, and the broker can answer.
+func (c *Conn) canPing() bool {
+	m, _ := c.link.retained.Blocked(c)
+	waitsInsidePacket := m != nil && m.Start < c.host.given
+	isOpen := c.phase == relaying && c.out.state == outputOpen && c.in.state == inputOpen
+	return c.mqtt.Local() && isOpen && !waitsInsidePacket
+}
+
+// hasReceipt reports whether the wait for a receipt is over.
+func (c *Conn) hasReceipt(now time.Duration) bool {
+	r := &c.retained.receipt
+	if r.state == receiptByPing && !c.canPing() {
+		r.state = receiptByDelay
+		r.since = now
+	}
+	switch r.state {
+	case receiptByPing:
+		return !c.mqtt.AwaitsAnswer()
+	case receiptByDelay: // A broker that has closed reads no more.
+		return c.in.state != inputOpen || (c.host.delivery != writing && now >= r.since+readTime)
+	}
+	return false
+}
+
+// replyWait returns how long the host's bytes may wait. A broker's reply to a message that others wait for, such as a
+// PUBACK, also waits for the replies to those. They come a round trip apart, and would otherwise take a frame each.
+func (c *Conn) replyWait(now time.Duration, d stream.Delivery) time.Duration {
+	r := &c.retained.receipt
+	if r.state != receiptByPing || d.Kind != stream.Reply {
+		return d.Wait
+	}
+	roundTrip := now - r.since
+	return d.Wait + max(min(retained.MaxOrdered*roundTrip, maxOrderWait-roundTrip), 0)
+}
+
+// passRetained forgets the connection's retained messages in the stream's first n bytes.
+func (c *Conn) passRetained(n int64) {
+	r := &c.retained
+	if r.end == 0 {
+		return
+	}
+	c.link.retained.Pass(c, n)
+	if n >= r.end {
+		r.end = 0
+	}
+}
+
+// leaveOrder lets the other connections stop waiting for this one.
+func (c *Conn) leaveOrder() { c.passRetained(math.MaxInt64) }

@@ -1,0 +1,18 @@
+// Package split carries the hosts' TCP connections as streams, so that only their bytes cross the link.
+//
+//		host --TCP-- hosttcp -- conn -- stream ~~ lane ~~ stream -- conn -- hosttcp --TCP-- server
+//
+//	 1. [Proxy.Divert] takes a client's SYN out of the outbound path, for package hosttcp, which ends the
+//	    connection and passes its request to [Proxy.Serve].
+//	 2. A conn opens a stream to the server's [Peer] (admission.go). The SYN is answered with the outcome
+//	    of that, or at once if the server is trusted to accept.
+//	 3. The peer's proxy connects to the server from the client's own address and port (server.go), when
+//	    that connection has a dial slot (dials.go).
+//	 4. Each end splices its host's connection to its conn, which runs the connection core (conn.go).
+//
+// A connection to an adopted server uses only the stream. The site opens it as a [Leg], and the hub passes it to its
+// [Interceptor] as a [Request]. A client that a firewall rule has redirected is served in sockets.go.
+//
+// This package has the locks, goroutines and timers. The decisions are made without them, in
+// sheaf/engine/split/conncore and the packages beside it.
+package split

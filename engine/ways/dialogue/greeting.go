@@ -1,0 +1,187 @@
+// Package greeting recognises what a client of a pub-sub protocol sends before the server's first bytes.
+
+package dialogue
+
+import (
+	"bytes"
+	"errors"
+	"strings"
+
+	"sheaf/internal/base/mqttpacket"
+	"sheaf/parsers"
+	"sheaf/parsers/mqtt"
+	"sheaf/parsers/tls"
+)
+
+// MaxLength bounds the bytes that a caller has to keep. A client's bytes count as opaque once it has sent as many.
+const MaxLength = 16 << 10
+
+// MinLength is how many bytes identify a greeting. Fewer may just as well be a whole message of another protocol.
+const MinLength = 6
+
+// A Kind classifies what a client has sent before the server's first bytes. An incomplete greeting has
+// the same kind as the complete one.
+type Kind uint8
+
+// These are the kinds.
+const (
+	None Kind = iota
+	// Hello is a greeting that changes no state at the server, such as a ClientHello or AMQP's protocol header.
+	Hello
+	// Login is a greeting that opens a session, such as a CONNECT. It may be sent twice,
+	// but the original must not arrive after the copy.
+	Login
+	// Pipelined is a Hello or a Login followed by further bytes. The server must answer, and nothing may be sent twice.
+	Pipelined
+	// Opaque is anything else. The server may never answer it.
+	Opaque
+)
+
+// IsRepeatable reports whether a server may get the bytes twice.
+func (k Kind) IsRepeatable() bool { return k <= Login }
+
+// A scanner returns the length of a protocol's greeting at the start of b. That is len(b) if the
+// greeting is incomplete, and zero if b starts with something else.
+type scanner func(b []byte) int
+
+var scanners = [...]struct {
+	scan scanner
+	kind Kind
+}{
+	{scanClientHello, Hello},
+	{scanAMQPHeader, Hello},
+	{scanWebSocketUpgrade, Hello},
+	{scanMQTTConnect, Login},
+	{scanSTOMPConnect, Login},
+}
+
+// Classify returns the kind of a client's first bytes, which are borrowed for the call.
+func Classify(b []byte) Kind {
+	switch {
+	case len(b) == 0:
+		return None
+	case len(b) >= MaxLength:
+		return Opaque
+	}
+	for _, s := range scanners {
+		switch n := s.scan(b); {
+		case n == len(b):
+			return s.kind
+		case n > 0:
+			return Pipelined
+		}
+	}
+	return Opaque
+}
+
+// MayBeTLS reports whether a client's first bytes, which are borrowed for the call, begin like a ClientHello as far as
+// they go. [MinLength] bytes settle that.
+func MayBeTLS(b []byte) bool {
+	// The record's type and major version come first, and the message's type follows the record's header (RFC 8446
+	// sections 5.1 and 4).
+	const typeOffset = 5
+	return startsLike(b, "\x16\x03") && startsLike(b[min(len(b), typeOffset):], "\x01")
+}
+
+// scanClientHello accepts the handshake records of a client's first flight. Early data has another type (RFC 8446
+// section 4.2.10).
+func scanClientHello(b []byte) (length int) {
+	// RFC 8446 sections 5.1 and 4.
+	const (
+		typeOffset  = 5
+		clientHello = 1
+	)
+	if len(b) > typeOffset && b[typeOffset] != clientHello {
+		return 0
+	}
+	for length < len(b) && tls.Name(b[length]) == tls.Handshake {
+		_, n, err := tls.Parse(b[length:])
+		if errors.Is(err, parsers.ErrCut) {
+			return len(b)
+		}
+		if err != nil {
+			break
+		}
+		length += n
+	}
+	return length
+}
+
+// scanMQTTConnect leaves the fields to the broker, so that a CONNECT with a quirk is still recognised.
+func scanMQTTConnect(b []byte) int {
+	if mqtt.Name(b[0]>>4) != mqtt.CONNECT || b[0]&0x0f != 0 {
+		return 0
+	}
+	remaining, n, err := mqttpacket.Parse(b[1:])
+	if errors.Is(err, mqttpacket.ErrShort) {
+		return len(b)
+	}
+	if err != nil {
+		return 0
+	}
+
+	body := b[1+n:]
+	if !startsLike(body, "\x00\x04MQTT") && !startsLike(body, "\x00\x06MQIsdp") {
+		return 0
+	}
+	return min(1+n+remaining, len(b))
+}
+
+// scanAMQPHeader accepts the protocol header of AMQP 0-9-1 and 1.0.
+func scanAMQPHeader(b []byte) int {
+	const headerLength = 8
+	if !startsLike(b, "AMQP") {
+		return 0
+	}
+	return min(headerLength, len(b))
+}
+
+// scanWebSocketUpgrade accepts the request that opens a WebSocket (RFC 6455 section 4.1). Any other GET may carry a
+// reading in its URL, and a server may take its time for the answer.
+func scanWebSocketUpgrade(b []byte) (length int) {
+	if !startsLike(b, "GET /") {
+		return 0
+	}
+	isUpgrade := false
+	for line := range bytes.Lines(b) {
+		isFirst := length == 0
+		text := strings.ToLower(strings.TrimSpace(string(line)))
+		length += len(line)
+		protocols, isUpgradeField := strings.CutPrefix(text, "upgrade:")
+		switch {
+		case line[len(line)-1] != '\n':
+		case isFirst && !strings.HasSuffix(text, " http/1.1"), text == "" && !isUpgrade:
+			return 0
+		case text == "":
+			return length
+		case isUpgradeField && strings.Contains(protocols, "websocket"):
+			isUpgrade = true
+		}
+	}
+	return length
+}
+
+// scanSTOMPConnect accepts the frame that opens a session, and the empty lines that may follow any frame.
+func scanSTOMPConnect(b []byte) int {
+	for _, command := range [...]string{"CONNECT\n", "CONNECT\r\n", "STOMP\n", "STOMP\r\n"} {
+		if startsLike(b, command) {
+			rest := b[lengthThrough(b, "\x00"):]
+			return len(b) - len(bytes.TrimLeft(rest, "\r\n"))
+		}
+	}
+	return 0
+}
+
+// startsLike reports whether b starts with the prefix, as far as b goes.
+func startsLike(b []byte, prefix string) bool {
+	n := min(len(b), len(prefix))
+	return string(b[:n]) == prefix[:n]
+}
+
+// lengthThrough returns the length of b up to and including a terminator, or len(b) if it has none.
+func lengthThrough(b []byte, terminator string) int {
+	if i := bytes.Index(b, []byte(terminator)); i >= 0 {
+		return i + len(terminator)
+	}
+	return len(b)
+}

@@ -1,0 +1,199 @@
+package tlsproxy
+
+import (
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"sheaf/internal/base/system"
+	"sheaf/netstack/internal/budget"
+	"sheaf/netstack/internal/relay"
+)
+
+func isHangUp(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, system.ECONNRESET) || errors.Is(err, system.EPIPE)
+}
+
+// describeClose gives one name to all the ways in which a server can hang up.
+func describeClose(err error) error {
+	if isHangUp(err) {
+		return ErrUpstreamClosed
+	}
+	return err
+}
+
+// An upstreamEnd reports the server's first reaction. A handshake alone proves little, because a
+// TLS 1.3 server rejects a client certificate only afterwards.
+type upstreamEnd struct {
+	relay.End
+	upstream   *Upstream
+	hasReacted bool // hasReacted is set by the first Receive.
+	aborted    atomic.Bool
+	waiting    atomic.Bool // The client has sent data, and has not closed its side.
+}
+
+func (e *upstreamEnd) Receive(memory *budget.Budget) (*budget.Chunk, int, error) {
+	c, n, err := e.receive(memory)
+	if e.hasReacted {
+		return c, n, err
+	}
+	e.hasReacted = true
+	switch outcome := describeClose(err); {
+	case e.aborted.Load():
+	case err == nil && e.upstream.TLS == nil && expectsTLS(c.Bytes[:n]):
+		e.upstream.report(ErrUpstreamExpectsTLS)
+	case outcome != ErrUpstreamClosed || e.waiting.Load():
+		e.upstream.report(outcome)
+	}
+	return c, n, err
+}
+
+// receive discards the server's data if the connection may no longer be used.
+func (e *upstreamEnd) receive(memory *budget.Budget) (*budget.Chunk, int, error) {
+	c, n, err := e.End.Receive(memory)
+	verdict := e.upstream.check()
+	if verdict == nil {
+		return c, n, err
+	}
+	if err == nil {
+		memory.Put(c)
+	}
+	return nil, 0, verdict
+}
+
+func (e *upstreamEnd) Send(b []byte) error {
+	if err := e.upstream.check(); err != nil {
+		e.Reset()
+		return err
+	}
+	e.waiting.Store(true)
+	return e.End.Send(b)
+}
+
+func (e *upstreamEnd) CloseWrite() error {
+	e.waiting.Store(false)
+	return e.End.CloseWrite()
+}
+
+func (e *upstreamEnd) Reset() {
+	e.aborted.Store(true)
+	e.End.Reset()
+}
+
+// expectsTLS reports whether a server's first bytes show that it does not accept unencrypted clients.
+func expectsTLS(b []byte) bool {
+	info, _ := Cut(b)
+	return info.RequiresTLS() || isAlertRecord(b)
+}
+
+// isAlertRecord reports whether b is one unencrypted TLS alert (RFC 8446 section 6).
+func isAlertRecord(b []byte) bool {
+	const recordAlert = 21
+	return len(b) == 7 && b[0] == recordAlert && b[1] == 3 && b[3] == 0 && b[4] == 2
+}
+
+// A tlsSocketEnd is a socket on which the gateway is the TLS client.
+type tlsSocketEnd struct {
+	*relay.Socket
+	conn      *tls.Conn
+	transport pausableConn
+	first     [1]byte
+	hasFirst  bool // hasFirst is set if first has been read ahead of Receive.
+}
+
+func newTLSSocketEnd(socket *relay.Socket, raw net.Conn, cfg *tls.Config) *tlsSocketEnd {
+	e := &tlsSocketEnd{Socket: socket, transport: pausableConn{Conn: raw}}
+	e.conn = tls.Client(&e.transport, cfg)
+	return e
+}
+
+// Receive returns at most one record, because a client may be unable to hold two that have been joined. It first
+// waits for a single byte, so that an idle connection holds no chunk.
+func (e *tlsSocketEnd) Receive(memory *budget.Budget) (*budget.Chunk, int, error) {
+	if err := e.readFirst(); err != nil {
+		return nil, 0, err
+	}
+	e.hasFirst = false
+	e.transport.paused = true
+	c := memory.Chunk()
+	c.Bytes[0] = e.first[0]
+	n, _ := e.conn.Read(c.Bytes[1:]) // crypto/tls repeats a permanent error on the next call.
+	return c, 1 + n, nil
+}
+
+// readFirst waits for the next byte, unless that has been read.
+func (e *tlsSocketEnd) readFirst() error {
+	if e.hasFirst {
+		return nil
+	}
+	e.transport.paused = false
+	e.transport.isRelaying = true
+	_, err := io.ReadFull(e.conn, e.first[:])
+	e.hasFirst = err == nil
+	return err
+}
+
+func (e *tlsSocketEnd) Send(b []byte) error {
+	_, err := e.conn.Write(b)
+	return err
+}
+
+func (e *tlsSocketEnd) CloseWrite() error {
+	if err := e.conn.CloseWrite(); err != nil {
+		return err
+	}
+	// The server may have reacted to the close_notify and gone, with data still to be read.
+	_ = e.Socket.CloseWrite()
+	return nil
+}
+
+// A pausableConn fails reads with a temporary error while it is paused.
+type pausableConn struct {
+	net.Conn
+	paused bool
+	// limit applies once isRelaying is set. A handshake's records are small.
+	limit      ReadLimit
+	isRelaying bool
+}
+
+func (c *pausableConn) Read(b []byte) (int, error) {
+	if c.paused {
+		return 0, relay.ErrWouldBlock
+	}
+	if c.isRelaying {
+		b = c.limit.Clip(b)
+	}
+	n, err := c.Conn.Read(b)
+	c.limit.Advance(b[:n])
+	return n, err
+}
+
+// SetWriteDeadline does nothing. crypto/tls allows a close_notify five seconds, after which the
+// data that is queued for a slow server would be lost in a reset.
+func (c *pausableConn) SetWriteDeadline(time.Time) error { return nil }
+
+// A socketConn is a socket's connection whose reads do not take a reset for an end of file.
+type socketConn struct {
+	net.Conn
+	socket *relay.Socket
+}
+
+func connOf(socket *relay.Socket) net.Conn { return socketConn{socket.Conn, socket} }
+
+func (c socketConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if err == io.EOF {
+		err = relay.EndOfFile(c.socket)
+	}
+	return n, err
+}
+
+func (c socketConn) Write(b []byte) (int, error) {
+	if err := c.socket.Send(b); err != nil {
+		return 0, err
+	}
+	return len(b), nil
+}

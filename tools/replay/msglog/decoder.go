@@ -1,0 +1,267 @@
+// Package logformat recognises the format of a message log and parses its records.
+//
+//	bytes -> text -> JSON, table, nats, bodies or lines -> fields -> messageFilter -> Record
+//
+// The start of the text decides the format. Whatever the text does not state, such as the unit
+// of its times, is reported in a note. A ledger accounts for every record and field, and raises a doubt if
+// what was left out may decide a forecast. [Names] from the user settle it. A record has at most [MaxRecord] bytes.
+//
+// A record of a log without topics may itself be the message, as {"t":1,"value":21.5,"rpm":900} is. The whole record
+// therefore counts as the payload if it has an unknown field, or two fields that are named like a payload. A field
+// named payload, b64 or hex always counts as the payload.
+
+package msglog
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"unicode/utf8"
+
+	"sheaf/internal/base/lazyregexp"
+	"sheaf/internal/base/usertext"
+)
+
+const (
+	// MaxRecord bounds a line, and a record that spans several lines.
+	MaxRecord = 16 << 20
+	// SampleSize is how much of a log decides its format.
+	LogformatSampleSize = 64 << 10
+
+	maxNotes = 16
+)
+
+// These are the remedies for logs that lack something.
+const (
+	recordJSON = `record with mosquitto_sub -t '#' -R -F %j`
+	recordHex  = `record with mosquitto_sub -t '#' -R -F '{"t":%U,"qos":%q,"topic":"%t","hex":"%x"}'`
+)
+
+// A Record is a message as a log states it.
+type Record struct {
+	Line          int
+	Stamp         Stamp // Stamp is zero if the Decoder ignores times.
+	Client, Topic string
+	Payload       []byte // Payload is owned by the caller.
+	QoS           uint8
+	// Retained marks a stored message that the broker sent because the recorder subscribed.
+	// Marked reports whether the log states that for this record.
+	Retained, Marked bool
+}
+
+// A format parses one kind of log.
+type format interface {
+	// next returns the fields of the next message, or io.EOF.
+	next() (*fields, error)
+}
+
+// A Decoder reads the records of a log.
+type Decoder struct {
+	text      *text
+	messages  *messageFilter // messages is nil until the format is known.
+	clock     *clock         // clock is nil if times are ignored.
+	ledger    ledger
+	evidence  evidence
+	lookalike string // lookalike says what else the lines of the file seem to be, or is empty.
+}
+
+// NewDecoder returns a Decoder. If timed is set, every record needs a valid time.
+func NewDecoder(r io.Reader, timed bool) *Decoder {
+	d := &Decoder{text: newText(r), ledger: ledger{byName: map[string]*fieldUse{}}}
+	if timed {
+		d.clock = &clock{notes: &d.text.notes}
+	}
+	return d
+}
+
+// SetNames must be called before Next, if at all.
+func (d *Decoder) SetNames(n Names) {
+	d.text.names = n
+	d.ledger.names = n
+}
+
+// Account says how many records have been used and skipped so far, and what each field was taken for.
+func (d *Decoder) Account() []string { return d.ledger.account() }
+
+// Doubts returns the cause and the remedy for each ambiguity so far.
+func (d *Decoder) Doubts() []string {
+	isConfirmed := d.text.names.states(roleTopic) || d.text.names.states(rolePayload)
+	if other := cmp.Or(d.lookalike, d.ledger.lookalike()); other != "" && !isConfirmed {
+		return []string{
+			other + `; if it is a message log, add --fields topic=NAME, or --fields topic= if it has no topics`,
+		}
+	}
+	if doubts := d.ledger.doubts(); doubts != nil || len(d.text.names) > 0 { // Whoever names a field means a log.
+		return doubts
+	}
+	return d.evidence.doubts()
+}
+
+// Notes returns the sentences that say how the log has been interpreted so far.
+func (d *Decoder) Notes() []string { return slices.Concat([]string(d.text.notes), d.ledger.notes()) }
+
+// Next returns the next record, or io.EOF. It must not be called again after an error.
+func (d *Decoder) Next() (Record, error) {
+	if d.messages == nil {
+		return d.first()
+	}
+	return d.next()
+}
+
+// first chooses the format, and returns the first record.
+func (d *Decoder) first() (Record, error) {
+	tooWide := wideHeader(d.text.sample())
+	format, _, err := detect(d.text, d.clock != nil)
+	if err != nil {
+		return Record{}, cmp.Or(tooWide, fmt.Errorf("line 1: %w", err))
+	}
+	_, isLines := format.(*linesFormat)
+	if isLines {
+		d.lookalike = lookalikeOfLines(sampleLines(d.text.sample()))
+	}
+	d.messages = newMessageFilter(d.text, format, &d.ledger)
+
+	r, err := d.next()
+	if err != nil && err != io.EOF && isLines {
+		return r, cmp.Or(tooWide, err)
+	}
+	return r, err
+}
+
+func (d *Decoder) next() (r Record, err error) {
+	f, line, err := d.messages.next()
+	if err == io.EOF {
+		return r, cmp.Or(d.ledger.finish(), err)
+	} else if err == nil {
+		r, err = f.record(d.text, d.clock)
+	}
+	if err != nil {
+		return r, fmt.Errorf("line %d: %w", line, err)
+	}
+	r.Line = line
+	d.ledger.use(f, r.Retained)
+	d.evidence.add(f)
+	return r, nil
+}
+
+// IsLog reports whether a file that begins with head is probably a log. That includes some unsupported
+// logs, for which a Decoder returns an error that explains the problem.
+func LogformatIsLog(head []byte) bool {
+	t := newText(bytes.NewReader(head))
+	isWideTable := wideHeader(t.sample()) != nil && utf8.Valid(t.sample()[:maxColumns])
+	_, likely, _ := detect(t, true)
+	return likely || isWideTable
+}
+
+// unreadable lists the files that are likely to be mistaken for a supported log.
+var unreadable = []struct{ pattern, problem string }{
+	{
+		`^(PK\x03\x04(?s:.*)(xl/|opendocument\.spreadsheet)|\x{fffd}\x{fffd}\x11\x{871})`,
+		"this looks like a spreadsheet; save it as CSV",
+	},
+	{`^(.*\n){1,5}(\[\s*)?\{\s*"`, "this looks like JSON below other text; remove the lines above it"},
+	{`^\s*<(\?xml|root>)`, "this looks like XML; export the messages as JSON or CSV"},
+	{`(?m)^\s*messages:\r?\n\s*- `, "this looks like YAML; export the messages as JSON or CSV"},
+	{
+		`(?m)^(\[.*\] .{1,4} +)?topic: .*, qos: \d|^\[.*\] .{1,4} +payload: `,
+		"this looks like the default output of mqttx sub; record with --output-mode clean",
+	},
+	{
+		`(?m)^Client \S+ (sending CONNECT|received PUBLISH)`,
+		"this looks like the output of mosquitto_sub -d; omit -d and " + recordJSON,
+	},
+	{
+		`(?m)^[\dT:-]+: (mosquitto version|New (client )?connect|(Received|Sending) (PUBLISH|PING))`,
+		"this looks like the broker's own log, which has no payloads; " + recordJSON,
+	},
+}
+
+const packetList = "this looks like a list of packets, and replay needs the capture itself"
+
+// lookalikes lists other text that has a time and a word at the start of its lines.
+var lookalikes = []struct {
+	line    func() *regexp.Regexp
+	problem string
+}{
+	{lazyregexp.New(`^[^{"/]* IP6? \S+ > \S+: `), packetList},
+	{
+		lazyregexp.New(`^[\d\WTZ]+\b(TRACE|DEBUG|INFO|WARN|WARNING|ERROR)[\]:\s,;|]`),
+		"this looks like a program's own log",
+	},
+}
+
+// lookalikeOfLines says what most of the lines look like, unless that is messages.
+func lookalikeOfLines(lines []string) string {
+	lines = slices.DeleteFunc(lines, isFiller)
+	for _, l := range lookalikes {
+		if others := slices.DeleteFunc(slices.Clone(lines), l.line().MatchString); 2*len(others) < len(lines) {
+			return l.problem
+		}
+	}
+	return ""
+}
+
+// detect chooses the format. Almost any text can be split into topics and payloads, so likely
+// reports whether there is better evidence than that.
+func detect(t *text, timed bool) (f format, likely bool, err error) {
+	sample := t.sample()
+	if jsonStart().Match(sample) {
+		return &jsonFormat{text: t}, true, nil
+	}
+	if err := usertext.CheckMark(sample); err != nil {
+		return nil, true, err
+	}
+	lines := sampleLines(sample)
+	if f := detectNATS(t, lines); f != nil {
+		return f, true, nil
+	}
+	table, headerErr := detectTable(t, lines)
+	if table != nil {
+		return table, true, nil
+	}
+	if m := titledJSON().FindSubmatch(sample); m != nil {
+		t.line += bytes.Count(m[1], []byte("\n"))
+		t.in.Discard(len(m[1]))
+		t.notes.add(fmt.Sprintf("the text above line %d was skipped", t.line))
+		return &jsonFormat{text: t}, true, nil
+	}
+	for _, u := range unreadable {
+		if regexp.MustCompile(u.pattern).Match(sample) {
+			return nil, true, errors.New(u.problem)
+		}
+	}
+	if t.names.needHeader() {
+		return nil, true, missingField(t, lines)
+	}
+	if headerErr != nil {
+		return tableWithoutTopic(t, lines, headerErr)
+	}
+	if f := detectBodies(t, lines); f != nil {
+		return f, true, nil
+	}
+	layout, likely := detectLines(t, lines)
+	if timed && !layout.readsFirst(lines) {
+		if err := explainTable(lines); err != nil {
+			t.notes = nil // They describe the layout, which is not used.
+			return tableWithoutTopic(t, lines, err)
+		}
+	}
+	if err := layout.checkColumns(lines, timed); err != nil {
+		t.notes = nil
+		return nil, true, err
+	}
+	return layout, likely, nil
+}
+
+// notes holds distinct sentences, in the order in which they first applied.
+type notes []string
+
+func (n *notes) add(note string) {
+	if len(*n) < maxNotes && !slices.Contains(*n, note) {
+		*n = append(*n, note)
+	}
+}

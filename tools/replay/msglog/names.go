@@ -1,0 +1,164 @@
+package msglog
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"sheaf/internal/base/lazyregexp"
+	"sheaf/internal/base/usertext"
+)
+
+// roleLabels has the word for each role in notes and in --fields.
+var roleLabels = [roles]string{
+	roleTime:     "time",
+	roleDate:     "date",
+	roleTopic:    "topic",
+	roleBase64:   "b64",
+	roleHex:      "hex",
+	rolePayload:  "payload",
+	roleEncoding: "encoding",
+	roleLength:   "length",
+	roleClient:   "client",
+	roleQoS:      "qos",
+	roleRetain:   "retain",
+	roleSent:     "direction",
+}
+
+// Names holds what the user has said about the fields of a log. An empty name says that no field has the role.
+// A role without an entry is found by its usual names.
+type Names map[role]string
+
+// ParseNames parses entries such as "time=ts".
+func ParseNames(entries []string) (Names, error) {
+	n := Names{}
+	for _, entry := range entries {
+		if strings.TrimSpace(entry) == "" {
+			continue
+		}
+		label, name, hasName := strings.Cut(entry, "=")
+		name = strings.Trim(name, ` "'`)
+		r := role(slices.Index(roleLabels[:], usertext.Keyword(label)))
+		switch {
+		case !hasName || r <= roleNone:
+			return nil, fmt.Errorf("%.80q: expected ROLE=NAME, where ROLE is one of %s",
+				entry, strings.Join(roleLabels[roleNone+1:], ", "))
+		case n.states(r):
+			return nil, fmt.Errorf("%.80q: the %s is named twice", entry, roleLabels[r.kind()])
+		case n.roleOf(name) != roleNone:
+			return nil, fmt.Errorf("%.80q: that field is the %s already", entry, roleLabels[n.roleOf(name)])
+		case r == rolePayload && parseColumn(name).role.kind() == rolePayload:
+			r = parseColumn(name).role // A field "hex" is still decoded.
+		}
+		n[r] = name
+	}
+	return n, nil
+}
+
+// plainName matches the names that neither a shell nor ParseNames would change.
+var plainName = lazyregexp.New(`^[\w.@-]+$`)
+
+// fieldsFlag returns the flag that gives a role to one of the candidates, ready to be pasted into a shell.
+// It has a placeholder unless there is only one candidate, whose name needs no quotes.
+func fieldsFlag(r role, candidates ...string) string {
+	name := "NAME"
+	if len(candidates) == 1 && plainName().MatchString(candidates[0]) {
+		name = candidates[0]
+	}
+	return "--fields " + roleLabels[r] + "=" + name
+}
+
+// kind returns rolePayload for each encoding of the payload, and otherwise r.
+func (r role) kind() role {
+	if r == roleBase64 || r == roleHex {
+		return rolePayload
+	}
+	return r
+}
+
+// states reports whether the user has decided about a role.
+func (n Names) states(r role) bool {
+	for named := range n {
+		if named.kind() == r.kind() && (n[named] != "" || named == r || named == rolePayload) {
+			return true
+		}
+	}
+	return false
+}
+
+// denies reports whether the user has said that no field has a role.
+func (n Names) denies(r role) bool {
+	name, ok := n[r]
+	return ok && name == ""
+}
+
+// roleOf returns the role that the user has given to a field.
+func (n Names) roleOf(field string) role {
+	for r, name := range n {
+		if name != "" && strings.EqualFold(name, field) {
+			return r
+		}
+	}
+	return roleNone
+}
+
+// column finds the role of a field.
+func (n Names) column(field string) column {
+	c := parseColumn(field)
+	if n.roleOf(field) != roleNone {
+		c.name = field // It may be too long for parseColumn.
+	}
+	return n.apply(c)
+}
+
+// apply replaces the usual role of a column with the user's.
+func (n Names) apply(c column) column {
+	measuresAnother := c.role == roleLength && n.states(rolePayload) && n.roleOf("payload") == roleNone
+	if r := n.roleOf(c.name); r != roleNone || n.states(c.role) || measuresAnother {
+		c.role = r
+		c.rank = 0
+	}
+	return c
+}
+
+// missing returns the first role whose named field is absent, or roleNone.
+func (n Names) missing(isPresent func(role) bool) role {
+	for r := range roles {
+		if n[r] != "" && !isPresent(r) {
+			return r
+		}
+	}
+	return roleNone
+}
+
+// excludes reports whether a record lacks a time, a topic or a payload that the user has named.
+func (n Names) excludes(f *fields) bool {
+	return len(n) > 0 && n.missing(func(r role) bool {
+		isOptional := r != roleTime && r != roleTopic && r.kind() != rolePayload
+		return isOptional || f.has(r)
+	}) != roleNone
+}
+
+// needHeader reports whether a name is not just the position of a field in a line.
+func (n Names) needHeader() bool {
+	return n.missing(func(r role) bool { return strings.Trim(n[r], "0123456789") == "" }) != roleNone
+}
+
+// appearIn reports whether JSON text has a named field as a key.
+func (n Names) appearIn(text []byte) bool {
+	for _, name := range n {
+		if name != "" && strings.Contains(strings.ToLower(string(text)), `"`+strings.ToLower(name)+`"`) {
+			return true
+		}
+	}
+	return false
+}
+
+// missingError says that the log has the given fields, but not the one that was named for a role.
+func (n Names) missingError(r role, fields []string) error {
+	if len(fields) == 0 {
+		return fmt.Errorf("--fields names %.80q as the %s, but the fields of this log have no names",
+			n[r], roleLabels[r])
+	}
+	return fmt.Errorf("--fields names %.80q as the %s, but the log has only %s", n[r], roleLabels[r], quoteAll(fields))
+}

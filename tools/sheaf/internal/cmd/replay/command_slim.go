@@ -1,0 +1,19 @@
+//go:build slim
+
+package replay
+
+import (
+	"errors"
+
+	"github.com/spf13/cobra"
+)
+
+// New returns a hidden command, which only says that the slim build has no inspect.
+func NewInspect(func(*cobra.Command) Player) *cobra.Command {
+	return &cobra.Command{
+		Use: "inspect", Hidden: true, DisableFlagParsing: true,
+		RunE: func(*cobra.Command, []string) error {
+			return errors.New("the slim build cannot inspect frames; use the full build")
+		},
+	}
+}

@@ -1,6 +1,0 @@
-//go:build slim
-
-package tuning
-
-// mostGarbage is the highest GOGC that the pacer sets: a router is short of memory.
-const mostGarbage = 10
