@@ -111,7 +111,7 @@ func TestReachWithoutADevice(t *testing.T) {
 
 // Under gVisor and outside Linux, the gateway knows only the addresses of the host's interfaces.
 func TestReachOnAPolledHost(t *testing.T) {
-	poller, err := tun.New(func() ([]net.Addr, error) {
+	poller, err := tun.NewPoller(func() ([]net.Addr, error) {
 		return []net.Addr{&net.IPNet{IP: net.IPv4(10, 2, 0, 1), Mask: net.CIDRMask(24, 32)}}, nil
 	})
 	must(t, err)

@@ -26,7 +26,7 @@ import (
 // A block is not parked behind another program's rule.
 
 // blockTables marks the upper half of the steering tables, whose numbers exceed any usual interface index.
-const blockTables = Tables | 1<<23
+const blockTables = steeringTables | 1<<23
 
 // blockTable returns the table for the blocks of the gateway that has a fallback metric.
 func blockTable(metric uint32) uint32 { return blockTables | metric&(1<<23-1) }

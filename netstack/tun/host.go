@@ -6,7 +6,7 @@ type Host struct {
 	source hostSource
 }
 
-// A hostSource is a netlinkHost or a polledHost.
+// A hostSource is a netlinkHost or a [Poller].
 type hostSource interface {
 	Networks() (HostNetworks, error)
 	Watch(changed func(HostNetworks))

@@ -27,7 +27,7 @@ func (t *Interface) Overridden(server netip.AddrPort) (clients []netip.Prefix, e
 		return nil, fmt.Errorf("listing the host's rules: %w", err)
 	}
 	rules = slices.DeleteFunc(rules, func(r netlink.Rule) bool {
-		return r.Priority > Priority || r.Table == unix.RT_TABLE_LOCAL || isSteeringRule(r) || isPinRule(r)
+		return r.Priority > SteeringPriority || r.Table == unix.RT_TABLE_LOCAL || isSteeringRule(r) || isPinRule(r)
 	})
 	if len(rules) == 0 {
 		return nil, nil

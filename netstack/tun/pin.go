@@ -145,7 +145,7 @@ func setPins(handle *netlink.Handle, listed, wanted []netlink.Rule) (hasRemoved 
 
 // isPinRule reports whether a rule is a pin, an exception, or the rule at which the exceptions land.
 func isPinRule(r netlink.Rule) bool {
-	return r.Table == PinMarker || r.SuppressIfgroup == PinMarker
+	return r.Table == pinMarker || r.SuppressIfgroup == pinMarker
 }
 
 // pinKey tells the rules of pins apart.

@@ -246,7 +246,7 @@ func (p *pinPlanner) uplinkReplies(r netlink.Rule) (parts []netlink.Rule) {
 // priorityBefore returns the priority of the pins. No other rule has it or that of the exceptions, which would jump
 // over such a rule.
 func (p *pinPlanner) priorityBefore(overridden int) int {
-	isTaken := map[int]bool{Priority - 1: true, Priority: true, Priority + 1: true}
+	isTaken := map[int]bool{SteeringPriority - 1: true, SteeringPriority: true, SteeringPriority + 1: true}
 	for _, r := range p.rules {
 		isTaken[r.Priority] = true
 	}
@@ -328,7 +328,7 @@ func (p *pinPlanner) pin(to netip.Prefix, priority int) netlink.Rule {
 	r.Priority = priority
 	r.Table = unix.RT_TABLE_MAIN
 	r.SuppressPrefixlen = 0
-	r.SuppressIfgroup = PinMarker
+	r.SuppressIfgroup = pinMarker
 	return r
 }
 
@@ -336,7 +336,7 @@ func (p *pinPlanner) pin(to netip.Prefix, priority int) netlink.Rule {
 func (p *pinPlanner) landing(priority int) netlink.Rule {
 	r := p.ruleFor(netip.Prefix{})
 	r.Priority = priority + 1
-	r.Table = PinMarker
+	r.Table = pinMarker
 	r.Type = unix.FR_ACT_NOP
 	return r
 }
@@ -346,7 +346,7 @@ func (p *pinPlanner) landing(priority int) netlink.Rule {
 func exception(r netlink.Rule, priority int) netlink.Rule {
 	r.Priority = priority - 1
 	r.Goto = priority + 1
-	r.Table = PinMarker
+	r.Table = pinMarker
 	r.Protocol = fallbackProtocol
 	r.SuppressPrefixlen = -1
 	r.SuppressIfgroup = -1

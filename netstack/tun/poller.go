@@ -1,6 +1,3 @@
-// Package hostpoll follows the host's addresses on systems that do not announce changes, such as macOS and gVisor.
-// It knows no routes, and notices a change up to two seconds late.
-
 package tun
 
 import (
@@ -14,25 +11,20 @@ import (
 	"sheaf/internal/base/cidr"
 )
 
-// interval is the time between two checks for changes.
-const interval = 2 * time.Second
+// pollInterval is the time between two checks for changes.
+const pollInterval = 2 * time.Second
 
-// Networks is a snapshot from a Poller. The caller owns the slices.
-type Networks struct {
-	Own    []netip.Prefix // Own lists the local and broadcast addresses.
-	Routed []netip.Prefix // Routed lists the directly connected networks.
-}
-
-// A Poller lists the addresses of the host's interfaces at a fixed interval.
+// A Poller follows the host's addresses on systems that do not announce changes, such as macOS and gVisor. It knows
+// only the directly connected networks, and notices a change up to two seconds late.
 type Poller struct {
 	list    func() ([]net.Addr, error)
-	first   Networks
+	first   HostNetworks
 	closed  chan struct{}
 	closing sync.Once
 }
 
-// New returns a Poller that calls list, which works like [net.InterfaceAddrs].
-func New(list func() ([]net.Addr, error)) (*Poller, error) {
+// NewPoller returns a Poller that calls list, which works like [net.InterfaceAddrs].
+func NewPoller(list func() ([]net.Addr, error)) (*Poller, error) {
 	p := &Poller{list: list, closed: make(chan struct{})}
 	first, err := p.Networks()
 	if err != nil {
@@ -42,8 +34,16 @@ func New(list func() ([]net.Addr, error)) (*Poller, error) {
 	return p, nil
 }
 
+func openPolledHost() (hostSource, error) {
+	p, err := NewPoller(net.InterfaceAddrs)
+	if err != nil {
+		return nil, err
+	}
+	return p, nil
+}
+
 // Networks returns the current addresses and networks.
-func (p *Poller) Networks() (n Networks, err error) {
+func (p *Poller) Networks() (n HostNetworks, err error) {
 	addresses, err := p.list()
 	if err != nil {
 		return n, fmt.Errorf("listing the host's addresses: %w", err)
@@ -62,7 +62,7 @@ func (p *Poller) Networks() (n Networks, err error) {
 }
 
 // add records one address of an interface.
-func (n *Networks) add(address netip.Prefix) {
+func (n *HostNetworks) add(address netip.Prefix) {
 	ip := address.Addr()
 	if ip.IsLoopback() {
 		n.Own = append(n.Own, address.Masked())
@@ -78,11 +78,11 @@ func (n *Networks) add(address netip.Prefix) {
 	}
 }
 
-// Watch calls changed after each change since New, one call at a time, until Close.
-func (p *Poller) Watch(changed func(Networks)) {
+// Watch calls changed after each change since NewPoller, one call at a time, until Close.
+func (p *Poller) Watch(changed func(HostNetworks)) {
 	for last := p.first; ; {
 		select {
-		case <-time.After(interval):
+		case <-time.After(pollInterval):
 		case <-p.closed:
 			return
 		}
@@ -90,7 +90,7 @@ func (p *Poller) Watch(changed func(Networks)) {
 		n, err := p.Networks()
 		isSame := slices.Equal(n.Own, last.Own) && slices.Equal(n.Routed, last.Routed)
 		if err == nil && !isSame {
-			last = Networks{Own: slices.Clone(n.Own), Routed: slices.Clone(n.Routed)}
+			last = HostNetworks{Own: slices.Clone(n.Own), Routed: slices.Clone(n.Routed)}
 			changed(n)
 		}
 	}

@@ -29,7 +29,7 @@ func listings(texts ...string) func() ([]net.Addr, error) {
 	}
 }
 
-func TestNetworks(t *testing.T) {
+func TestPollerListsNetworks(t *testing.T) {
 	for address, want := range map[string]string{
 		"127.0.0.1/8": "{[127.0.0.0/8] []}",
 		"10.2.0.1/23": "{[10.2.0.1/32 10.2.1.255/32] [10.2.0.0/23]}",
@@ -37,7 +37,7 @@ func TestNetworks(t *testing.T) {
 		"10.2.0.0/31": "{[10.2.0.0/32] [10.2.0.0/31]}",
 		"fd02::1/16":  "{[fd02::1/128] [fd02::/16]}",
 	} {
-		p, err := New(listings(address))
+		p, err := NewPoller(listings(address))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -47,16 +47,16 @@ func TestNetworks(t *testing.T) {
 	}
 }
 
-func TestNewNeedsAListing(t *testing.T) {
-	if _, err := New(listings("failure")); err == nil {
+func TestNewPollerNeedsAListing(t *testing.T) {
+	if _, err := NewPoller(listings("failure")); err == nil {
 		t.Error("a host with unknown addresses counts as one without addresses")
 	}
 }
 
 // Neither another order nor a failed listing is a change.
-func TestWatchReportsOnlyChanges(t *testing.T) {
+func TestPollerReportsOnlyChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, err := New(listings("fd01::1/64 fd02::1/64", "fd02::1/64 fd01::1/64", "failure", "fd03::1/64"))
+		p, err := NewPoller(listings("fd01::1/64 fd02::1/64", "fd02::1/64 fd01::1/64", "failure", "fd03::1/64"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -65,7 +65,7 @@ func TestWatchReportsOnlyChanges(t *testing.T) {
 
 		var got []string
 		began := time.Now()
-		p.Watch(func(n Networks) { got = append(got, fmt.Sprint(time.Since(began), n.Own)) })
+		p.Watch(func(n HostNetworks) { got = append(got, fmt.Sprint(time.Since(began), n.Own)) })
 		if want := []string{"6s [fd03::1/128]"}; !slices.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}

@@ -34,8 +34,11 @@ var (
 	errNoRepair     = errors.New("the kernel does not allow TCP_REPAIR")
 )
 
-// resetDirect implements [directreset.Send] for a steered server.
-func (t *Interface) resetDirect(c Conn) error {
+// ResetDirect resets a steered server's end of a connection, along the route that the client's own packets would take.
+// It sends nothing if it cannot be sure of that route, or if the kernel refuses.
+//
+// Only sheaf itself needs this.
+func (t *Interface) ResetDirect(c DirectConn) error {
 	t.routing.Lock()
 	defer t.routing.Unlock()
 
@@ -53,7 +56,7 @@ func (t *Interface) resetDirect(c Conn) error {
 }
 
 // prepareReset returns the rule that gives the host's own packets of a connection the route of its client.
-func (t *Interface) prepareReset(c Conn) (steeringRule, error) {
+func (t *Interface) prepareReset(c DirectConn) (steeringRule, error) {
 	r, err := t.routeOfClient(c.Client, c.Server)
 	if err != nil {
 		return steeringRule{}, err
@@ -97,7 +100,7 @@ func (t *Interface) routeOfClient(client netip.Addr, server netip.AddrPort) (rou
 
 // hasTaken reports whether a connection is known to have taken a route. The kernel has chosen that route without a
 // firewall mark, and for the gateway's user, so the connection's packets may have had another one.
-func (t *Interface) hasTaken(c Conn, r route) bool {
+func (t *Interface) hasTaken(c DirectConn, r route) bool {
 	source := c.Source.Addr()
 	if source != c.Client || t.isLocal(source) { // NAT and the host's sockets take the address of their interface.
 		return t.hasAddress(r.link, source)
@@ -130,7 +133,7 @@ func (t *Interface) routeAnswers(server netip.AddrPort, e exit) error {
 }
 
 // sendReset sends the window probe and the reset. It fails if one of the host's sockets has the connection.
-func sendReset(c Conn) error {
+func sendReset(c DirectConn) error {
 	fd, err := unix.Socket(family(c.Server.Addr()), unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
 		return err

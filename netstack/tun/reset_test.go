@@ -18,7 +18,7 @@ var uplink4 = netip.MustParseAddr("203.0.113.2")
 
 // forgottenConnection connects to the listener before the server is steered, and closes the client's socket without
 // sending anything. It returns the server's end, and the connection as a reset needs it.
-func forgottenConnection(t *testing.T, d *Interface, l net.Listener, client, source netip.Addr) (net.Conn, Conn) {
+func forgottenConnection(t *testing.T, d *Interface, l net.Listener, client, source netip.Addr) (net.Conn, DirectConn) {
 	t.Helper()
 	must(t, d.Steer(adopted4, nil, false))
 	ipCommand(t, fmt.Sprintf("addr add %v/32 dev lo", source))
@@ -28,7 +28,7 @@ func forgottenConnection(t *testing.T, d *Interface, l net.Listener, client, sou
 	must(t, err)
 	t.Cleanup(func() { accepted.Close() })
 
-	c := Conn{Client: client, Source: netip.AddrPortFrom(source, device4.Port()), Server: adopted4}
+	c := DirectConn{Client: client, Source: netip.AddrPortFrom(source, device4.Port()), Server: adopted4}
 	raw, err := dialled.(*net.TCPConn).SyscallConn()
 	must(t, err)
 	must(t, raw.Control(func(fd uintptr) {
@@ -92,7 +92,7 @@ func TestResetDirect(t *testing.T) {
 			ipCommand(t, strings.FieldsFunc(test.commands, func(r rune) bool { return r == ';' })...)
 			keepCapabilities(t, 1<<unix.CAP_NET_ADMIN)
 
-			if err := Send(d, c); !errors.Is(err, test.err) {
+			if err := d.ResetDirect(c); !errors.Is(err, test.err) {
 				t.Fatalf("the error is %v, want %v", err, test.err)
 			}
 			if repaired, err := d.Restore(); err != nil || len(repaired) > 0 {
@@ -120,7 +120,7 @@ func TestResetDirectSparesALiveSocket(t *testing.T) {
 	must(t, err)
 	defer accepted.Close()
 
-	err = Send(d, Conn{Client: device4.Addr(), Source: source, Server: adopted4})
+	err = d.ResetDirect(DirectConn{Client: device4.Addr(), Source: source, Server: adopted4})
 	if !errors.Is(err, unix.EADDRNOTAVAIL) {
 		t.Errorf("the error is %v, want %v", err, unix.EADDRNOTAVAIL)
 	}
@@ -135,7 +135,7 @@ func TestRefusedRepairSendsNothing(t *testing.T) {
 	openSteering(t)
 	listenBehindUplink(t)
 	keepCapabilities(t, 1<<unix.CAP_NET_RAW) // This permits all the other options.
-	err := sendReset(Conn{Client: uplink4, Source: netip.AddrPortFrom(uplink4, 4000), Server: adopted4})
+	err := sendReset(DirectConn{Client: uplink4, Source: netip.AddrPortFrom(uplink4, 4000), Server: adopted4})
 	if !errors.Is(err, errNoRepair) {
 		t.Errorf("the error is %v, want %v", err, errNoRepair)
 	}

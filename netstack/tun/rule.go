@@ -54,17 +54,17 @@ const (
 )
 
 // parkedPriority leaves room behind the rules that steer for ten rules without a priority.
-const parkedPriority = Priority + 12
+const parkedPriority = SteeringPriority + 12
 
 // kernelActions has the kernel's action and the priority for each ruleAction.
 var kernelActions = [...]struct {
 	action   byte
 	priority uint32
 }{
-	actionSteer: {unix.FR_ACT_TO_TBL, Priority},
-	actionJump:  {unix.FR_ACT_GOTO, Priority - 1},
-	actionLand:  {unix.FR_ACT_NOP, Priority + 1},
-	actionExit:  {unix.FR_ACT_TO_TBL, Priority - 1},
+	actionSteer: {unix.FR_ACT_TO_TBL, SteeringPriority},
+	actionJump:  {unix.FR_ACT_GOTO, SteeringPriority - 1},
+	actionLand:  {unix.FR_ACT_NOP, SteeringPriority + 1},
+	actionExit:  {unix.FR_ACT_TO_TBL, SteeringPriority - 1},
 	actionPark:  {unix.FR_ACT_TO_TBL, parkedPriority},
 }
 
@@ -169,17 +169,17 @@ func parseSteeringRule(m []byte) (r steeringRule, ok bool) {
 	}
 
 	// The kernel has one action for actionSteer and actionExit, so the group tells them apart.
-	if IsSteeringTable(group) {
+	if isSteeringTable(group) {
 		r.action = actionExit
 		r.exitTable = r.table
 		r.table = group
 	}
-	return r, IsSteeringTable(r.table) && r.to.IsValid()
+	return r, isSteeringTable(r.table) && r.to.IsValid()
 }
 
 // isSteeringRule reports whether a rule that package netlink has listed is a steeringRule.
 func isSteeringRule(r netlink.Rule) bool {
-	return IsSteeringTable(uint32(r.Table)) || IsSteeringTable(uint32(r.SuppressIfgroup))
+	return isSteeringTable(uint32(r.Table)) || isSteeringTable(uint32(r.SuppressIfgroup))
 }
 
 func (s *routeSocket) addRule(r steeringRule) error {
@@ -215,7 +215,7 @@ func (s *routeSocket) surveyRules() (rules []steeringRule, hasRuleBetween bool, 
 		err = s.request(unix.RTM_GETRULE, unix.NLM_F_DUMP, make([]byte, sizeofRuleHeader), func(m []byte) {
 			if r, ok := parseSteeringRule(m); ok {
 				rules = append(rules, r)
-			} else if priority := rulePriority(m); Priority < priority && priority <= parkedPriority {
+			} else if priority := rulePriority(m); SteeringPriority < priority && priority <= parkedPriority {
 				hasRuleBetween = true
 			}
 		})

@@ -85,7 +85,7 @@ func (t *Interface) Steer(server netip.AddrPort, sources []netip.Prefix, allOwn 
 	return t.checkSteered(server)
 }
 
-func (t *Interface) steeringTable() uint32 { return Tables + uint32(t.index) }
+func (t *Interface) steeringTable() uint32 { return steeringTables + uint32(t.index) }
 
 func (t *Interface) planSteering(server netip.AddrPort, sources []netip.Prefix, allOwn bool) (s steered) {
 	to := server.Addr()
@@ -195,7 +195,7 @@ func (t *Interface) checkSteered(server netip.AddrPort) error {
 
 	r, err := t.kernel.lookUp(server.Addr(), flow{proto: unix.IPPROTO_TCP, port: server.Port()})
 	if err == nil && r.link != t.index {
-		return fmt.Errorf("%w sends its packets to table %d", ErrEarlier, r.table)
+		return fmt.Errorf("%w sends its packets to table %d", ErrEarlierRule, r.table)
 	}
 	return nil
 }
@@ -256,7 +256,7 @@ func staleSteeringRules(kernel *routeSocket, handle *netlink.Handle) ([]steering
 	isStale := map[uint32]bool{}
 	for _, r := range rules {
 		if _, known := isStale[r.table]; !known {
-			_, missing := handle.LinkByIndex(int(r.table - Tables))
+			_, missing := handle.LinkByIndex(int(r.table - steeringTables))
 			isStale[r.table] = errors.As(missing, &netlink.LinkNotFoundError{})
 		}
 	}

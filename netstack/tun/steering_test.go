@@ -289,8 +289,8 @@ func TestRulesOfAKilledGateway(t *testing.T) {
 }
 
 func FuzzParseSteeringRule(f *testing.F) {
-	f.Add(steeringRule{table: Tables + 3, to: adopted4.Addr(), from: sources4[1], port: 1883, mark: 1 << 16, own: true}.message())
-	f.Add(steeringRule{action: actionExit, table: Tables + 3, exitTable: 52, to: adopted6.Addr(), from: sources6[0], sourcePorts: exitPorts(0)}.message())
+	f.Add(steeringRule{table: steeringTables + 3, to: adopted4.Addr(), from: sources4[1], port: 1883, mark: 1 << 16, own: true}.message())
+	f.Add(steeringRule{action: actionExit, table: steeringTables + 3, exitTable: 52, to: adopted6.Addr(), from: sources6[0], sourcePorts: exitPorts(0)}.message())
 	f.Fuzz(func(t *testing.T, m []byte) {
 		if r, ok := parseSteeringRule(m); ok && r.from.IsValid() {
 			if again, _ := parseSteeringRule(r.message()); again != r {

@@ -36,8 +36,6 @@ const (
 
 // An Interface is a layer 3 network interface. It is safe for concurrent use.
 type Interface struct {
-	resetSender
-
 	name      string
 	mtu       int
 	offload   bool
@@ -125,7 +123,6 @@ func newInterface(cfg *Config) (*Interface, error) {
 		spared:    make(map[netip.AddrPort][]netip.AddrPort),
 		exempt:    exemptions{dormant: new(prefixtable.Table[[]Exemption]), stale: make(chan struct{}, 1)},
 	}
-	t.resetSender = NewSender(t.resetDirect)
 
 	var errs [6]error
 	t.handle, errs[0] = netlink.NewHandle(unix.NETLINK_ROUTE)

@@ -17,10 +17,7 @@ var errNoDevice = fmt.Errorf("%w for %s: [tun] requires Linux; use [[forward]] a
 	ErrNoTUN, runtime.GOOS)
 
 // An Interface is not available on this system.
-type Interface struct {
-	linuxDevice
-	resetSender
-}
+type Interface struct{ linuxDevice }
 
 // linuxDevice lists the methods that an Interface has on Linux.
 type linuxDevice interface {
@@ -46,6 +43,7 @@ type linuxDevice interface {
 	DialDirect(ctx context.Context, server netip.AddrPort) (net.Conn, error)
 	DialDirectFor(ctx context.Context, client, server netip.AddrPort) (net.Conn, error)
 	InspectDirect(client netip.Addr, server netip.AddrPort) (uplink string, isHidden bool)
+	ResetDirect(DirectConn) error
 	Block(map[netip.AddrPort][]netip.Prefix) error
 	Overridden(server netip.AddrPort) ([]netip.Prefix, error)
 	Unsteered() ([]netip.AddrPort, error)

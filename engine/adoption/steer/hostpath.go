@@ -9,11 +9,11 @@ import (
 )
 
 // HostPath is the [DirectPath] of a TUN interface's host.
-type HostPath struct{ TUN tun.DirectresetInterface }
+type HostPath struct{ TUN *tun.Interface }
 
 // Reset implements [DirectPath]. It ignores the errors of connection tracking, which the kernel may lack.
 func (p HostPath) Reset(c hostconns.Conn, next, acked uint32) error {
-	reset := tun.Conn{Client: c.Client.Addr(), Source: c.Client, Server: c.Server, Next: next, Acked: acked}
+	reset := tun.DirectConn{Client: c.Client.Addr(), Source: c.Client, Server: c.Server, Next: next, Acked: acked}
 	if c.Translated.IsValid() {
 		reset.Source = c.Translated
 		return p.resetTranslated(reset)
@@ -22,7 +22,7 @@ func (p HostPath) Reset(c hostconns.Conn, next, acked uint32) error {
 	// An entry without NAT can remain from the tunnel, or from an earlier run's attempt to move the client. Without
 	// that entry, the host's NAT rules apply to the reset, so that no private address leaves the site.
 	wasTracked := hostconns.Untrack(c) == nil
-	err := tun.Send(p.TUN, reset)
+	err := p.TUN.ResetDirect(reset)
 	if wasTracked { // The client's own reset and the server's answer must pass the firewall.
 		_ = hostconns.Untrack(c)
 		_ = hostconns.Track(c)
@@ -32,10 +32,10 @@ func (p HostPath) Reset(c hostconns.Conn, next, acked uint32) error {
 
 // resetTranslated sends a reset from a NAT address. An entry in connection tracking keeps a NAT rule from changing the
 // port again, and lets the server's answer pass the firewall.
-func (p HostPath) resetTranslated(reset tun.Conn) error {
+func (p HostPath) resetTranslated(reset tun.DirectConn) error {
 	outside := hostconns.Conn{Client: reset.Source, Server: reset.Server}
 	isAdded := hostconns.Track(outside) == nil
-	err := tun.Send(p.TUN, reset)
+	err := p.TUN.ResetDirect(reset)
 	if err != nil && isAdded {
 		_ = hostconns.Untrack(outside)
 	}

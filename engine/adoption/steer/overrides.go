@@ -61,7 +61,7 @@ func (s *server) isOverridden(source netip.Prefix) bool {
 }
 
 func (s *server) whyOverridden() string {
-	why := fmt.Sprintf("%v takes the packets from %v", tun.ErrEarlier, s.overridden[0])
+	why := fmt.Sprintf("%v takes the packets from %v", tun.ErrEarlierRule, s.overridden[0])
 	if more := len(s.overridden) - 1; more > 0 {
 		why += fmt.Sprintf(" and %d more", more)
 	}

@@ -53,7 +53,7 @@ func TestStatusOmitsOverriddenSources(t *testing.T) {
 }
 
 func TestStatusSaysWhetherAnotherRuleKeepsTheHostFromSteering(t *testing.T) {
-	for err, want := range map[error]bool{errStuck: false, fmt.Errorf("%w wins", tun.ErrEarlier): true} {
+	for err, want := range map[error]bool{errStuck: false, fmt.Errorf("%w wins", tun.ErrEarlierRule): true} {
 		runSite(t, nil, func(s *testSite) {
 			s.open()
 			s.failSteering(err)

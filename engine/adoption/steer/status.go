@@ -43,7 +43,7 @@ func (s *Site) status() (all []status.Steering) {
 		}
 		if len(v.plan.Sources) > 0 && !t.Tunnel {
 			t.Why = s.why(v)
-			t.Overridden = !s.down && v.selector.cause == causeHost && errors.Is(v.hostFault, tun.ErrEarlier)
+			t.Overridden = !s.down && v.selector.cause == causeHost && errors.Is(v.hostFault, tun.ErrEarlierRule)
 			t.Problem = !s.down && (v.selector.cause == causeHost || v.selector.cause == causeUnreachable)
 			if at := v.selector.returnTime(); at != never {
 				t.Return = start.Add(at)

@@ -53,7 +53,7 @@ func classify(routes []netlink.Route, isPointToPoint func(link int) bool) (lans 
 // Containers returns the networks of the host's own containers, in ascending order. What cannot be read is left out.
 func Containers() []netip.Prefix {
 	links, _ := net.Interfaces()
-	links = slices.DeleteFunc(links, func(l net.Interface) bool { return !tun.IsBridge(l.Name) })
+	links = slices.DeleteFunc(links, func(l net.Interface) bool { return !tun.IsContainerBridge(l.Name) })
 	if len(links) == 0 {
 		return nil
 	}

@@ -163,7 +163,7 @@ func (c *forwardChains) checkUnnamedLANs(ctx context.Context) (open []netip.Pref
 func (c *forwardChains) openNetworks(within netip.Prefix) (open []netip.Prefix) {
 	for _, own := range slices.Concat(c.network.Addresses, c.network.Routes) {
 		own.Prefix = own.Prefix.Masked()
-		isLAN := own.Prefix.Addr().IsGlobalUnicast() && !tun.IsBridge(own.Interface)
+		isLAN := own.Prefix.Addr().IsGlobalUnicast() && !tun.IsContainerBridge(own.Interface)
 		isCandidate := isLAN && within.Overlaps(own.Prefix) && !slices.Contains(open, own.Prefix)
 		if isCandidate && c.judge(own.Into(c.tunnelInterface())).Outcome >= firewall.PartlyPassed {
 			open = append(open, own.Prefix)

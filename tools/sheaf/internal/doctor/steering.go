@@ -96,6 +96,6 @@ func (d *doctor) hasOnlyGuests(p netip.Prefix) bool {
 // gateway gives it back if the firewall drops the packets of one.
 func (d *doctor) isContainerNetwork(p netip.Prefix) bool {
 	return d.net != nil && slices.ContainsFunc(d.net.Within(p), func(r machine.Entry) bool {
-		return r.Prefix == p && tun.IsBridge(r.Interface)
+		return r.Prefix == p && tun.IsContainerBridge(r.Interface)
 	})
 }

@@ -83,7 +83,7 @@ func (h *Host) mayFaceDevices(n *machine.Network, own netip.Prefix) bool {
 	isUplink := slices.ContainsFunc(slices.Concat(n.Routes, n.OtherRoutes), func(r machine.Entry) bool {
 		return !r.IsSpecific() && (r.Interface == i.Name || slices.Contains(r.Hops, i.Name))
 	})
-	return !isUplink && !i.IsPointToPoint && !own.IsSingleIP() && !tun.IsBridge(i.Name)
+	return !isUplink && !i.IsPointToPoint && !own.IsSingleIP() && !tun.IsContainerBridge(i.Name)
 }
 
 // earlyStartSettings returns the settings without which mosquitto exits if a listener's address does not exist yet.

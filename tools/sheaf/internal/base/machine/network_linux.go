@@ -81,7 +81,7 @@ func (n *Network) addRoute(r *netlink.Route, names map[int]string) {
 func readMarkRules() (found []MarkRule) {
 	rules, _ := netlink.RuleList(netlink.FAMILY_ALL)
 	for _, r := range rules {
-		if (r.Mark != 0 || r.Mask != nil) && !tun.IsOwn(uint32(r.Table)) {
+		if (r.Mark != 0 || r.Mask != nil) && !tun.IsOwnRule(uint32(r.Table)) {
 			found = append(found, MarkRule{Priority: r.Priority, IsIPv6: r.Family == netlink.FAMILY_V6})
 		}
 	}

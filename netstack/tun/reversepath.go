@@ -1,5 +1,3 @@
-// Package rpfilter reads Linux's count of the packets that reverse-path filtering has dropped.
-
 package tun
 
 import (
@@ -9,11 +7,12 @@ import (
 	"strings"
 )
 
-// File is where the kernel shows the count.
-const File = "/proc/net/netstat"
+// NetstatFile is where Linux shows the counters of its IP stack.
+const NetstatFile = "/proc/net/netstat"
 
-// Drops returns the count since boot from a file such as [File], and reports whether the count is known.
-func Drops(path string) (n uint64, ok bool) {
+// ReversePathDrops returns how many packets reverse-path filtering has dropped since boot, from a file such as
+// [NetstatFile]. It reports whether the count is known.
+func ReversePathDrops(path string) (n uint64, ok bool) {
 	b, _ := os.ReadFile(path)
 	lines := strings.Split(string(b), "\n") // Each line of names is followed by one of values.
 	for i := 0; i+1 < len(lines); i += 2 {
