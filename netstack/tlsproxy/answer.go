@@ -1,6 +1,3 @@
-// Package tlshello says whether crypto/tls can serve the sender of a ClientHello, with how large records,
-// and which server it asks for.
-
 package tlsproxy
 
 import (
@@ -11,7 +8,7 @@ import (
 // These are what crypto/tls supports in TLS 1.3, for which [tls.ClientHelloInfo.SupportsCertificate] checks neither.
 var (
 	suites13 = []uint16{tls.TLS_AES_128_GCM_SHA256, tls.TLS_AES_256_GCM_SHA384, tls.TLS_CHACHA20_POLY1305_SHA256}
-	curves   = []tls.CurveID{tls.X25519MLKEM768, tls.X25519, tls.CurveP256, tls.CurveP384, tls.CurveP521}
+	curves13 = []tls.CurveID{tls.X25519MLKEM768, tls.X25519, tls.CurveP256, tls.CurveP384, tls.CurveP521}
 )
 
 // CanAnswer reports whether the gateway shares a version, a cipher suite and a signature scheme with a client.
@@ -21,7 +18,7 @@ func CanAnswer(hello tls.ClientHelloInfo, certificate *tls.Certificate) bool {
 		return false
 	}
 	return !slices.Contains(hello.SupportedVersions, tls.VersionTLS13) ||
-		(intersect(hello.CipherSuites, suites13) && intersect(hello.SupportedCurves, curves))
+		(intersect(hello.CipherSuites, suites13) && intersect(hello.SupportedCurves, curves13))
 }
 
 // curvesByCost groups the curves of TLS 1.2. On a 32-bit router, P-521 costs over ten times as much as P-256.

@@ -162,16 +162,16 @@ func (c *Connection) greet(ctx context.Context, client relay.Stream) {
 }
 
 // sendInfo passes the server's INFO line, if there is one, to a client that still waits for it.
-func (c *Connection) sendInfo(ctx context.Context, client relay.Stream, info Info) {
+func (c *Connection) sendInfo(ctx context.Context, client relay.Stream, info natsInfo) {
 	if info != nil && ctx.Err() == nil {
 		c.greeted = true
 		c.pinned = info["nonce"] != nil
-		_ = client.Send(info.WithoutURLs().Line(true)) // The handshake notices a broken stream.
+		_ = client.Send(info.withoutURLs().line(true)) // The handshake notices a broken stream.
 	}
 }
 
 // readInfo waits for the server's INFO line until ctx ends. It returns nil if there is none.
-func (c *Connection) readInfo(ctx context.Context) Info {
+func (c *Connection) readInfo(ctx context.Context) natsInfo {
 	conn := c.socket.Conn
 	interrupted := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
@@ -182,12 +182,12 @@ func (c *Connection) readInfo(ctx context.Context) Info {
 	if c.secured != nil {
 		from = c.secured.conn
 	}
-	c.unread, _ = Read(c.unread, from) // A later read finds the connection broken too.
+	c.unread, _ = appendInfo(c.unread, from) // A later read finds the connection broken too.
 	if !stop() {
 		<-interrupted
 		conn.SetReadDeadline(time.Time{})
 	}
-	info, _ := Cut(c.unread)
+	info, _ := cutInfo(c.unread)
 	return info
 }
 
@@ -246,7 +246,7 @@ func (c *Connection) greetRemote(ctx context.Context, client relay.Stream) error
 	case info == nil:
 		info = c.readInfo(ctx)
 	default: // The unencrypted line was only late.
-		c.unread = info.Line(true)
+		c.unread = info.line(true)
 	}
 	c.sendInfo(ctx, client, info)
 	return nil
@@ -307,23 +307,23 @@ func (c *Connection) begin(ctx context.Context, session *Session) (relay.End, er
 	}
 	server.End = c.secured
 	if info != nil {
-		end.unread = info.WithoutURLs().Line(end.clientTLS)
+		end.unread = info.withoutURLs().line(end.clientTLS)
 	}
 	return end, nil
 }
 
 // handshake starts TLS on the socket. It returns the server's unencrypted INFO line,
 // if there was one, even after an error.
-func (c *Connection) handshake(ctx context.Context, client UpstreamClient) (Info, error) {
+func (c *Connection) handshake(ctx context.Context, client UpstreamClient) (natsInfo, error) {
 	cfg, err := c.upstream.TLS(client)
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	raw := NewConn(connOf(c.socket), c.unread)
+	raw := &NATSConn{Conn: connOf(c.socket), unread: c.unread}
 	c.secured = newTLSSocketEnd(c.socket, raw, cfg)
 	c.unread = nil
 	err = c.secured.conn.HandshakeContext(ctx)
-	return TakeInfo(raw), err
+	return raw.takeInfo(), err
 }

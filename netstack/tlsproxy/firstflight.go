@@ -30,7 +30,7 @@ func readFirstFlight(ctx context.Context, own *tls.Config, client relay.Stream) 
 	defer context.AfterFunc(ctx, client.Reset)()
 	reader := &helloReader{stream: client, handshaking: true}
 	var first [1]byte
-	if _, err := io.ReadFull(reader, first[:]); err == nil && first[0] == ContentType {
+	if _, err := io.ReadFull(reader, first[:]); err == nil && first[0] == HandshakeRecord {
 		reader.unread = first[:]
 		parser := own.Clone()
 		parser.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
@@ -72,7 +72,7 @@ func (r *helloReader) Read(b []byte) (int, error) {
 		r.unread = r.unread[n:]
 		return n, nil
 	}
-	room := MaxFlight - len(r.flight)
+	room := MaxFirstFlight - len(r.flight)
 	if room == 0 {
 		return 0, errHelloRead
 	}

@@ -36,7 +36,7 @@ func FuzzReadHello(f *testing.F) {
 	_ = tls.Client(&hello, &tls.Config{ServerName: "broker.test"}).Handshake()
 	f.Add(hello.flight)
 	f.Add(hello.flight[:100])
-	for _, size := range []int{MaxFlight, MaxFlight + 1} {
+	for _, size := range []int{MaxFirstFlight, MaxFirstFlight + 1} {
 		f.Add(append([]byte("\x16\x03\x01\x40\x00\x01\x00\xff\xff"), make([]byte, size-9)...))
 	}
 	own := &tls.Config{Certificates: []tls.Certificate{certtest.NewCA(f, "CA").Issue(f, certtest.Leaf{})}}

@@ -63,7 +63,7 @@ func (b *LateBackend) Accept(
 		client.Reset()
 		return nil, err
 	}
-	session.cutter = new(Cutter)
+	session.cutter = new(RecordCutter)
 	if observer, ok := b.stream.(handshakeObserver); ok {
 		observer.Handshaken(session.raw.read, session.raw.written, new(session.conn.ConnectionState()))
 	}
@@ -87,9 +87,9 @@ func (b *LateBackend) greet(client relay.Stream) {
 	b.readStart(b.Memory)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if info, _ := Cut(b.unread); info != nil && !b.spoke {
+	if info, _ := cutInfo(b.unread); info != nil && !b.spoke {
 		b.drop = true
-		_ = client.Send(info.WithoutURLs().Line(true)) // The handshake notices a broken stream.
+		_ = client.Send(info.withoutURLs().line(true)) // The handshake notices a broken stream.
 	}
 }
 

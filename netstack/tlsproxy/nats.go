@@ -38,7 +38,7 @@ func (e *infoEnd) Receive(memory *budget.Budget) (*budget.Chunk, int, error) {
 // prefix, so that it cannot hold up another protocol's short reply.
 func (e *infoEnd) readStart(memory *budget.Budget) {
 	for e.err == nil &&
-		(len(e.unread) == 0 || (len(e.unread) >= len(Prefix) && IsPartial(e.unread))) {
+		(len(e.unread) == 0 || (len(e.unread) >= len(infoPrefix) && isPartialInfo(e.unread))) {
 		c, n, err := e.End.Receive(memory)
 		if err != nil {
 			e.err = err
@@ -52,11 +52,11 @@ func (e *infoEnd) readStart(memory *budget.Budget) {
 // examine corrects or drops the INFO line, if the stream starts with one.
 func (e *infoEnd) examine(memory *budget.Budget) {
 	e.readStart(memory)
-	switch info, rest := Cut(e.unread); {
+	switch info, rest := cutInfo(e.unread); {
 	case info == nil:
 	case e.drop:
 		e.unread = rest
 	default:
-		e.unread = append(info.Line(e.clientTLS), rest...)
+		e.unread = append(info.line(e.clientTLS), rest...)
 	}
 }

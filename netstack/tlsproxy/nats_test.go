@@ -36,8 +36,8 @@ func TestInfoIsCorrected(t *testing.T) {
 	}{
 		{plain + "PING\r\n", true, secure + "PING\r\n"},
 		{`INFO {"server_id":"a", "tls_required": true, "tls_verify":true,"tls_available":true} ` + "\r\n" + secure, false, plain + secure},
-		{paddedInfo(MaxLen), false, plain},
-		{paddedInfo(MaxLen + 1), false, ""},
+		{paddedInfo(maxInfoLength), false, plain},
+		{paddedInfo(maxInfoLength + 1), false, ""},
 		{`INFO {"level":3}` + "\n", true, ""},
 		{`INFO {"server_id":"a"`, true, ""},
 		{"\x20\x02\x00\x00" + plain, true, ""},
@@ -45,7 +45,7 @@ func TestInfoIsCorrected(t *testing.T) {
 		if test.want == "" {
 			test.want = test.server
 		}
-		for at := len(Prefix); at <= len(test.server); at += 1 + at/8 {
+		for at := len(infoPrefix); at <= len(test.server); at += 1 + at/8 {
 			if got := receiveAll(&infoEnd{End: relay.NewSocket(splitAt(test.server, at)), clientTLS: test.clientTLS}); got != test.want {
 				t.Fatalf("%.80q split at %d became %.80q", test.server, at, got)
 			}
@@ -53,22 +53,22 @@ func TestInfoIsCorrected(t *testing.T) {
 	}
 }
 
-// A natsinfo.Conn removes nothing but a first line that offers TLS, wherever the stream is split.
+// A NATSConn removes nothing but a first line that offers TLS, wherever the stream is split.
 func FuzzNATSConn(f *testing.F) {
 	f.Add(paddedInfo(50)+"\x16\x03\x03", uint(3))
 	f.Add(`INFO {"server_id":"a"}`+"\r\n-ERR", uint(30))
 	f.Add("\x16\x03\x03", uint(0))
 	f.Fuzz(func(t *testing.T, stream string, at uint) {
 		want := stream
-		if info, rest := Cut([]byte(stream)); info.OffersTLS() {
+		if info, rest := cutInfo([]byte(stream)); info.offersTLS() {
 			want = string(rest)
-			if again, _ := Cut(info.Line(false)); again.OffersTLS() {
+			if again, _ := cutInfo(info.line(false)); again.offersTLS() {
 				t.Errorf("the corrected line offers TLS")
 			}
-		} else if IsPartial([]byte(stream)) {
+		} else if isPartialInfo([]byte(stream)) {
 			want = ""
 		}
-		got, _ := io.ReadAll(&Conn{Conn: splitAt(stream, int(at%uint(len(stream)+1)))})
+		got, _ := io.ReadAll(&NATSConn{Conn: splitAt(stream, int(at%uint(len(stream)+1)))})
 		if string(got) != want {
 			t.Errorf("got %q, want %q", got, want)
 		}

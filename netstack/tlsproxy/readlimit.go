@@ -3,8 +3,8 @@ package tlsproxy
 import "encoding/binary"
 
 const (
-	// headerSize is the length of a record's header, which ends in that of its content (RFC 8446 section 5.1).
-	headerSize = 5
+	// recordHeaderSize is the length of a record's header, which ends in that of its content (RFC 8446 section 5.1).
+	recordHeaderSize = 5
 	// readAhead is how much may be read at the start of a record. One read then usually gets a small message.
 	readAhead = 1 << 10
 )
@@ -13,7 +13,7 @@ const (
 // input buffer to about three of the largest records, and keep it until the connection ends. The zero value is ready
 // for a connection's first byte.
 type ReadLimit struct {
-	header      [headerSize]byte
+	header      [recordHeaderSize]byte
 	headerBytes int // headerBytes is the length of an incomplete header.
 	remaining   int // remaining is what is left of the current record's content.
 }
@@ -24,7 +24,7 @@ func (l *ReadLimit) Clip(b []byte) []byte {
 	if l.remaining > 0 {
 		limit = l.remaining
 	} else if l.headerBytes > 0 {
-		limit = headerSize - l.headerBytes
+		limit = recordHeaderSize - l.headerBytes
 	}
 	return b[:min(len(b), limit)]
 }
@@ -37,9 +37,9 @@ func (l *ReadLimit) Advance(b []byte) {
 		n := copy(l.header[l.headerBytes:], b[content:])
 		l.headerBytes += n
 		b = b[content+n:]
-		if l.headerBytes == headerSize {
+		if l.headerBytes == recordHeaderSize {
 			l.headerBytes = 0
-			l.remaining = int(binary.BigEndian.Uint16(l.header[headerSize-2:]))
+			l.remaining = int(binary.BigEndian.Uint16(l.header[recordHeaderSize-2:]))
 		}
 	}
 }

@@ -26,7 +26,7 @@ func readAll(input []byte, size int) (reads []int) {
 }
 
 func TestReadsEndWithTheirRecords(t *testing.T) {
-	const fits = readAhead - headerSize
+	const fits = readAhead - recordHeaderSize
 	for name, tt := range map[string]struct{ sizes, reads []int }{
 		"small and empty records": {[]int{20, 0, 30}, []int{65}},
 		"at the read-ahead":       {[]int{fits, 20}, []int{readAhead, 25}},

@@ -2,8 +2,8 @@ package tlsproxy
 
 import "golang.org/x/crypto/cryptobyte"
 
-// ContentType is the first byte of a ClientHello, as of every handshake record (RFC 8446 section 5.1).
-const ContentType = 22
+// HandshakeRecord is the first byte of a ClientHello, as of every handshake record (RFC 8446 section 5.1).
+const HandshakeRecord = 22
 
 // These are extension numbers.
 const (
@@ -13,15 +13,15 @@ const (
 
 // These sizes are in bytes.
 const (
-	MaxContent         = 1 << 14  // MaxContent is the most application data in one record.
-	MaxFlight          = 16 << 10 // No more of a client's first flight is examined.
+	MaxRecordContent   = 1 << 14  // MaxRecordContent is the most application data in one record.
+	MaxFirstFlight     = 16 << 10 // No more of a client's first flight is examined.
 	minRecordSizeLimit = 64
 )
 
 // RecordLimit returns the most application data that a client wants in one record, given the start
 // of its stream. crypto/tls neither implements these extensions nor exposes their values.
 func RecordLimit(stream []byte) int {
-	limit := MaxContent
+	limit := MaxRecordContent
 	var kind uint16
 	var value cryptobyte.String
 	for rest := helloExtensions(stream); rest.ReadUint16(&kind) && rest.ReadUint16LengthPrefixed(&value); {
@@ -40,7 +40,7 @@ func RecordLimit(stream []byte) int {
 func helloExtensions(stream cryptobyte.String) cryptobyte.String {
 	var hello, field cryptobyte.String
 	var kind uint8
-	for stream.ReadUint8(&kind) && kind == ContentType && stream.Skip(2) && stream.ReadUint16LengthPrefixed(&field) {
+	for stream.ReadUint8(&kind) && kind == HandshakeRecord && stream.Skip(2) && stream.ReadUint16LengthPrefixed(&field) {
 		hello = append(hello, field...)
 	}
 	const headerVersionRandom = 4 + 2 + 32

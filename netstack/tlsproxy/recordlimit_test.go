@@ -9,7 +9,7 @@ import (
 func helloRecords(extensions string, size int) (stream []byte) {
 	body := slices.Concat(make([]byte, 34), []byte{0, 0, 2, 0x13, 1, 1, 0, 0, byte(len(extensions))}, []byte(extensions))
 	for part := range slices.Chunk(append([]byte{1, 0, 0, byte(len(body))}, body...), size) {
-		stream = append(append(stream, ContentType, 3, 1, 0, byte(len(part))), part...)
+		stream = append(append(stream, HandshakeRecord, 3, 1, 0, byte(len(part))), part...)
 	}
 	return stream
 }
@@ -39,7 +39,7 @@ func TestRecordLimit(t *testing.T) {
 func FuzzRecordLimit(f *testing.F) {
 	f.Add(helloRecords("\x00\x01\x00\x01\x03\x00\x1c\x00\x02\x00\x40", 30))
 	f.Fuzz(func(t *testing.T, stream []byte) {
-		if n := RecordLimit(stream); n < minRecordSizeLimit-1 || n > MaxContent {
+		if n := RecordLimit(stream); n < minRecordSizeLimit-1 || n > MaxRecordContent {
 			t.Errorf("the limit is %d", n)
 		}
 	})

@@ -17,7 +17,7 @@ func ServerName(record []byte) string {
 		recordHeader        = 5
 		lengthVersionRandom = 3 + 2 + 32
 	)
-	if len(record) <= recordHeader || record[0] != ContentType || record[recordHeader] != typeClientHello {
+	if len(record) <= recordHeader || record[0] != HandshakeRecord || record[recordHeader] != typeClientHello {
 		return ""
 	}
 	rest := cryptobyte.String(record[recordHeader+1:])

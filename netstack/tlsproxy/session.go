@@ -21,7 +21,7 @@ type Session struct {
 	recordLimit int    // The client accepts this much data in one record.
 	proxyHeader []byte // proxyHeader is nil unless the server has Proxy set.
 	// cutter is set if the server's bytes come over the link, which does not keep the boundaries of its records.
-	cutter *Cutter
+	cutter *RecordCutter
 }
 
 // SendProxyHeader sends the PROXY header to the backend, if the server is configured to. It does not
@@ -127,7 +127,7 @@ func (c *streamConn) Read(b []byte) (int, error) {
 			return n, err
 		}
 		c.read += n
-		c.flight = append(c.flight, b[:min(n, MaxFlight-len(c.flight))]...)
+		c.flight = append(c.flight, b[:min(n, MaxFirstFlight-len(c.flight))]...)
 		if !errors.Is(err, relay.ErrWouldBlock) {
 			return n, err
 		}

@@ -85,8 +85,8 @@ func (e *upstreamEnd) Reset() {
 
 // expectsTLS reports whether a server's first bytes show that it does not accept unencrypted clients.
 func expectsTLS(b []byte) bool {
-	info, _ := Cut(b)
-	return info.RequiresTLS() || isAlertRecord(b)
+	info, _ := cutInfo(b)
+	return info.requiresTLS() || isAlertRecord(b)
 }
 
 // isAlertRecord reports whether b is one unencrypted TLS alert (RFC 8446 section 6).

@@ -80,7 +80,7 @@ var (
 // success, because the test has none and can get no further.
 func shakeHands(ctx context.Context, c net.Conn, serverName string) error {
 	var wantsCertificate bool
-	secured := tls.Client(&tlsproxy.Conn{Conn: c}, &tls.Config{
+	secured := tls.Client(&tlsproxy.NATSConn{Conn: c}, &tls.Config{
 		ServerName: serverName, InsecureSkipVerify: true,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			wantsCertificate = true

@@ -31,7 +31,7 @@ const (
 	// Only the answers to the device's own key updates can reach this limit.
 	maxBacklog = 128 << 10
 	// maxHandshake bounds what a device sends in its handshake, in bytes. crypto/tls would keep a chain of 256 kB.
-	maxHandshake = 2 * tlsproxy.MaxFlight
+	maxHandshake = 2 * tlsproxy.MaxFirstFlight
 )
 
 var (
@@ -105,7 +105,7 @@ type Conn struct {
 	err     error  // err is the result of the handshake, or io.EOF once the device's further bytes are ignored.
 
 	// The goroutine that calls TryRead owns these fields.
-	cutter     tlsproxy.Cutter
+	cutter     tlsproxy.RecordCutter
 	hasSentEOF bool
 
 	// firstMove runs at the first application data in either direction, or at a reset that comes earlier.
@@ -202,7 +202,7 @@ func (c *Conn) CloseWrite() error {
 
 // begin starts the handshake if the device's first byte may be that of a ClientHello.
 func (c *Conn) begin(first byte) {
-	isWorthAsking := first == tlsproxy.ContentType && !c.server.isRefused()
+	isWorthAsking := first == tlsproxy.HandshakeRecord && !c.server.isRefused()
 	if isWorthAsking {
 		if release, ok := c.server.cfg.Reserve(); ok {
 			c.release = release
@@ -270,7 +270,7 @@ func (c *Conn) handshake(yield func(struct{}) bool) {
 // has approved.
 func (c *Conn) awaitDevice(a *attempt, yield func(struct{}) bool) error {
 	switch state := c.current(); {
-	case state == greeting && len(c.flight) >= tlsproxy.MaxFlight:
+	case state == greeting && len(c.flight) >= tlsproxy.MaxFirstFlight:
 		return errUnservable
 	case state == handshaking && c.transport.read > maxHandshake:
 		return errLongHandshake
@@ -334,12 +334,12 @@ func (c *Conn) explain(err error) error {
 }
 
 // contents has the buffers for the content of one record.
-var contents = sync.Pool{New: func() any { return new([tlsproxy.MaxContent]byte) }}
+var contents = sync.Pool{New: func() any { return new([tlsproxy.MaxRecordContent]byte) }}
 
 // decrypt passes on the contents of the device's complete records. A FIN after a complete record counts as a
 // close_notify, because many clients send none.
 func (c *Conn) decrypt() error {
-	buffer := contents.Get().(*[tlsproxy.MaxContent]byte)
+	buffer := contents.Get().(*[tlsproxy.MaxRecordContent]byte)
 	defer contents.Put(buffer)
 	for {
 		n, err := c.session.Read(buffer[:])

@@ -219,17 +219,17 @@ func TestIncompleteHelloIsBounded(t *testing.T) {
 	r := newRig(t)
 	c, hub := r.connect()
 	start := []byte("\x16\x03\x01\x40\x00\x01\x00\xff\xff")
-	_ = c.Send(append(start, make([]byte, tlsproxy.MaxFlight-1-len(start))...))
+	_ = c.Send(append(start, make([]byte, tlsproxy.MaxFirstFlight-1-len(start))...))
 	before, _ := hub.Received()
 	_ = c.Send([]byte{0})
-	if after, _ := hub.Received(); before != "" || len(after) != tlsproxy.MaxFlight {
+	if after, _ := hub.Received(); before != "" || len(after) != tlsproxy.MaxFirstFlight {
 		t.Errorf("%d bytes pass below the bound, and %d at it", len(before), len(after))
 	}
 }
 
 func TestClientCertificateIsBounded(t *testing.T) {
 	const others = 1 << 10 // This is more than the rest of the handshake.
-	for size, want := range map[int]error{maxHandshake - others: nil, maxHandshake + tlsproxy.MaxContent: errLongHandshake} {
+	for size, want := range map[int]error{maxHandshake - others: nil, maxHandshake + tlsproxy.MaxRecordContent: errLongHandshake} {
 		r := newRig(t)
 		_ = r.correct(new(Offer), &Answer{Profile: Profile{AsksForCertificate: true}})
 		own := r.own

@@ -46,7 +46,7 @@ func (o *opening) add(b []byte) {
 	if o.program != ways.AnyProgram {
 		return
 	}
-	o.bytes = appendUpTo(o.bytes, b, tlsproxy.MaxFlight)
+	o.bytes = appendUpTo(o.bytes, b, tlsproxy.MaxFirstFlight)
 	o.program = identify(o.bytes)
 	if o.program != ways.AnyProgram {
 		o.bytes = nil
@@ -58,7 +58,7 @@ func identify(b []byte) ways.Program {
 	switch {
 	case len(b) < MinLength:
 		return ways.AnyProgram
-	case b[0] == tlsproxy.ContentType:
+	case b[0] == tlsproxy.HandshakeRecord:
 		return identifyTLS(b)
 	case Classify(b[:MinLength]) == Opaque:
 		return ProgramWith("another protocol")
@@ -75,7 +75,7 @@ func identifyTLS(b []byte) (program ways.Program) {
 	}}
 	err := tls.Server(flightConn{flight: bytes.NewReader(b)}, parser).Handshake()
 	isCut := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
-	if program != ways.AnyProgram || (isCut && len(b) < tlsproxy.MaxFlight) {
+	if program != ways.AnyProgram || (isCut && len(b) < tlsproxy.MaxFirstFlight) {
 		return program
 	}
 	return ProgramWith("a malformed ClientHello")

@@ -39,7 +39,7 @@ func TestPrograms(t *testing.T) {
 		{messages["POST"], "temperature=20"},
 		{messages["hello"]},
 	} {
-		want := programIn(group[0], tlsproxy.MaxFlight)
+		want := programIn(group[0], tlsproxy.MaxFirstFlight)
 		for _, text := range group {
 			if got := programIn(text, 3); got != want || seen[got] {
 				t.Errorf("group %d has the programs %x and %x, and the earlier ones have %v", i, want, got, seen)
@@ -53,8 +53,8 @@ func TestPrograms(t *testing.T) {
 }
 
 func TestOpeningIsBounded(t *testing.T) {
-	endless := "\x16\x03\x01\x40\x00\x01\x00\xff\xff" + strings.Repeat("x", tlsproxy.MaxFlight)
-	for length, want := range map[int]bool{tlsproxy.MaxFlight - 1: false, tlsproxy.MaxFlight: true, len(endless): true} {
+	endless := "\x16\x03\x01\x40\x00\x01\x00\xff\xff" + strings.Repeat("x", tlsproxy.MaxFirstFlight)
+	for length, want := range map[int]bool{tlsproxy.MaxFirstFlight - 1: false, tlsproxy.MaxFirstFlight: true, len(endless): true} {
 		if got := programIn(endless[:length], 1000) != ways.AnyProgram; got != want {
 			t.Errorf("%d bytes have a program: %v", length, got)
 		}

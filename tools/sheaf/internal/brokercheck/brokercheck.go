@@ -94,7 +94,7 @@ func handshake(ctx context.Context, c net.Conn, settings credentials.ClientConfi
 		}
 		return configured(request)
 	}
-	secured := tls.Client(&tlsproxy.Conn{Conn: c}, cfg)
+	secured := tls.Client(&tlsproxy.NATSConn{Conn: c}, cfg)
 	defer secured.Close()
 	c.SetDeadline(time.Now().Add(timeout))
 	if err := secured.HandshakeContext(ctx); err != nil {
@@ -120,7 +120,7 @@ func RequiresTLS(ctx context.Context, c net.Conn, address string) bool {
 	host, _, _ := net.SplitHostPort(address)
 	stop := limitReply(c, time.After)
 	defer stop()
-	raw := &tlsproxy.Conn{Conn: c}
+	raw := &tlsproxy.NATSConn{Conn: c}
 	err := tls.Client(raw, &tls.Config{ServerName: host, RootCAs: x509.NewCertPool()}).HandshakeContext(ctx)
 	return !raw.TLSOptional() && (errors.As(err, new(*tls.CertificateVerificationError)) || isAlert(err))
 }

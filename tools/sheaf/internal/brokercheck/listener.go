@@ -54,7 +54,7 @@ func ServerName(host string, leaf *x509.Certificate) string {
 // Inspect starts TLS on c, with a server name that may be empty. It presents no certificate and sends no data.
 // Unless TLS is expected, it waits only briefly, because many servers without TLS stay silent.
 func Inspect(ctx context.Context, c net.Conn, serverName string, expectsTLS bool) (l Listener) {
-	secured := tls.Client(&tlsproxy.Conn{Conn: c}, &tls.Config{
+	secured := tls.Client(&tlsproxy.NATSConn{Conn: c}, &tls.Config{
 		ServerName: serverName, InsecureSkipVerify: true,
 		VerifyConnection: func(state tls.ConnectionState) error {
 			l.Chain = state.PeerCertificates
