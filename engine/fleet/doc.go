@@ -4,5 +4,4 @@
 //	enrol     makes a site a peer in exchange for a token
 //	settings  takes the hub's settings to its sites
 //	peerdir   follows the directory of peer files
-//	sitecert  creates the certificate with which a site answers for a broker's name
 package fleet

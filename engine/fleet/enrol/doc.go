@@ -5,7 +5,8 @@
 //  3. [Join] creates the site's key and sends the token's secret to the hub.
 //  4. The hub's [Server] assigns a name and addresses that its lease log shows to be free, adds the
 //     peer, and replies with a [Grant].
-//  5. Join validates the grant and writes the site's configuration.
+//  5. Join validates the grant and writes the site's configuration. If the site is to answer TLS for the
+//     broker's name, Join also creates a certificate and a CA for that site alone (sitecert.go).
 //
 // [InviteReplacement] issues a token with which new hardware takes over an existing peer.
 //

@@ -34,7 +34,7 @@ func (o *JoinOptions) prepareTLS() error {
 		return errors.New(
 			"the slim build has no TLS server: join without --tls, or install the full build; the token was not used")
 	}
-	return CheckDir(filepath.Dir(o.Config))
+	return checkSiteCertDir(filepath.Dir(o.Config))
 }
 
 // ensureCertificate creates the site's certificate if it terminates TLS.
@@ -45,7 +45,7 @@ func (o *JoinOptions) ensureCertificate(g *Grant) error {
 	if err := g.checkTLS(); err != nil {
 		return err
 	}
-	return Ensure(filepath.Dir(o.Config), g.NamedBroker.Name)
+	return ensureSiteCert(filepath.Dir(o.Config), g.NamedBroker.Name)
 }
 
 // tlsTables returns the [[tls]] tables for the named broker that a configuration still lacks.
@@ -76,10 +76,10 @@ func (g *Grant) tlsTables(existing *config.Config) (text string, err error) {
 }
 
 func renderTLSTable(servers []string, to netip.AddrPort) string {
-	return fmt.Sprintf(tlsTable, CAFile, configedit.List(servers), to, ChainFile, KeyFile)
+	return fmt.Sprintf(tlsTable, siteCAFile, configedit.List(servers), to, siteChainFile, siteKeyFile)
 }
 
-func isJoinsTable(t *config.TLS) bool { return filepath.Base(t.Certificate) == ChainFile }
+func isJoinsTable(t *config.TLS) bool { return filepath.Base(t.Certificate) == siteChainFile }
 
 // updateSharedPorts adapts the tables of an earlier join to a hub that has gained or lost passthrough. A shared port
 // leaves a table without passthrough, both in the text and in the configuration, and so becomes missing.

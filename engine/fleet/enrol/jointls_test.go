@@ -63,7 +63,7 @@ func TestJoinedSiteAddsTLSWithoutAToken(t *testing.T) {
 	_, _, err := Join(t.Context(), o)
 	must(t, err)
 	before := readText(t, o.Config)
-	if _, err := os.Stat(filepath.Join(filepath.Dir(o.Config), CAFile)); err == nil || strings.Contains(before, "[[tls]]") {
+	if _, err := os.Stat(filepath.Join(filepath.Dir(o.Config), siteCAFile)); err == nil || strings.Contains(before, "[[tls]]") {
 		t.Fatal("the hub has turned TLS on")
 	}
 	joinWithTLS(t, JoinOptions{Config: o.Config}, ownPortTables)

@@ -1,9 +1,3 @@
-// Package sitecert creates the certificate with which a site answers for a broker's name.
-//
-// Each site has a CA of its own, which signs that one certificate. The CA's key is never stored, so
-// a device that trusts the CA trusts no other name, even if it ignores name constraints. Neither
-// certificate expires, because renewing them would mean visiting every device.
-
 package enrol
 
 import (
@@ -22,8 +16,8 @@ import (
 const (
 	// rsaBits is the size of both keys. The roots of AWS and Azure use RSA, so their devices may lack ECDSA.
 	rsaBits = 2048
-	// maxName is the length of the longest DNS name (RFC 1035 section 2.3.4).
-	maxName = 253
+	// maxHostName is the length of the longest DNS name (RFC 1035 section 2.3.4).
+	maxHostName = 253
 	// maxCommonName is ub-common-name of RFC 5280.
 	maxCommonName = 64
 )
@@ -33,18 +27,23 @@ var notBefore, notAfter = time.Unix(0, 0), time.Date(9999, 12, 31, 23, 59, 59, 0
 
 var hostName = regexp.MustCompile(`^\w[\w-]*(\.\w[\w-]*)*$`)
 
-// CheckName returns an error unless name is one host name. It must not be an address or a wildcard.
-func CheckName(name string) error {
+// checkHostName returns an error unless name is one host name. It must not be an address or a wildcard.
+func checkHostName(name string) error {
 	_, notAddress := netip.ParseAddr(name)
-	if notAddress == nil || len(name) > maxName || !hostName.MatchString(name) {
+	if notAddress == nil || len(name) > maxHostName || !hostName.MatchString(name) {
 		return fmt.Errorf("%.80q is not a host name", name)
 	}
 	return nil
 }
 
-// issue returns a server's certificate followed by that of its new CA, and the server's key, in PEM.
-func issue(name string) (chain, key []byte, err error) {
-	ca, caKey, err := newCA(name)
+// issueSiteCert returns the certificate with which a site answers for a broker's name, followed by that of its new CA,
+// and the server's key, in PEM.
+//
+// Each site has a CA of its own, which signs that one certificate. The CA's key is never stored, so
+// a device that trusts the CA trusts no other name, even if it ignores name constraints. Neither
+// certificate expires, because renewing them would mean visiting every device.
+func issueSiteCert(name string) (chain, key []byte, err error) {
+	ca, caKey, err := newSiteCA(name)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -68,7 +67,7 @@ func issue(name string) (chain, key []byte, err error) {
 	return append(certificatePEM(server), certificatePEM(ca.Raw)...), key, nil
 }
 
-func newCA(name string) (*x509.Certificate, *rsa.PrivateKey, error) {
+func newSiteCA(name string) (*x509.Certificate, *rsa.PrivateKey, error) {
 	key, err := rsa.GenerateKey(rand.Reader, rsaBits)
 	if err != nil {
 		return nil, nil, err

@@ -12,20 +12,13 @@ import (
 	_ "sheaf/internal/testbed/testenv"
 )
 
-func sitecertMust(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func TestCertificateIsValidForOneNameAtAnyTime(t *testing.T) {
 	dir := t.TempDir()
-	sitecertMust(t, Ensure(dir, "broker.test"))
-	pair, err := load(dir)
-	sitecertMust(t, err)
-	text, err := os.ReadFile(filepath.Join(dir, CAFile))
-	sitecertMust(t, err)
+	must(t, ensureSiteCert(dir, "broker.test"))
+	pair, err := loadSiteCert(dir)
+	must(t, err)
+	text, err := os.ReadFile(filepath.Join(dir, siteCAFile))
+	must(t, err)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(text)
 	for _, now := range []time.Time{time.Unix(0, 0), time.Now(), time.Unix(1<<33, 0)} {
@@ -36,7 +29,7 @@ func TestCertificateIsValidForOneNameAtAnyTime(t *testing.T) {
 		}
 	}
 	ca, err := x509.ParseCertificate(pair.Certificate[1])
-	sitecertMust(t, err)
+	must(t, err)
 	if pair.Leaf.IsCA || bytes.Equal(ca.RawSubjectPublicKeyInfo, pair.Leaf.RawSubjectPublicKeyInfo) {
 		t.Error("the stored key can sign certificates")
 	}
@@ -47,16 +40,16 @@ func TestCertificateIsValidForOneNameAtAnyTime(t *testing.T) {
 
 func TestEnsureNeverReplacesACA(t *testing.T) {
 	dir := t.TempDir()
-	path := filepath.Join(dir, CAFile)
-	sitecertMust(t, Ensure(dir, "broker.test"))
+	path := filepath.Join(dir, siteCAFile)
+	must(t, ensureSiteCert(dir, "broker.test"))
 	before, _ := os.ReadFile(path)
-	sitecertMust(t, os.Remove(path))
-	sitecertMust(t, Ensure(dir, "broker.test"))
-	if Ensure(dir, "other.test") == nil {
+	must(t, os.Remove(path))
+	must(t, ensureSiteCert(dir, "broker.test"))
+	if ensureSiteCert(dir, "other.test") == nil {
 		t.Error("the certificate is accepted for another name")
 	}
-	sitecertMust(t, os.Remove(filepath.Join(dir, ChainFile)))
-	if CheckDir(dir) == nil || Ensure(dir, "broker.test") == nil {
+	must(t, os.Remove(filepath.Join(dir, siteChainFile)))
+	if checkSiteCertDir(dir) == nil || ensureSiteCert(dir, "broker.test") == nil {
 		t.Error("a CA without its server's certificate is accepted")
 	}
 	if after, _ := os.ReadFile(path); !bytes.Equal(before, after) {
@@ -65,11 +58,11 @@ func TestEnsureNeverReplacesACA(t *testing.T) {
 }
 
 func TestCheckName(t *testing.T) {
-	longest := strings.Repeat("a.", maxName/2) + "a"
-	sitecertMust(t, CheckName(longest))
-	sitecertMust(t, Ensure(t.TempDir(), longest))
+	longest := strings.Repeat("a.", maxHostName/2) + "a"
+	must(t, checkHostName(longest))
+	must(t, ensureSiteCert(t.TempDir(), longest))
 	for _, name := range []string{"", "*.test", ".test", "a..test", "a.test\n", "a b", "a/b", "10.0.0.1", "::1", longest + "a"} {
-		if CheckName(name) == nil {
+		if checkHostName(name) == nil {
 			t.Errorf("%q is accepted", name)
 		}
 	}
@@ -77,13 +70,13 @@ func TestCheckName(t *testing.T) {
 
 func TestOversizedChainIsRefused(t *testing.T) {
 	dir := t.TempDir()
-	_, err := create(dir, "broker.test")
-	sitecertMust(t, err)
-	chain := filepath.Join(dir, ChainFile)
-	sitecertMust(t, os.Truncate(chain, maxFileSize))
-	sitecertMust(t, CheckDir(dir))
-	sitecertMust(t, os.Truncate(chain, maxFileSize+1))
-	if err := CheckDir(dir); err == nil || !strings.Contains(err.Error(), "larger than the limit") {
+	_, err := createSiteCert(dir, "broker.test")
+	must(t, err)
+	chain := filepath.Join(dir, siteChainFile)
+	must(t, os.Truncate(chain, maxSiteCertFile))
+	must(t, checkSiteCertDir(dir))
+	must(t, os.Truncate(chain, maxSiteCertFile+1))
+	if err := checkSiteCertDir(dir); err == nil || !strings.Contains(err.Error(), "larger than the limit") {
 		t.Errorf("the error is %v", err)
 	}
 }

@@ -1,6 +1,7 @@
 package enrol
 
 import (
+	"crypto/x509"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -82,6 +83,26 @@ func TestStoredLeaseLogOpens(t *testing.T) {
 		stored.WantWhole(t, `{"data": {"prefixes": {"10.77.0.0/24": {"peer": "pump-1"}, "10.99.0.2/32": {"peer": "pump-1"}}}}`, got)
 		for _, path := range f.Paths("invitations/" + leaseLogFile) {
 			stored.WantWhole(t, stored.Read(t, path), got)
+		}
+	})
+}
+
+// Devices trust the stored CA, so a repeated join must keep it.
+func TestStoredCAOpens(t *testing.T) {
+	stored.Each(t, "ca", func(t *testing.T, f stored.Files) {
+		const name = "broker.example.com"
+		roots := x509.NewCertPool()
+		roots.AppendCertsFromPEM([]byte(f.Text(siteCAFile)))
+		if err := ensureSiteCert(f.Dir, name); err != nil {
+			t.Fatal(err)
+		}
+
+		pair, err := loadSiteCert(f.Dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := pair.Leaf.Verify(x509.VerifyOptions{DNSName: name, Roots: roots}); err != nil {
+			t.Errorf("a device refuses the certificate: %v", err)
 		}
 	})
 }

@@ -126,7 +126,7 @@ func (b *NamedBroker) check() error {
 	if len(b.Passthrough) > config.MaxEnrolPrefixes {
 		return errors.New("the broker has too many other ports")
 	}
-	return CheckName(b.Name)
+	return checkHostName(b.Name)
 }
 
 // A siteServer is an address at which a site answers for the named broker.
