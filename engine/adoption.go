@@ -8,7 +8,6 @@ import (
 
 	"sheaf/engine/adoption/adoptrelay"
 	"sheaf/engine/config"
-	"sheaf/engine/host/hostconns"
 	"sheaf/engine/keylog"
 	"sheaf/internal/base/durable"
 	"sheaf/netstack"
@@ -52,14 +51,6 @@ func relayStackConfig(e *env) netstack.StackConfig {
 		Memory: e.cfg.Memory.Connections,
 		Pool:   e.memory.Connections(),
 	}
-}
-
-// NATTargets returns where this host's NAT rules have led the recent connections to a server, by client. It needs
-// root, and knows nothing unless the kernel tracks connections.
-//
-// Deprecated: Only sheaf itself needs this.
-func NATTargets(server netip.AddrPort) map[netip.AddrPort]netip.AddrPort {
-	return hostconns.NATTargets(server)
 }
 
 // adoptedAtHub returns the servers that this gateway's hub has adopted for it, and those of

@@ -12,7 +12,7 @@ import (
 	"sheaf/tunnel"
 )
 
-// This file exports the types and functions that are implemented in other packages.
+// This file offers other programs the types and functions that are implemented in other packages.
 
 // These types make up the configuration. Package [sheaf/engine/config] documents their fields.
 type (
@@ -55,7 +55,7 @@ func ForgetPort(path, name string) error { return configedit.RemovePort(path, na
 // "go doc sheaf/engine/status Gateway".
 type Status = status.Gateway
 
-// Received counts what a lane has decoded, in the uint64 fields Packets, Bytes, Frames and BytesFrames.
+// Received counts what a lane has decoded. See [lane.Received].
 type Received = lane.Received
 
 // These errors explain why an epoch ended or did not begin.
@@ -95,7 +95,5 @@ type Client = control.Client
 // NewClient returns a Client for the control socket at path.
 func NewClient(path string) *Client { return control.NewClient(path) }
 
-var (
-	// ErrPort reports that a VM port cannot be added or removed.
-	ErrPort = vm.ErrPort
-)
+// ErrPort reports that a VM port cannot be added or removed.
+var ErrPort = vm.ErrPort

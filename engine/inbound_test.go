@@ -14,6 +14,7 @@ import (
 	"sheaf/engine/routing/peers"
 	"sheaf/engine/status"
 	"sheaf/netstack"
+	"sheaf/netstack/tun"
 	"sheaf/tunnel"
 )
 
@@ -153,7 +154,7 @@ func TestDeliverTranslatesACopy(t *testing.T) {
 
 func TestSupernetExcludesLocalSources(t *testing.T) {
 	g, _ := hub(t, map[string]string{"hub": "0.0.0.0/0 ::/0"})
-	g.router.SetLocal(g.cfg, netstack.HostNetworks{Routed: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/24"), netip.MustParsePrefix("fd01::/64")}}, true)
+	g.router.SetLocal(g.cfg, tun.HostNetworks{Routed: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/24"), netip.MustParsePrefix("fd01::/64")}}, true)
 	for source, want := range map[string]bool{
 		"10.1.1.0": true, "203.0.113.1": true, "fd02::1": true,
 		"10.1.0.255": false, "fd01::1": false, "169.254.0.7": false, "fe80::1": false, "224.0.0.1": false, "::ffff:10.1.0.7": false,

@@ -17,6 +17,7 @@ import (
 	"sheaf/engine/packet/packettest"
 	"sheaf/engine/tlsterm"
 	"sheaf/netstack"
+	"sheaf/netstack/tlsproxy"
 	"sheaf/parsers/ip"
 	"sheaf/tunnel"
 )
@@ -210,8 +211,8 @@ func TestReject(t *testing.T) {
 func TestRejectReachesTLSStack(t *testing.T) {
 	inMemory(t, func(t *memoryTest) {
 		server, client := netip.MustParseAddrPort("10.2.0.10:8883"), netip.MustParseAddrPort("10.1.0.7:40001")
-		front := netstack.NewTLSFront(netstack.TLSFrontConfig{To: echoServer(t).(*net.TCPAddr).AddrPort(), Config: func() *tls.Config { return new(tls.Config) }})
-		stack, err := tlsterm.NewStack(netstack.TerminateConfig{TLS: map[netip.AddrPort]*netstack.TLSFront{server: front}}, netstack.StackConfig{})
+		front := tlsproxy.NewServer(tlsproxy.ServerConfig{To: echoServer(t).(*net.TCPAddr).AddrPort(), Config: func() *tls.Config { return new(tls.Config) }})
+		stack, err := tlsterm.NewStack(netstack.TerminateConfig{TLS: map[netip.AddrPort]*tlsproxy.Server{server: front}}, netstack.StackConfig{})
 		if err != nil {
 			t.Fatal(err)
 		}

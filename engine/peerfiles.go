@@ -104,7 +104,7 @@ func ForgetPeer(ctx context.Context, cfg *Config, c *Client, name string) (appli
 	if p, err := config.ParsePeer(name, text); err == nil {
 		site = siteidentity.Peer(p)
 		if cfg.Enrol != nil {
-			confirmErr = enrol.ConfirmPeer(InvitationStore(cfg.Enrol.Directory), config.TunnelPeer(p).Fingerprints)
+			confirmErr = enrol.ConfirmPeer(enrol.Store(cfg.Enrol.Directory), config.TunnelPeer(p).Fingerprints)
 		}
 	}
 
@@ -128,7 +128,7 @@ func forgetIdentities(cfg *Config, site siteidentity.Holder) error {
 		return err
 	}
 
-	invitations, _ := InvitationStore(cfg.Enrol.Directory).List() // The identities of unreadable ones expire.
+	invitations, _ := enrol.Store(cfg.Enrol.Directory).List() // The identities of unreadable ones expire.
 	for _, e := range invitations {
 		if e.Name == site.Site && len(e.Replaces) > 0 {
 			err = errors.Join(err, store.Delete(siteidentity.Invitation(e.ID, e.Name, e.Expires)))
@@ -191,7 +191,7 @@ func InspectPeers(cfg *Config) ([]Peer, []error) {
 // PeerFileWarnings is like [Config.Warnings] for the peer files that a gateway would apply. Each
 // warning starts with the file's path.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func PeerFileWarnings(cfg *Config) []string {
 	dir, err := inspectPeerDir(cfg)
 	if err != nil {

@@ -29,7 +29,7 @@ func prefixList(list string) (all []netip.Prefix) {
 }
 
 // aHost has a private LAN and a public one, and a route to a cloud's metadata.
-var aHost = netstack.HostNetworks{
+var aHost = tun.HostNetworks{
 	Own:    prefixList("127.0.0.0/8 10.2.0.1/32 10.2.0.255/32 10.99.0.2/32 192.0.2.2/32 fd02::1/128"),
 	Routed: prefixList("10.2.0.0/24 198.51.100.0/24 169.254.169.254/32 fe80::/64"),
 }
@@ -128,7 +128,7 @@ func TestReachOnAPolledHost(t *testing.T) {
 	} {
 		g, p := onHost(t, reach)
 		g.cfg.Terminate = &Terminate{Prefixes: Prefixes{{Prefix: netip.MustParsePrefix("10.2.0.0/24")}}}
-		g.router.SetLocal(g.cfg, netstack.HostNetworks(networks), false)
+		g.router.SetLocal(g.cfg, tun.HostNetworks(networks), false)
 
 		isRefused := func(dst string) bool { return !passes(g, 0, p, packettest.UDP("10.1.0.7", dst)) }
 		if got := slices.DeleteFunc(strings.Fields(all), isRefused); strings.Join(got, " ") != want {

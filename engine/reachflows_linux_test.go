@@ -8,7 +8,7 @@ import (
 
 	"sheaf/engine/host/hostconns"
 	"sheaf/engine/packet/packettest"
-	"sheaf/netstack"
+	"sheaf/netstack/tun"
 	"sheaf/parsers/ip"
 )
 
@@ -29,7 +29,7 @@ func TestNarrowerReachEndsAFlowToAConnectedSocket(t *testing.T) {
 	must(t, h.Parse(packet))
 	for _, deviceOpens := range []bool{false, true} {
 		g, p := onHost(t, "gateway")
-		g.path.inbound.local.tun = new(netstack.TUN) // Only a gateway with a TUN interface looks at the host's sockets.
+		g.path.inbound.local.tun = new(tun.Interface) // Only a gateway with a TUN interface looks at the host's sockets.
 		isAllowed := func() bool { return g.path.inbound.destinationAllowed(0, p, &h, server.Addr()) }
 		if deviceOpens && !isAllowed() {
 			t.Fatal("the first datagram is refused")

@@ -11,7 +11,7 @@ import (
 	"sheaf/engine/wire"
 	"sheaf/internal/base/lifecycle"
 	"sheaf/internal/base/supersegment"
-	"sheaf/netstack"
+	"sheaf/netstack/tun"
 	"sheaf/parsers/ip"
 	"sheaf/tunnel"
 )
@@ -31,7 +31,7 @@ func withSegments(whole supersegment.Packet, use func(segments [][]byte)) {
 }
 
 // runTUN is run for a TUN interface, which can also return super-segments.
-func (o *outbound) runTUN(tun *netstack.TUN) error {
+func (o *outbound) runTUN(tun *tun.Interface) error {
 	size := tun.BatchSize()
 	bufs, free := readbuf.New(size, wire.MaxPacket)
 	defer free()

@@ -57,7 +57,7 @@ func (s *Stack) ServeTLS(ctx context.Context, r Request, front *TLSFront, open f
 // ServeOrPassTLS is like [Stack.ServeTLS], but relays the clients that the front's Terminates function declines as
 // they are, to the stream that pass returns. If pass is nil, that function is not asked.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func (s *Stack) ServeOrPassTLS(
 	ctx context.Context, r Request, front *TLSFront, open, pass func(client Stream) (Stream, error),
 ) {

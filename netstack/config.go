@@ -25,7 +25,7 @@ type StackConfig struct {
 
 	// Pool is memory that the stack shares with the rest of a gateway. With a pool, Memory has no default.
 	//
-	// Deprecated: Only sheaf itself needs this.
+	// Only sheaf itself needs this.
 	Pool *connmem.Pool
 }
 

@@ -18,7 +18,7 @@
 //
 // # TUN
 //
-// [OpenTUN] creates a TUN interface with its addresses and routes.
+// [OpenTUN] creates a TUN interface with its addresses and routes. Package [sheaf/netstack/tun] implements it.
 //
 // # Stack
 //
@@ -26,7 +26,8 @@
 // listens on the host and relays connections into the tunnel. [Stack.Terminate] accepts connections
 // from the tunnel for any address in its prefixes, and relays them to servers. On the way, a
 // [TLSFront] can terminate the client's TLS, and an [Upstream] can use TLS towards the server.
-// Half-close, reset and backpressure are preserved. All connections share StackConfig.Memory.
+// Package [sheaf/netstack/tlsproxy] implements both. Half-close, reset and backpressure are preserved.
+// All connections share StackConfig.Memory.
 //
 // The tunnel side of each connection is a [Stream]. Streams come from
 // [Stack.Dial] and [Stack.Listen].

@@ -18,9 +18,9 @@ import (
 // Intercept makes the stack answer for all addresses, and relay each TCP connection as find says. A connection
 // for which find returns nil is refused. The owner is like TerminateConfig.Owner, and the limits are a [Terminator]'s.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func (s *Stack) Intercept(
-	owner func(client netip.Addr) string, find func(client, server netip.AddrPort) *Interception,
+	owner func(client netip.Addr) string, find func(client, server netip.AddrPort) *tlsproxy.Interception,
 ) (io.Closer, error) {
 	everything := []netip.Prefix{
 		netip.PrefixFrom(netip.IPv4Unspecified(), 0),
@@ -36,8 +36,8 @@ func (s *Stack) Intercept(
 // It refuses the request unless the listener is a result of Intercept, and otherwise returns
 // when the connection has ended.
 //
-// Deprecated: Only sheaf itself needs this.
-func RelayRequest(listener io.Closer, r Request, i *Interception) {
+// Only sheaf itself needs this.
+func RelayRequest(listener io.Closer, r Request, i *tlsproxy.Interception) {
 	t, ok := listener.(*Terminator)
 	if !ok {
 		r.Refuse(errors.ErrUnsupported)
@@ -47,7 +47,7 @@ func RelayRequest(listener io.Closer, r Request, i *Interception) {
 }
 
 // intercept relays one connection until it ends.
-func (t *Terminator) intercept(r Request, i *Interception) {
+func (t *Terminator) intercept(r Request, i *tlsproxy.Interception) {
 	if i == nil {
 		r.Refuse(system.ECONNREFUSED)
 		return
@@ -88,7 +88,9 @@ func (t *Terminator) intercept(r Request, i *Interception) {
 }
 
 // setUpInterception dials the server before it answers the request, so that the client sees a failure.
-func (t *Terminator) setUpInterception(ctx context.Context, r Request, i *Interception) (tlsproxy.Ends, error) {
+func (t *Terminator) setUpInterception(
+	ctx context.Context, r Request, i *tlsproxy.Interception,
+) (tlsproxy.Ends, error) {
 	wanted, cancel := whileWanted(ctx, r)
 	defer cancel()
 	dialling, cancel := context.WithTimeout(wanted, t.cfg.Limits.DialTimeout)

@@ -17,6 +17,7 @@ import (
 	"sheaf/internal/testbed/certtest"
 	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/nettest"
+	"sheaf/netstack/tlsproxy"
 	"sheaf/netstack/internal/relay"
 )
 
@@ -36,7 +37,7 @@ func (r *pipeRequest) Refuse(error)            { r.isRefused = true }
 func TestRelayRequestRefusesForAnotherListener(t *testing.T) {
 	for _, listener := range []io.Closer{nil, io.NopCloser(nil)} {
 		var r pipeRequest
-		RelayRequest(listener, &r, new(Interception))
+		RelayRequest(listener, &r, new(tlsproxy.Interception))
 		if !r.isRefused {
 			t.Errorf("the request for a listener of type %T was not refused", listener)
 		}
@@ -132,7 +133,7 @@ func TestMemoryOfStalledStreams(t *testing.T) {
 					t.Fatal(err)
 				}
 				flood := &flood{sizes: tt.sizes, reads: 3 * largest, start: make(chan struct{})}
-				i := &Interception{
+				i := &tlsproxy.Interception{
 					Context: t.Context(), Report: func(error) {}, ServerFailed: func(error) {}, ClientDone: func(error) {},
 					Front:    NewTLSFront(TLSFrontConfig{Config: func() *tls.Config { return asServer }}),
 					ToServer: func(*tls.ClientHelloInfo) *tls.Config { return asClient },

@@ -11,28 +11,28 @@ import (
 // A Socket is a connection of the host, as one end of a relay. Its Reset method may be called at any time.
 // It wraps the field Conn, and its other methods are Receive, Send, Flush, CloseWrite and Close.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 type Socket = relay.Socket
 
 // NewSocket returns the end for c, which it owns from now on.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func NewSocket(c net.Conn) *Socket { return relay.NewSocket(c) }
 
 // A SocketRelay relays the host's sockets without a [Stack], so the slim build has it too.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 type SocketRelay struct{ memory *budget.Budget }
 
 // NewSocketRelay returns a relay whose connections may use this many bytes together.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func NewSocketRelay(memory int64) *SocketRelay { return &SocketRelay{budget.New(memory, memory)} }
 
 // SetPool makes the relay share its memory with the rest of a gateway, as StackConfig.Pool does for a
 // [Stack]. It must be called before the relay is used.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func (r *SocketRelay) SetPool(p *connmem.Pool) { r.memory.Pool = p }
 
 // Admit reserves the memory of one connection until Release, and reports whether there was room.
@@ -43,7 +43,7 @@ func (r *SocketRelay) Release() { r.memory.Release(budget.ConnectionCost) }
 
 // AdmitTLS reserves the memory of one TLS session until release is called, and reports whether there was room.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func (r *SocketRelay) AdmitTLS() (release func(), ok bool) {
 	return func() { r.memory.Release(budget.TLSCost) }, r.memory.Admit(budget.TLSCost)
 }
@@ -58,12 +58,12 @@ func (r *SocketRelay) SpliceSockets(a, b *Socket) { relay.Splice(a, b, r.memory)
 
 // SpliceStreams is like Splice for two streams.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func (r *SocketRelay) SpliceStreams(a, b Stream) {
 	relay.Splice(relay.StreamEnd{Stream: a}, relay.StreamEnd{Stream: b}, r.memory)
 }
 
 // Stream returns a stream for s, which it owns from now on.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func (r *SocketRelay) Stream(s *Socket) Stream { return relay.NewSocketStream(s, r.memory) }

@@ -24,7 +24,7 @@ import (
 
 // HasStack reports whether this build has a [Stack]. The slim build does not.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 const HasStack = true
 
 const (
@@ -135,9 +135,10 @@ func (s *Stack) Dial(ctx context.Context, source, server netip.AddrPort) (Stream
 	return s.ip.Dial(ctx, source, server)
 }
 
-// DialConn is like [Stack.Dial] for the Dial function of an [Interception], which has reserved the relay's memory.
+// DialConn is like [Stack.Dial] for the Dial function of a [sheaf/netstack/tlsproxy.Interception], which has reserved
+// the relay's memory.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func (s *Stack) DialConn(ctx context.Context, source, server netip.AddrPort) (net.Conn, error) {
 	return s.ip.DialConn(ctx, source, server)
 }

@@ -9,11 +9,13 @@ import (
 	"net"
 	"net/netip"
 	"time"
+
+	"sheaf/netstack/tlsproxy"
 )
 
 // HasStack reports whether this build has a [Stack].
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 const HasStack = false
 
 // A Stack is not available in the slim build. The type exists so that its users still compile.
@@ -29,7 +31,9 @@ type wholeStack interface {
 	RemoveAddress(netip.Addr) error
 	Forward(context.Context, ForwardConfig) (io.Closer, error)
 	Terminate(TerminateConfig) (io.Closer, error)
-	Intercept(owner func(netip.Addr) string, find func(client, server netip.AddrPort) *Interception) (io.Closer, error)
+	Intercept(
+		owner func(netip.Addr) string, find func(client, server netip.AddrPort) *tlsproxy.Interception,
+	) (io.Closer, error)
 	Try(ctx context.Context, source netip.Addr, to netip.AddrPort) error
 	Retry()
 	Listen(ListenConfig) (io.Closer, error)
@@ -53,5 +57,5 @@ func NewStack(StackConfig) (*Stack, error) {
 
 // RelayRequest refuses every request in the slim build.
 //
-// Deprecated: Only sheaf itself needs this.
-func RelayRequest(_ io.Closer, r Request, _ *Interception) { r.Refuse(errors.ErrUnsupported) }
+// Only sheaf itself needs this.
+func RelayRequest(_ io.Closer, r Request, _ *tlsproxy.Interception) { r.Refuse(errors.ErrUnsupported) }

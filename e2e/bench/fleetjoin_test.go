@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"sheaf/e2e/internal/lab"
-	"sheaf/engine"
+	"sheaf/engine/fleet/enrol"
 )
 
 // concurrentJoins is the number of sites that enrol at a time.
@@ -31,7 +31,7 @@ type joinReport struct {
 
 // joinSites is a role that enrols sites over a link without delay. It does not start their gateways.
 func joinSites(args joinArgs) (r joinReport, err error) {
-	token, err := engine.ParseToken(args.Token)
+	token, err := enrol.ParseToken(args.Token)
 	if err != nil {
 		return r, err
 	}
@@ -44,7 +44,7 @@ func joinSites(args joinArgs) (r joinReport, err error) {
 		joins.Go(func() error {
 			ctx, cancel := context.WithTimeout(ctx, lab.HangGuard)
 			defer cancel()
-			grant, _, err := engine.Join(ctx, engine.JoinOptions{
+			grant, _, err := enrol.Join(ctx, enrol.JoinOptions{
 				Token:   token,
 				Config:  filepath.Join(args.Dir, fmt.Sprint("joined-", args.First+i), "sheaf.toml"),
 				Network: &fleetSite{fleet: new(fleet), source: fleetAddress(fleetWANs, 1+args.First+i)},

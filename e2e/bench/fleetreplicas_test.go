@@ -18,6 +18,7 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/config"
 	"sheaf/engine/config/configedit"
+	"sheaf/engine/fleet/enrol"
 	"sheaf/engine/status"
 )
 
@@ -213,16 +214,16 @@ func (b *replicaBench) measureJoins() {
 }
 
 // invite returns a token for so many sites.
-func (b *replicaBench) invite(uses int) engine.Token {
+func (b *replicaBench) invite(uses int) enrol.Token {
 	cfg, err := config.Load(b.Config)
 	b.lab.OrFatal(err)
-	token, err := engine.Invite(cfg, nil, engine.Invitation{Name: fmt.Sprint("batch", b.started), Uses: uses, Expires: time.Now().Add(time.Hour)})
+	token, err := engine.Invite(cfg, nil, enrol.Invitation{Name: fmt.Sprint("batch", b.started), Uses: uses, Expires: time.Now().Add(time.Hour)})
 	b.lab.OrFatal(err)
 	return token
 }
 
 // join enrols n sites through the balancer, and returns how long that has taken.
-func (b *replicaBench) join(token engine.Token, n int) (seconds float64) {
+func (b *replicaBench) join(token enrol.Token, n int) (seconds float64) {
 	var r joinReport
 	b.lab.Clients().Router.StartRole("join", joinArgs{Token: token.Text(), Dir: b.lab.Dir, First: b.peers, Count: n}).Finish(&r)
 	b.peers += n

@@ -30,7 +30,7 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/status"
 	"sheaf/internal/testbed/netem"
-	"sheaf/netstack"
+	"sheaf/netstack/tun"
 	"sheaf/tunnel"
 )
 
@@ -173,7 +173,7 @@ func (r fleetReport) String() string {
 
 type fleet struct {
 	fleetArgs
-	lans    *netstack.TUN
+	lans    *tun.Interface
 	writeMu sync.Mutex // writeMu serialises writes to lans.
 	sites   []*fleetSite
 	byLAN   sync.Map // byLAN maps a site's prefix to the site.
@@ -207,7 +207,7 @@ func runFleet(args fleetArgs) (struct{}, error) {
 			return struct{}{}, err
 		}
 	}
-	if f.lans, err = netstack.OpenTUN(netstack.TUNConfig{Name: args.Interface, Addresses: []netip.Prefix{netip.PrefixFrom(fleetAddress(fleetTUNs, 1+args.First), 32)}}); err != nil {
+	if f.lans, err = tun.Open(tun.Config{Name: args.Interface, Addresses: []netip.Prefix{netip.PrefixFrom(fleetAddress(fleetTUNs, 1+args.First), 32)}}); err != nil {
 		return struct{}{}, err
 	}
 	go f.distribute()

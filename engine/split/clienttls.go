@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"sheaf/engine/split/stream"
-	"sheaf/netstack"
+	"sheaf/netstack/tlsproxy"
 )
 
 // This file passes a client's ALPN name and certificate fingerprint from the site that terminates its
@@ -30,10 +30,10 @@ func (c *conn) wasRejected() bool {
 }
 
 // Opener returns the peer for whose stream the proxy is dialling from client to server, or nil. If that peer
-// terminates the client's TLS, awaitTLS is [netstack.Upstream.AwaitTLS] for the connection.
+// terminates the client's TLS, awaitTLS is [tlsproxy.Upstream.AwaitTLS] for the connection.
 func (x *Proxy) Opener(
 	client, server netip.AddrPort,
-) (p *Peer, awaitTLS func(context.Context) (netstack.UpstreamClient, error)) {
+) (p *Peer, awaitTLS func(context.Context) (tlsproxy.UpstreamClient, error)) {
 	dialling, ok := x.dialling.Load(stream.Key{Local: server, Remote: client})
 	if !ok {
 		return nil, nil
@@ -46,20 +46,20 @@ func (x *Proxy) Opener(
 	if _, announced := s.ClientTLS(); !announced {
 		return p, nil
 	}
-	return p, func(ctx context.Context) (netstack.UpstreamClient, error) { return p.awaitClientTLS(ctx, s) }
+	return p, func(ctx context.Context) (tlsproxy.UpstreamClient, error) { return p.awaitClientTLS(ctx, s) }
 }
 
-func (p *Peer) awaitClientTLS(ctx context.Context, s *stream.Stream) (netstack.UpstreamClient, error) {
+func (p *Peer) awaitClientTLS(ctx context.Context, s *stream.Stream) (tlsproxy.UpstreamClient, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for ctx.Err() == nil {
 		if c, _ := s.ClientTLS(); c != nil {
-			return netstack.UpstreamClient{Protocol: c.Protocol, Fingerprint: c.Fingerprint}, nil
+			return tlsproxy.UpstreamClient{Protocol: c.Protocol, Fingerprint: c.Fingerprint}, nil
 		}
 		if s.PeerClosed() {
-			return netstack.UpstreamClient{}, stream.ErrReset
+			return tlsproxy.UpstreamClient{}, stream.ErrReset
 		}
 		p.await(ctx, p.changed.next())
 	}
-	return netstack.UpstreamClient{}, context.Cause(ctx)
+	return tlsproxy.UpstreamClient{}, context.Cause(ctx)
 }

@@ -16,7 +16,7 @@ import (
 	"sheaf/engine/split/stream"
 	"sheaf/internal/base/connmem"
 	"sheaf/internal/base/timerwheel"
-	"sheaf/netstack"
+	"sheaf/netstack/tlsproxy"
 	"sheaf/parsers/ip"
 )
 
@@ -63,7 +63,7 @@ type Config struct {
 
 // A Termination decrypts the connections to one server, and names the server that gets their bytes.
 type Termination struct {
-	Front *netstack.TLSFront
+	Front *tlsproxy.Server
 	To    netip.AddrPort
 	// Passthrough means that Front declines some clients, which then reach the server that they have dialled.
 	Passthrough bool

@@ -61,7 +61,7 @@ func (c *deviceConn) client() clientcert.Client {
 	return clientcert.Client{Server: c.server, Address: c.device.Address}
 }
 
-// noteRequest is [netstack.Interception.ServerAsked].
+// noteRequest is [tlsproxy.Interception.ServerAsked].
 func (c *deviceConn) noteRequest(info *tls.CertificateRequestInfo) {
 	c.request = request{isMade: true, authorities: keyless.AuthoritiesOf(info)}
 }
@@ -110,7 +110,7 @@ func (c *deviceConn) mayResume(id clientcert.ID) bool {
 	return id == clientcert.ID{} || c.device.Proofs.Find(id) != nil
 }
 
-// certificateForBroker is [netstack.Interception.ClientCertificate]. It ends the connection unless the broker will see
+// certificateForBroker is [tlsproxy.Interception.ClientCertificate]. It ends the connection unless the broker will see
 // the same identity as it would directly.
 func (c *deviceConn) certificateForBroker() (*tls.Certificate, error) {
 	if c.presentation == nil {

@@ -13,7 +13,7 @@ import (
 	"sheaf/engine/tlsterm/keyless"
 	"sheaf/engine/ways"
 	"sheaf/engine/ways/dialogue"
-	"sheaf/netstack"
+	"sheaf/netstack/tlsproxy"
 )
 
 const (
@@ -87,7 +87,7 @@ type deviceConn struct {
 
 // Prepare sets up an interception so that the device's TLS is terminated if possible,
 // at the device's site or else at the hub.
-func (s *StandIn) Prepare(i *netstack.Interception, d *Device) {
+func (s *StandIn) Prepare(i *tlsproxy.Interception, d *Device) {
 	c := s.newDeviceConn(i.Context, d)
 	if d.Asker != nil {
 		i.Delegate = c.answerSite

@@ -86,7 +86,7 @@ func (c *deviceConn) testFor(way ways.Way, why error) func() bool {
 	}
 }
 
-// watch is [netstack.Interception.Watch].
+// watch is [tlsproxy.Interception.Watch].
 func (c *deviceConn) watch(client netstack.Stream, isDecrypted bool) netstack.Stream {
 	if isDecrypted {
 		return c.watcher.Watch(client, dialogue.Content)

@@ -19,7 +19,7 @@ import (
 	"sheaf/engine/credentials"
 	"sheaf/engine/status"
 	"sheaf/internal/base/system"
-	"sheaf/netstack"
+	"sheaf/netstack/tlsproxy"
 )
 
 // warnInterval limits the warnings about failed handshakes, because a misconfigured client retries forever.
@@ -31,7 +31,7 @@ const maxErrorText = 300
 // handshakes counts and logs the clients' handshakes with one TLS server.
 type handshakes struct {
 	server string // server names the server in the log.
-	stats  func() netstack.TLSFrontStats
+	stats  func() tlsproxy.ServerStats
 	log    *slog.Logger
 
 	warn   rate.Sometimes
@@ -54,9 +54,9 @@ func newHandshakes(server string, log *slog.Logger) *handshakes {
 }
 
 // newFront starts a TLS server whose handshakes s counts. It sets cfg.Failed.
-func (s *handshakes) newFront(cfg netstack.TLSFrontConfig) *netstack.TLSFront {
+func (s *handshakes) newFront(cfg tlsproxy.ServerConfig) *tlsproxy.Server {
 	cfg.Failed = s.countFailure
-	front := netstack.NewTLSFront(cfg)
+	front := tlsproxy.NewServer(cfg)
 	s.stats = front.Stats
 	return front
 }
@@ -66,7 +66,7 @@ func (s *handshakes) countFailure(client netip.AddrPort, err error) {
 	if why == "" {
 		return
 	}
-	isPortCheck := why == failedClosed && !errors.Is(err, netstack.ErrHandshakeAbandoned)
+	isPortCheck := why == failedClosed && !errors.Is(err, tlsproxy.ErrHandshakeAbandoned)
 	s.mu.Lock()
 	s.failed[why]++
 	if !isPortCheck {

@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"sheaf/internal/base/dial"
-	"sheaf/netstack"
 	"sheaf/netstack/tlsproxy"
 )
 
@@ -38,11 +37,11 @@ func (s *server) terminates(hello *tls.ClientHelloInfo) bool {
 // passThrough makes an upstream relay the clients whose TLS no site has terminated, if they ask for the given name.
 func (u *upstream) passThrough(name string) {
 	u.state.Passthrough = true
-	u.relay.Intercept = func(client, server netip.AddrPort) *netstack.Interception {
+	u.relay.Intercept = func(client, server netip.AddrPort) *tlsproxy.Interception {
 		if u.originOf != nil && u.originOf(client, server).AwaitTLS != nil {
 			return nil
 		}
-		return &netstack.Interception{
+		return &tlsproxy.Interception{
 			Context: context.Background(), Dial: u.dial, Report: u.countDialFailure,
 			Admit: func(hello *tls.ClientHelloInfo) error {
 				err := checkServerName(client.Addr(), hello, name)

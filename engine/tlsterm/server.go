@@ -7,7 +7,7 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/credentials"
 	"sheaf/engine/status"
-	"sheaf/netstack"
+	"sheaf/netstack/tlsproxy"
 )
 
 // server is one [[tls]] table with a certificate.
@@ -17,7 +17,7 @@ type server struct {
 	remote      netip.AddrPort // remote is the backend's address if the backend is in a peer's subnets.
 	passthrough bool
 	credentials *credentials.Credentials
-	front       *netstack.TLSFront
+	front       *tlsproxy.Server
 	*handshakes
 }
 
@@ -40,7 +40,7 @@ func openServer(t *config.TLS, remote netip.AddrPort, g Gateway) (s *server, err
 		anyIssuer := cfg.Optional && cfg.ClientCA == ""
 		current = func() *tls.Config { return siteConfig(s.credentials.Config(), anyIssuer) }
 	}
-	front := netstack.TLSFrontConfig{Config: current, Proxy: t.Proxy}
+	front := tlsproxy.ServerConfig{Config: current, Proxy: t.Proxy}
 	if t.Passthrough {
 		front.Terminates = s.terminates
 	}

@@ -13,6 +13,7 @@ import (
 	"sheaf/engine/fleet/siteidentity"
 	"sheaf/engine/status"
 	"sheaf/netstack"
+	"sheaf/netstack/tlsproxy"
 	"sheaf/tunnel"
 )
 
@@ -38,8 +39,8 @@ type Origin struct {
 	// NoCertificate is called when the broker asks for a certificate. The reason says why the hub presents none, and is
 	// nil if the hub presents one. NoCertificate is set if Site is.
 	NoCertificate func(reason error)
-	// AwaitTLS is [netstack.Upstream.AwaitTLS] for the connection.
-	AwaitTLS func(context.Context) (netstack.UpstreamClient, error)
+	// AwaitTLS is [tlsproxy.Upstream.AwaitTLS] for the connection.
+	AwaitTLS func(context.Context) (tlsproxy.UpstreamClient, error)
 }
 
 // Servers holds the TLS servers and the upstreams of a gateway. The zero value has none.
@@ -118,7 +119,7 @@ func Open(cfg *config.Config, g Gateway) (Servers, error) {
 
 // A SiteTermination is what split mode needs to terminate TLS for a server in a peer's subnets.
 type SiteTermination struct {
-	Front       *netstack.TLSFront
+	Front       *tlsproxy.Server
 	To          netip.AddrPort
 	Passthrough bool
 	// Rejected records that the hub or the broker has closed a client's connection after its handshake with the site.
@@ -147,8 +148,8 @@ func (all Servers) Empty() bool { return len(all.upstreams) == 0 }
 // TerminateConfig returns settings with which a stack serves the addresses. It sets no prefixes.
 func (all Servers) TerminateConfig() netstack.TerminateConfig {
 	cfg := netstack.TerminateConfig{
-		TLS:       make(map[netip.AddrPort]*netstack.TLSFront),
-		Upstreams: make(map[netip.AddrPort]*netstack.Upstream),
+		TLS:       make(map[netip.AddrPort]*tlsproxy.Server),
+		Upstreams: make(map[netip.AddrPort]*tlsproxy.Upstream),
 		Owner:     all.owner,
 	}
 	for _, s := range all.servers {

@@ -13,7 +13,7 @@ import (
 
 // This file has the methods of deviceConn with which the hub answers a site's questions about a handshake.
 
-// answerSite is [netstack.Interception.Delegate]. It approves at most one handshake, and so signs at most once.
+// answerSite is [tlsproxy.Interception.Delegate]. It approves at most one handshake, and so signs at most once.
 func (c *deviceConn) answerSite(
 	ctx context.Context, secure func(*tls.Config) (tls.ConnectionState, error),
 ) (isDecrypted bool, err error) {

@@ -12,7 +12,7 @@ import (
 	"sheaf/engine/credentials"
 	"sheaf/engine/fleet/siteidentity"
 	"sheaf/engine/host/localnet"
-	"sheaf/netstack"
+	"sheaf/netstack/tlsproxy"
 )
 
 // errProbe ends a connection with which a gateway has tested the path. A probe has no certificate that could select an
@@ -37,7 +37,7 @@ type siteClient struct {
 
 // tlsConfig offers the site's identities. The choice waits until the broker asks for a certificate, so it
 // cannot fail at a broker that wants only a password.
-func (c *siteClient) tlsConfig(device netstack.UpstreamClient) (*tls.Config, error) {
+func (c *siteClient) tlsConfig(device tlsproxy.UpstreamClient) (*tls.Config, error) {
 	cfg, err := c.upstream.tlsConfig(device)
 	if err != nil {
 		return nil, err
@@ -64,7 +64,7 @@ func (c *siteClient) selectIdentity(presented siteidentity.Fingerprint) (*tls.Ce
 	return cmp.Or(choice.Certificate, new(tls.Certificate)), nil
 }
 
-// report implements [netstack.Upstream.Report]. A broker with optional certificates completes the handshake without
+// report implements [tlsproxy.Upstream.Report]. A broker with optional certificates completes the handshake without
 // one, and rejects the client later. Its error does not mention the missing identity, so report adds that cause.
 func (c *siteClient) report(err error) {
 	choice := c.choice.Load()
@@ -81,7 +81,7 @@ func (c *siteClient) report(err error) {
 	c.upstream.count(err)
 }
 
-// check implements [netstack.Upstream.Check].
+// check implements [tlsproxy.Upstream.Check].
 func (c *siteClient) check() error {
 	choice := c.choice.Load()
 	if choice != nil && choice.Certificate != nil && c.origin.HasMoved() {

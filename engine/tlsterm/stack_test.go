@@ -15,6 +15,7 @@ import (
 	"sheaf/engine/packet/packettest"
 	"sheaf/internal/testbed/certtest"
 	"sheaf/netstack"
+	"sheaf/netstack/tlsproxy"
 	"sheaf/parsers/ip"
 )
 
@@ -23,10 +24,10 @@ var tlsServer4, tlsServer6 = netip.MustParseAddrPort("10.2.0.10:8883"), netip.Mu
 // newStack returns a Stack whose servers forward to a backend on loopback.
 func newStack(t *testing.T, plain netip.AddrPort, certificate tls.Certificate) *Stack {
 	t.Helper()
-	f := netstack.NewTLSFront(netstack.TLSFrontConfig{
+	f := tlsproxy.NewServer(tlsproxy.ServerConfig{
 		To: plain, Config: func() *tls.Config { return &tls.Config{Certificates: []tls.Certificate{certificate}} },
 	})
-	a, err := NewStack(netstack.TerminateConfig{TLS: map[netip.AddrPort]*netstack.TLSFront{tlsServer4: f, tlsServer6: f}}, netstack.StackConfig{})
+	a, err := NewStack(netstack.TerminateConfig{TLS: map[netip.AddrPort]*tlsproxy.Server{tlsServer4: f, tlsServer6: f}}, netstack.StackConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}

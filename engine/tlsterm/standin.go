@@ -17,7 +17,7 @@ import (
 	"sheaf/engine/credentials/brokercert"
 	"sheaf/engine/status"
 	"sheaf/internal/base/usertext"
-	"sheaf/netstack"
+	"sheaf/netstack/tlsproxy"
 )
 
 // PollInterval is how often [StandIn.Poll], [StandIn.EndDetours] and [StandIn.Recheck] should be called.
@@ -34,7 +34,7 @@ const maxPairs = 5
 // serve a client as the broker would, it therefore leaves the connection encrypted instead of failing it.
 type StandIn struct {
 	*handshakes
-	front    *netstack.TLSFront
+	front    *tlsproxy.Server
 	outcomes outcomes
 	profiles profileCache
 	detours  detours
@@ -68,7 +68,7 @@ func NewStandIn(server string, files brokercert.Files, keyLog io.Writer, log *sl
 		DynamicRecordSizingDisabled: true,
 	}
 	s.handshakes = newHandshakes(server, log)
-	s.front = s.newFront(netstack.TLSFrontConfig{Config: s.current})
+	s.front = s.newFront(tlsproxy.ServerConfig{Config: s.current})
 	s.Poll()
 	return s
 }

@@ -19,7 +19,7 @@ import (
 	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
 	"sheaf/internal/base/system"
-	"sheaf/netstack"
+	"sheaf/netstack/tlsproxy"
 )
 
 // clientFirstPorts are the ports of MQTT and AMQP, in which the client sends first.
@@ -33,7 +33,7 @@ const clientFirstDelay = time.Second
 // upstream is the server of an [[upstream]] table, or the unencrypted backend of a [[tls]] table.
 type upstream struct {
 	addrs  []netip.AddrPort
-	relay  netstack.Upstream
+	relay  tlsproxy.Upstream
 	client *credentials.Client // client is nil for an unencrypted backend.
 	log    *slog.Logger
 	warn   rate.Sometimes
@@ -54,7 +54,7 @@ func newUpstream(addrs []netip.AddrPort, to string, client *credentials.Client, 
 		TLS:     client != nil,
 		Failed:  make(map[string]uint64),
 	}
-	u.relay = netstack.Upstream{Address: to, Report: u.count}
+	u.relay = tlsproxy.Upstream{Address: to, Report: u.count}
 	if client != nil {
 		u.relay.TLS = u.tlsConfig
 		u.relay.ForClient = u.forClient
@@ -63,7 +63,7 @@ func newUpstream(addrs []netip.AddrPort, to string, client *credentials.Client, 
 }
 
 // forClient ties a new connection to the site that has opened it.
-func (u *upstream) forClient(client, server netip.AddrPort) *netstack.Upstream {
+func (u *upstream) forClient(client, server netip.AddrPort) *tlsproxy.Upstream {
 	if u.originOf == nil {
 		return &u.relay
 	}
@@ -84,7 +84,7 @@ func (u *upstream) forClient(client, server netip.AddrPort) *netstack.Upstream {
 
 // tlsConfig returns the settings for one connection. They have no session cache, because a resumed
 // session would carry the identity of the site that created it.
-func (u *upstream) tlsConfig(device netstack.UpstreamClient) (*tls.Config, error) {
+func (u *upstream) tlsConfig(device tlsproxy.UpstreamClient) (*tls.Config, error) {
 	cfg, err := u.client.ConfigFor(credentials.Device{Name: device.Identity, Certificate: device.Certificate})
 	if err != nil {
 		return nil, err
@@ -130,11 +130,11 @@ func upstreamFailure(err error) string {
 		return "no identity"
 	case errors.Is(err, errNotForBroker):
 		return "other name"
-	case errors.Is(err, netstack.ErrUpstreamLimit):
+	case errors.Is(err, tlsproxy.ErrUpstreamLimit):
 		return "limit"
-	case errors.Is(err, netstack.ErrUpstreamExpectsTLS):
+	case errors.Is(err, tlsproxy.ErrUpstreamExpectsTLS):
 		return "expects TLS"
-	case errors.Is(err, netstack.ErrUpstreamClosed):
+	case errors.Is(err, tlsproxy.ErrUpstreamClosed):
 		return failedClosed
 	case errors.As(err, new(*net.DNSError)):
 		return "DNS"

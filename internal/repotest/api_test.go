@@ -112,8 +112,12 @@ func members(t *testing.T, of typeName) (names []string) {
 	return slices.DeleteFunc(names, func(name string) bool { return !token.IsExported(name) })
 }
 
+// ownUse marks an exported name that other programs have no use for.
+const ownUse = "Only sheaf itself needs this."
+
 // go doc shows nothing of an alias's target, and package sites hide internal packages. The comment of
 // such an alias must therefore name its members, if a package for users declares it or has it as a field.
+// Any other alias needs only a link to its target.
 func TestAliasesOfInternalTypesAreDocumented(t *testing.T) {
 	users := userPackages(t)
 	dirs, fieldTypes := slices.Clone(users), map[typeName]bool{}
@@ -124,7 +128,7 @@ func TestAliasesOfInternalTypesAreDocumented(t *testing.T) {
 				return
 			}
 			for _, field := range s.Fields.List {
-				if strings.Contains(field.Doc.Text(), "Deprecated:") { // Only sheaf itself needs this field.
+				if strings.Contains(field.Doc.Text(), ownUse) {
 					continue
 				}
 				ast.Inspect(field.Type, func(n ast.Node) bool {

@@ -12,8 +12,8 @@ const (
 	// recognised.
 	steeringTables = 116 << 24
 
-	// pinMarker identifies the rules of pins. It is the table of a rule that needs none, and otherwise the interface group
-	// that the rule suppresses. No interface is in that group.
+	// pinMarker identifies the rules of pins. It is the table of a rule that needs none, and otherwise the interface
+	// group that the rule suppresses. No interface is in that group.
 	pinMarker = 117 << 24
 )
 

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"sheaf/netstack"
+	"sheaf/netstack/tun"
 )
 
 // These paths exist only in the sandbox.
@@ -71,7 +71,7 @@ func launch() (int, error) {
 	driver.Close()
 
 	// gVisor has the driver, but not the routing. Other errors concern this host's network, and not the sandbox's.
-	if _, err := netstack.CheckTUN(netstack.TUNConfig{}, netstack.TUNPlan{}); errors.Is(err, netstack.ErrNoTUN) {
+	if _, err := tun.Check(tun.Config{}, tun.Plan{}); errors.Is(err, tun.ErrNoTUN) {
 		return codeSetUp, err
 	}
 

@@ -15,7 +15,7 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/config"
 	"sheaf/internal/testbed/certtest"
-	"sheaf/netstack"
+	"sheaf/netstack/tun"
 )
 
 // An adoptionTrial is one run of an adoptionCase, with gateways or as the control without them.
@@ -238,9 +238,9 @@ func (t *adoptionTrial) prepare(s *site, g *engine.Gateway) {
 // addOwnAddresses tells a gateway that its host has some addresses. Without a TUN interface it does not ask the kernel.
 func addOwnAddresses(s *site, g *engine.Gateway, own ...netip.Addr) {
 	router := field(reflect.ValueOf(g), "router").Elem().Interface().(interface {
-		SetLocal(cfg *engine.Config, host netstack.HostNetworks, forwarding bool)
+		SetLocal(cfg *engine.Config, host tun.HostNetworks, forwarding bool)
 	})
-	var host netstack.HostNetworks
+	var host tun.HostNetworks
 	for _, a := range own {
 		host.Own = append(host.Own, netip.PrefixFrom(a, a.BitLen()))
 	}

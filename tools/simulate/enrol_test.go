@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/engine/fleet/enrol"
 )
 
 // TestEnrolment joins a hub over the extreme links with 10 % loss, through each transport alone.
@@ -49,7 +50,7 @@ func (w *world) enrol(dir, transport string) error {
 		defer processes[i].kill()
 	}
 	path := filepath.Join(dir, "hub", "sheaf.toml")
-	_, err := engine.Init(engine.InitOptions{
+	_, err := enrol.Init(enrol.InitOptions{
 		Config: path, Name: "hub", Listen: fmt.Sprint(":", gatewayPort), Endpoint: fmt.Sprint(hubName, ":", gatewayPort),
 		Pool: []netip.Prefix{netip.MustParsePrefix("10.99.0.0/16")},
 	})
@@ -57,7 +58,7 @@ func (w *world) enrol(dir, transport string) error {
 	cfg, err := engine.LoadConfig(path)
 	must(err)
 	cfg.Control, cfg.TUN, cfg.Carrier = "off", nil, []string{transport}
-	token, err := engine.Invite(cfg, nil, engine.Invitation{Name: "site", Uses: 1, Expires: time.Now().Add(time.Hour)})
+	token, err := engine.Invite(cfg, nil, enrol.Invitation{Name: "site", Uses: 1, Expires: time.Now().Add(time.Hour)})
 	must(err)
 	hub, err := engine.NewOn(cfg, slog.New(slog.DiscardHandler), processes[1], processes[1])
 	must(err)
@@ -65,7 +66,7 @@ func (w *world) enrol(dir, transport string) error {
 	result := make(chan error, 1)
 	go func() {
 		defer cancel()
-		_, _, err := engine.Join(ctx, engine.JoinOptions{Token: token, Config: filepath.Join(dir, "sheaf.toml"), Network: processes[0]})
+		_, _, err := enrol.Join(ctx, enrol.JoinOptions{Token: token, Config: filepath.Join(dir, "sheaf.toml"), Network: processes[0]})
 		result <- err
 	}()
 	must(hub.Run(ctx))

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/engine/lane"
 	"sheaf/engine/status"
 	"sheaf/tunnel"
 )
@@ -226,7 +227,7 @@ func (p *process) Handle(_ context.Context, r slog.Record) error {
 		logged(p.site, r)
 	}
 	for _, err := range []error{
-		engine.ErrPeer, engine.ErrOwn, tunnel.ReasonCorrupt, tunnel.ReasonMalformed, tunnel.ReasonLimit, tunnel.ReasonVersion,
+		lane.ErrPeer, lane.ErrOwn, tunnel.ReasonCorrupt, tunnel.ReasonMalformed, tunnel.ReasonLimit, tunnel.ReasonVersion,
 	} {
 		isExpected := err == tunnel.ReasonLimit && p.site.w.plan.exceedsMemory
 		if strings.Contains(line, err.Error()) && !isExpected {

@@ -12,6 +12,7 @@ import (
 	"sheaf/engine/status"
 	"sheaf/internal/base/system"
 	"sheaf/netstack"
+	"sheaf/netstack/tlsproxy"
 )
 
 // outcomes records the hub's attempts to connect for an entry's clients.
@@ -31,7 +32,7 @@ type outcomes struct {
 // explainLimit returns which of the hub's limits has caused an error and how to raise it, or nil if none has.
 func explainLimit(err error) error {
 	switch {
-	case errors.Is(err, netstack.ErrUpstreamLimit), errors.Is(err, netstack.ErrFull):
+	case errors.Is(err, tlsproxy.ErrUpstreamLimit), errors.Is(err, netstack.ErrFull):
 		return fmt.Errorf("the hub has reached its memory limit (%w); raise the service's MemoryMax, or the keys in [memory]", err)
 	case system.LacksDescriptors(err):
 		return fmt.Errorf("the hub has reached its limit of open files (%w); raise the service's LimitNOFILE, or ulimit -n", err)

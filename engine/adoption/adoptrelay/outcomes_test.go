@@ -12,12 +12,13 @@ import (
 	"sheaf/internal/base/system"
 	_ "sheaf/internal/testbed/testenv"
 	"sheaf/netstack"
+	"sheaf/netstack/tlsproxy"
 )
 
 func TestFullHubNamesItsLimit(t *testing.T) {
 	server := netip.MustParseAddrPort("192.0.2.3:8883")
 	for err, want := range map[error]string{
-		netstack.ErrUpstreamLimit: "memory limit", netstack.ErrFull: "memory limit", syscall.EMFILE: "LimitNOFILE", system.EADDRNOTAVAIL: "no free port",
+		tlsproxy.ErrUpstreamLimit: "memory limit", netstack.ErrFull: "memory limit", syscall.EMFILE: "LimitNOFILE", system.EADDRNOTAVAIL: "no free port",
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			e := &entry{targets: []*target{{server: server}}}

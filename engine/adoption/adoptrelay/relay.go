@@ -13,6 +13,7 @@ import (
 	"sheaf/engine/split"
 	"sheaf/engine/tlsterm"
 	"sheaf/netstack"
+	"sheaf/netstack/tlsproxy"
 	"sheaf/parsers/ip"
 )
 
@@ -172,18 +173,18 @@ func (h *Hub) RelayStream(s Stream) {
 }
 
 // intercept says how a new connection in the stack is relayed.
-func (h *Hub) intercept(client, server netip.AddrPort) *netstack.Interception {
+func (h *Hub) intercept(client, server netip.AddrPort) *tlsproxy.Interception {
 	return h.interceptFor(client, server, nil)
 }
 
 // interceptFor says how a new connection is relayed. asker is nil unless the connection is a stream of split mode.
-func (h *Hub) interceptFor(client, server netip.AddrPort, asker tlsterm.Asker) *netstack.Interception {
+func (h *Hub) interceptFor(client, server netip.AddrPort, asker tlsterm.Asker) *tlsproxy.Interception {
 	g := h.grantFor(client, server)
 	if g == nil || g.hasEnded() || !g.target.Load().isRelayed {
 		return nil
 	}
 	t := g.target.Load()
-	i := &netstack.Interception{
+	i := &tlsproxy.Interception{
 		Context: g.ctx,
 		Dial:    func(ctx context.Context) (net.Conn, error) { return h.cfg.Network.Dial(ctx, t.backend.String()) },
 		Report: func(err error) {

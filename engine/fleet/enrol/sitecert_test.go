@@ -8,8 +8,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	_ "sheaf/internal/testbed/testenv"
 )
 
 func TestCertificateIsValidForOneNameAtAnyTime(t *testing.T) {

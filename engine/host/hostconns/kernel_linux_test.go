@@ -16,6 +16,7 @@ import (
 	"sheaf/internal/base/tcpsegment"
 	"sheaf/internal/testbed/sandboxed"
 	"sheaf/netstack"
+	"sheaf/netstack/tun"
 )
 
 // hangGuard ends a wait that only a fault makes long.
@@ -38,7 +39,7 @@ func sh(t *testing.T, script string) string {
 }
 
 // eachVersion runs a test in a network namespace with a TUN interface for its LAN, once for each IP version.
-func eachVersion(t *testing.T, test func(t *testing.T, lan *netstack.TUN, device, broker netip.AddrPort)) {
+func eachVersion(t *testing.T, test func(t *testing.T, lan *tun.Interface, device, broker netip.AddrPort)) {
 	for _, ends := range [][2]string{{"10.1.0.10:4000", "192.0.2.2:1883"}, {"[fd01::10]:4000", "[2001:db8::2]:1883"}} {
 		t.Run(ends[1], func(t *testing.T) {
 			if _, err := exec.LookPath("nft"); err != nil {
@@ -49,10 +50,10 @@ func eachVersion(t *testing.T, test func(t *testing.T, lan *netstack.TUN, device
 			if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 				t.Skipf("needs root for a network namespace: %v", err)
 			}
-			lan, err := netstack.OpenTUN(netstack.TUNConfig{
+			lan, err := tun.Open(tun.Config{
 				Name: "lan", Addresses: []netip.Prefix{netip.MustParsePrefix("10.1.0.1/24"), netip.MustParsePrefix("fd01::1/64")},
 			})
-			if errors.Is(err, netstack.ErrNoTUN) || errors.Is(err, netstack.ErrNoIPv6) {
+			if errors.Is(err, tun.ErrNoTUN) || errors.Is(err, tun.ErrNoIPv6) {
 				t.Skipf("needs a TUN interface with IPv6: %v", err)
 			}
 			must(t, err)
@@ -65,7 +66,7 @@ func eachVersion(t *testing.T, test func(t *testing.T, lan *netstack.TUN, device
 
 // The connection runs over the loopback interface, and the prompt arrives from the TUN interface.
 func TestPromptLeavesAnUntranslatedConnectionValid(t *testing.T) {
-	eachVersion(t, func(t *testing.T, lan *netstack.TUN, _, broker netip.AddrPort) {
+	eachVersion(t, func(t *testing.T, lan *tun.Interface, _, broker netip.AddrPort) {
 		sh(t, fmt.Sprintf(`ip address add %v dev lo nodad 2>/dev/null
 			echo 1 >/proc/sys/net/ipv4/conf/lan/accept_local; echo 0 | tee /proc/sys/net/ipv4/conf/*/rp_filter
 			nft 'table inet f { chain c { type filter hook output priority 0; ct state invalid drop; }; }'`, broker.Addr()))
@@ -93,7 +94,7 @@ func TestPromptLeavesAnUntranslatedConnectionValid(t *testing.T) {
 }
 
 func TestForgottenConnectionIsUntranslated(t *testing.T) {
-	eachVersion(t, func(t *testing.T, _ *netstack.TUN, device, broker netip.AddrPort) {
+	eachVersion(t, func(t *testing.T, _ *tun.Interface, device, broker netip.AddrPort) {
 		if err := Track(Conn{Client: netip.AddrPortFrom(device.Addr(), device.Port()+1), Server: broker}); err != nil {
 			t.Skipf("needs ctnetlink: %v", err)
 		}
@@ -105,7 +106,7 @@ func TestForgottenConnectionIsUntranslated(t *testing.T) {
 }
 
 func TestTrackedConnectionOutlastsAReset(t *testing.T) {
-	eachVersion(t, func(t *testing.T, lan *netstack.TUN, device, broker netip.AddrPort) {
+	eachVersion(t, func(t *testing.T, lan *tun.Interface, device, broker netip.AddrPort) {
 		sh(t, `nft 'table inet f { chain c { type filter hook prerouting priority 0; ct state established drop; }; }'`)
 		c := Conn{Client: device, Server: broker}
 		if err := Track(c); err != nil {
@@ -119,7 +120,7 @@ func TestTrackedConnectionOutlastsAReset(t *testing.T) {
 }
 
 func TestDroppedPacketsAreWatched(t *testing.T) {
-	eachVersion(t, func(t *testing.T, lan *netstack.TUN, device, broker netip.AddrPort) {
+	eachVersion(t, func(t *testing.T, lan *tun.Interface, device, broker netip.AddrPort) {
 		sh(t, fmt.Sprintf(`echo 1 | tee /proc/sys/net/ipv4/ip_forward /proc/sys/net/ipv6/conf/all/forwarding; ip route add %v dev lan
 			nft 'table inet f { chain c { type filter hook forward priority 0; policy drop; }; }'`, broker.Addr()))
 		bits := device.Addr().BitLen()
@@ -174,7 +175,7 @@ func TestDroppedPacketsAreWatched(t *testing.T) {
 
 // Nothing reads the TUN interface, so the SYN gets no answer.
 func TestAttemptIsListed(t *testing.T) {
-	eachVersion(t, func(t *testing.T, _ *netstack.TUN, _, broker netip.AddrPort) {
+	eachVersion(t, func(t *testing.T, _ *tun.Interface, _, broker netip.AddrPort) {
 		sh(t, fmt.Sprintf(`ip route add %v dev lan
 			nft 'table inet f { chain c { type filter hook output priority 0; ct state invalid drop; }; }'`, broker.Addr()))
 		family, address := unix.AF_INET6, unix.Sockaddr(&unix.SockaddrInet6{Addr: broker.Addr().As16(), Port: int(broker.Port())})
@@ -199,7 +200,7 @@ func TestAttemptIsListed(t *testing.T) {
 }
 
 func TestOriginOfAConnectingClient(t *testing.T) {
-	eachVersion(t, func(t *testing.T, lan *netstack.TUN, device, broker netip.AddrPort) {
+	eachVersion(t, func(t *testing.T, lan *tun.Interface, device, broker netip.AddrPort) {
 		sh(t, fmt.Sprintf(`echo 1 | tee /proc/sys/net/ipv4/ip_forward /proc/sys/net/ipv6/conf/all/forwarding; ip route add %v dev lan
 			nft 'table inet f { chain c { type nat hook postrouting priority 100; snat ip to 10.1.0.11; snat ip6 to fd01::11; }; }'`, broker.Addr()))
 		must(t, lan.Write([][]byte{tcpsegment.AppendSYN(nil, device, broker, false)}))

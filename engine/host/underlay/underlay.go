@@ -16,7 +16,7 @@ import (
 	"sync"
 
 	"sheaf/internal/base/boundedfile"
-	"sheaf/netstack"
+	"sheaf/netstack/tun"
 	"sheaf/parsers/ip"
 	"sheaf/tunnel"
 )
@@ -30,16 +30,16 @@ type Network struct {
 
 	mu sync.Mutex
 	// tun stays nil if the gateway's set-up fails.
-	tun *netstack.TUN
+	tun *tun.Interface
 	// early holds the listeners that were opened before the interface.
-	early []netstack.Exemption
+	early []tun.Exemption
 }
 
 // New returns a Network whose dials wait until Attach is called.
 func New() *Network { return &Network{attached: make(chan struct{})} }
 
 // Attach must be called once, when the interface has its routes. The argument may be nil.
-func (u *Network) Attach(tun *netstack.TUN) {
+func (u *Network) Attach(tun *tun.Interface) {
 	u.mu.Lock()
 	u.tun = tun
 	early := u.early
@@ -50,7 +50,7 @@ func (u *Network) Attach(tun *netstack.TUN) {
 	close(u.attached)
 }
 
-func (u *Network) exempt(e netstack.Exemption) {
+func (u *Network) exempt(e tun.Exemption) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.tun == nil {
@@ -66,14 +66,14 @@ func (u *Network) exemptListener(proto uint8, at net.Addr) {
 	if a.IsUnspecified() {
 		a = netip.Addr{}
 	}
-	u.exempt(netstack.Exemption{Proto: proto, Local: netip.AddrPortFrom(a, local.Port())})
+	u.exempt(tun.Exemption{Proto: proto, Local: netip.AddrPortFrom(a, local.Port())})
 }
 
 // exemptEndpoint covers UDP for every transport, because the tunnel looks routes up with UDP sockets.
 func (u *Network) exemptEndpoint(proto uint8, to netip.AddrPort) {
 	<-u.attached
-	u.exempt(netstack.Exemption{Proto: ip.UDP, Remote: to})
-	u.exempt(netstack.Exemption{Proto: proto, Remote: to})
+	u.exempt(tun.Exemption{Proto: ip.UDP, Remote: to})
+	u.exempt(tun.Exemption{Proto: proto, Remote: to})
 }
 
 func (u *Network) ListenUDP(network, address string) (tunnel.UDPConn, error) {
@@ -143,7 +143,7 @@ func (u *Network) directResolver(lookup context.Context, server netip.AddrPort) 
 	return &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
 		// The exemption needs the source port before the socket connects.
 		local := netip.AddrPortFrom(netip.Addr{}, 1<<15+rand.N[uint16](1<<15))
-		e := netstack.Exemption{Proto: ip.UDP, Local: local, Remote: server}
+		e := tun.Exemption{Proto: ip.UDP, Local: local, Remote: server}
 		d := net.Dialer{LocalAddr: net.UDPAddrFromAddrPort(local)}
 		if network == "tcp" {
 			e.Proto = ip.TCP

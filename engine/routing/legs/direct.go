@@ -12,6 +12,7 @@ import (
 	"sheaf/engine/host/localnet"
 	"sheaf/engine/split/hosttcp"
 	"sheaf/netstack"
+	"sheaf/netstack/tun"
 )
 
 // directKeepalive replaces a device's own TCP keepalives, which end in the gateway. It keeps a NAT mapping open,
@@ -27,7 +28,7 @@ type DirectPort interface {
 type Direct struct {
 	Port DirectPort
 	// TUN is nil unless the port is a TUN interface, whose host may have another route for each client.
-	TUN *netstack.TUN
+	TUN *tun.Interface
 	// Hosts accounts for the memory of the sockets.
 	Hosts *hosttcp.Terminator
 }

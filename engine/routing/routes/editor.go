@@ -14,7 +14,7 @@ import (
 	"sheaf/engine/fleet/refusal"
 	"sheaf/engine/routing/peers"
 	"sheaf/engine/status"
-	"sheaf/netstack"
+	"sheaf/netstack/tun"
 )
 
 // Editor changes the routes in the peer registry and in the kernel together.
@@ -22,7 +22,7 @@ type Editor struct {
 	peers *peers.Set
 	// tun, guard and vm may be nil.
 	guard *refusal.Guard
-	tun   *netstack.TUN
+	tun   *tun.Interface
 	vm    *config.VM
 	log   *slog.Logger
 	// withdraws is true if a kernel route exists only while failover wants it for the next hop.
@@ -33,7 +33,7 @@ type Editor struct {
 }
 
 // NewEditor returns an editor for the routes of a set of peers. The tun and guard arguments may be nil.
-func NewEditor(cfg *config.Config, set *peers.Set, tun *netstack.TUN, guard *refusal.Guard, log *slog.Logger) *Editor {
+func NewEditor(cfg *config.Config, set *peers.Set, tun *tun.Interface, guard *refusal.Guard, log *slog.Logger) *Editor {
 	return &Editor{peers: set, tun: tun, guard: guard, vm: cfg.VM, log: log, withdraws: cfg.TUN.WithdrawsRoutes()}
 }
 

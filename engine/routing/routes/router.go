@@ -11,7 +11,7 @@ import (
 	"sheaf/engine/fleet/refusal"
 	"sheaf/engine/routing/peers"
 	"sheaf/internal/base/prefixtable"
-	"sheaf/netstack"
+	"sheaf/netstack/tun"
 )
 
 // Router decides whom an address belongs to, by the longest prefix among the peers' routes and the
@@ -125,7 +125,7 @@ func (l Location) Within(reach *config.Reach, a netip.Addr) bool {
 
 // SetLocal replaces the networks at this end. In TUN mode, which forwarding indicates, packets can
 // reach all of the host's networks. Otherwise they reach only the prefixes of [terminate].
-func (r *Router) SetLocal(cfg *config.Config, host netstack.HostNetworks, forwarding bool) {
+func (r *Router) SetLocal(cfg *config.Config, host tun.HostNetworks, forwarding bool) {
 	local := &localNetworks{forwarding: forwarding}
 	insert := func(z Zone, prefixes ...netip.Prefix) {
 		for _, p := range prefixes {

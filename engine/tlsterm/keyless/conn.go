@@ -328,7 +328,7 @@ func (c *Conn) explain(err error) error {
 	case c.isTimedOut.Load():
 		return system.ETIMEDOUT
 	case errors.Is(err, io.EOF), errors.Is(err, net.ErrClosed):
-		return fmt.Errorf("%w: %w", netstack.ErrHandshakeAbandoned, io.ErrUnexpectedEOF)
+		return fmt.Errorf("%w: %w", tlsproxy.ErrHandshakeAbandoned, io.ErrUnexpectedEOF)
 	}
 	return err
 }

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"sheaf/netstack"
+	"sheaf/netstack/tlsproxy"
 )
 
 const (
@@ -70,8 +70,8 @@ func NewServer(cfg Config) *Server {
 }
 
 // Stats returns the counters of the handshakes that the hub has approved.
-func (s *Server) Stats() netstack.TLSFrontStats {
-	return netstack.TLSFrontStats{
+func (s *Server) Stats() tlsproxy.ServerStats {
+	return tlsproxy.ServerStats{
 		Active:  s.active.Load(),
 		Opened:  s.opened.Load(),
 		Resumed: s.resumed.Load(),

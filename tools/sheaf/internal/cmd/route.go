@@ -86,7 +86,7 @@ reloads its configuration. The peer's reach list must cover the subnet too.`,
 				return err
 			}
 			if save != "" {
-				if err := editRouteFile(cmd.Context(), save, r, engine.SaveRoute); err != nil {
+				if err := editRouteFile(cmd.Context(), save, r, configedit.AddRoute); err != nil {
 					return fmt.Errorf("the route is in use, but was not saved: %w", err)
 				}
 			}
@@ -157,7 +157,7 @@ configuration. The subnet's packets are refused for a day; see "sheaf route refu
 				return err
 			}
 			if save != "" {
-				if err := editRouteFile(cmd.Context(), save, r, engine.ForgetRoute); err != nil {
+				if err := editRouteFile(cmd.Context(), save, r, configedit.RemoveRoute); err != nil {
 					return fmt.Errorf("the route was removed, but the change was not saved: %w", err)
 				}
 			}

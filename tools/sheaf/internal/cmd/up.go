@@ -27,7 +27,7 @@ import (
 	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
 	"sheaf/internal/base/durable"
-	"sheaf/netstack"
+	"sheaf/netstack/tun"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/cli"
@@ -313,10 +313,10 @@ func inspectConfig(path string) (*engine.Config, error) {
 // upTrouble adds to an error of a gateway that could not be set up what to do
 // about it, where the error does not say so itself.
 func upTrouble(err error, cfg *engine.Config) error {
-	var overlap *netstack.OverlapError
+	var overlap *tun.OverlapError
 	switch {
-	case errors.As(err, &overlap), errors.Is(err, netstack.ErrPermission), errors.Is(err, netstack.ErrNoTUN),
-		errors.Is(err, netstack.ErrInUse), errors.Is(err, tunnel.ErrPermissions):
+	case errors.As(err, &overlap), errors.Is(err, tun.ErrPermission), errors.Is(err, tun.ErrNoTUN),
+		errors.Is(err, tun.ErrInUse), errors.Is(err, tunnel.ErrPermissions):
 		return err // each says what to do
 	case errors.Is(err, tunnel.ErrInUse):
 		return fmt.Errorf("%w; set listen to another port, or find the program with: ss -lptun 'sport = :%s'",

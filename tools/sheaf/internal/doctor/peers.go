@@ -16,6 +16,7 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/config/configedit"
 	"sheaf/engine/health"
+	"sheaf/engine/lane"
 	"sheaf/engine/status"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/base/machine"
@@ -237,7 +238,7 @@ func (d *doctor) dial(ctx context.Context, p *tunnel.Peer, table *engine.Peer) f
 		}
 		cancel()
 	}()
-	lane, err := p.Lane(attempt, tunnel.ClassMessages)
+	l, err := p.Lane(attempt, tunnel.ClassMessages)
 	s := p.Status()
 	if err != nil {
 		if s.LastError != nil {
@@ -245,19 +246,19 @@ func (d *doctor) dial(ctx context.Context, p *tunnel.Peer, table *engine.Peer) f
 		} else if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			err = errors.New("no answer before --timeout expired")
 		}
-		cause := engine.CauseOf(err)
+		cause := lane.CauseOf(err)
 		fix := d.fixForOutage(ctx, table.Endpoint, cause)
 		return func() {
 			d.failPeer(table, cause, fix, "%s cannot be reached: %s", p.Name(), describePeerError(err))
 		}
 	}
-	remote := lane.RemoteAddr()
-	carrier := lane.Carrier()
-	err = engine.Handshake(lane)
-	path := lane.Path()
-	lane.Close()
+	remote := l.RemoteAddr()
+	carrier := l.Carrier()
+	err = lane.Handshake(l)
+	path := l.Path()
+	l.Close()
 	if err != nil {
-		cause := cmp.Or(engine.CauseOf(err), causeLane)
+		cause := cmp.Or(lane.CauseOf(err), causeLane)
 		return func() {
 			d.failPeer(table, cause, d.fixForCause(table.Endpoint, cause),
 				"%s answers over %v from %v, but: %s", p.Name(), carrier, remote, describePeerError(err))

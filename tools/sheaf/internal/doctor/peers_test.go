@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/engine/lane"
 	"sheaf/engine/status"
 	"sheaf/tunnel"
 )
@@ -106,7 +107,7 @@ func TestHubThatAnswersGetsNoAdviceOnFirewalls(t *testing.T) {
 		tunnel.ReasonFull:      "sheaf doctor",
 		tunnel.ReasonUnhealthy: "sheaf doctor",
 	} {
-		fix := d.fixForOutage(t.Context(), "127.0.0.1:9", engine.CauseOf(&tunnel.Deferral{Reason: reason}))
+		fix := d.fixForOutage(t.Context(), "127.0.0.1:9", lane.CauseOf(&tunnel.Deferral{Reason: reason}))
 		if !strings.HasSuffix(fix.Words, want) {
 			t.Errorf("%v: the fix is %s, want it to end in %q", reason, fix, want)
 		}

@@ -16,7 +16,7 @@ import (
 	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
 	"sheaf/internal/base/cidr"
-	"sheaf/netstack"
+	"sheaf/netstack/tun"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/privilege"
@@ -227,7 +227,7 @@ func (d *doctor) peerRoutes() map[netip.Prefix]bool {
 			}
 		}
 	}
-	for _, part := range netstack.KernelPrefixes(slices.Collect(maps.Keys(all))...) {
+	for _, part := range tun.KernelPrefixes(slices.Collect(maps.Keys(all))...) {
 		all[part] = true
 	}
 	return all

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/engine/fleet/enrol"
 	"sheaf/engine/status"
 	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/clitest"
@@ -35,8 +36,8 @@ func (x *trial) joinAsRouter(joined, atHub []netip.Prefix) {
 	x.top("# The hub calls this site plant-7.\n" + clitest.JoinComment(strings.Trim(fmt.Sprint(joined), "[]"), "", ""))
 	x.attach("lan0", "192.168.1.1/24")
 	x.start()
-	x.host.askHub = func(context.Context, string) (*engine.Grant, error) {
-		g := new(engine.Grant)
+	x.host.askHub = func(context.Context, string) (*enrol.Grant, error) {
+		g := new(enrol.Grant)
 		g.Name, g.Subnets = "plant-7", atHub
 		return g, nil
 	}
@@ -74,7 +75,7 @@ func TestSiteComparesItsNetworksWithTheHubsLANs(t *testing.T) {
 	connected := status.Client{Address: otherLAN.Addr().Next(), Age: time.Minute, Connected: true}
 	formerClient := func(x *trial) { x.status.Peers[0].Reached = &status.Client{Address: siteDevice} }
 	failToAsk := func(x *trial) {
-		x.host.askHub = func(context.Context, string) (*engine.Grant, error) { return nil, errors.New("no answer") }
+		x.host.askHub = func(context.Context, string) (*enrol.Grant, error) { return nil, errors.New("no answer") }
 	}
 	for name, c := range map[string]struct {
 		joined, atHub []netip.Prefix

@@ -8,6 +8,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
+	"sheaf/engine/lane"
 	"sheaf/engine/status"
 	"sheaf/tunnel"
 )
@@ -48,7 +49,7 @@ func (d *doctor) reportStandby(hub *engine.Peer, result <-chan error) {
 		d.failPeer(hub, status.CauseRefused, plain(fixMissingPeerFile),
 			"%s is on standby, and would refuse this site: it does not know the key %v", hub.Name, d.key.Fingerprint())
 	default:
-		cause := engine.CauseOf(err)
+		cause := lane.CauseOf(err)
 		d.failPeer(hub, cause, d.fixForCause(hub.Endpoint, cause),
 			"%s is on standby, and could not take over: %s", hub.Name, why)
 	}

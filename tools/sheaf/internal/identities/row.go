@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/engine/fleet/enrol"
 	"sheaf/engine/fleet/siteidentity"
 )
 
@@ -57,7 +58,7 @@ func Holders(cfg *engine.Config) (all []siteidentity.Holder, err error) {
 	if cfg.Enrol == nil {
 		return all, nil
 	}
-	invitations, err := engine.InvitationStore(cfg.Enrol.Directory).List()
+	invitations, err := enrol.Store(cfg.Enrol.Directory).List()
 	// After a rotation of the hub's key, a site can have two. Only the later one works.
 	for _, e := range slices.Backward(invitations) {
 		if e.Uses == 1 && e.State(time.Now()) == "open" {

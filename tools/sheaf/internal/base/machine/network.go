@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"sheaf/internal/base/prefixtable"
-	"sheaf/netstack"
+	"sheaf/netstack/tun"
 )
 
 // A Network is a snapshot of the kernel's interfaces, addresses and routes.
@@ -104,7 +104,7 @@ func (n *Network) Within(p netip.Prefix) (routes []Entry) {
 
 // HasRoute reports whether the host has a route for p that satisfies like.
 func (n *Network) HasRoute(p netip.Prefix, like func(Entry) bool) bool {
-	for _, part := range netstack.KernelPrefixes(p) {
+	for _, part := range tun.KernelPrefixes(p) {
 		if !slices.ContainsFunc(n.Within(part), func(r Entry) bool { return r.Prefix == part && like(r) }) {
 			return false
 		}

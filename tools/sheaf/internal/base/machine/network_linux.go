@@ -10,7 +10,6 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
-	"sheaf/netstack"
 	"sheaf/netstack/tun"
 )
 
@@ -64,7 +63,7 @@ func (n *Network) addRoute(r *netlink.Route, names map[int]string) {
 	ones, _ := r.Dst.Mask.Size()
 	entry := Entry{
 		Prefix: netip.PrefixFrom(ip, ones), Interface: names[r.LinkIndex], Metric: r.Priority,
-		IsSpare: netstack.IsSpare(r), IsFallback: netstack.IsFallback(r), IsOnward: netstack.IsOnward(r),
+		IsSpare: tun.IsSpare(r), IsFallback: tun.IsFallback(r), IsOnward: tun.IsOnward(r),
 	}
 	for _, hop := range r.MultiPath {
 		entry.Hops = append(entry.Hops, names[hop.LinkIndex])

@@ -17,6 +17,7 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/config"
 	"sheaf/engine/config/binding"
+	"sheaf/engine/fleet/enrol"
 	"sheaf/internal/base/brokeraddr"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/hostsetup"
@@ -161,7 +162,7 @@ func (c *initCommand) create(cmd *cobra.Command, args []string) error {
 	if c.pool == nil {
 		c.pool = cli.PrefixList{netip.MustParsePrefix(defaultPool)}
 	}
-	o := engine.InitOptions{
+	o := enrol.InitOptions{
 		Config:   c.config,
 		StateDir: c.host.StateDir(c.config),
 		Name:     c.name,
@@ -192,7 +193,7 @@ func (c *initCommand) create(cmd *cobra.Command, args []string) error {
 	}
 	o.Metered = c.isMetered(cmd)
 	o.Userspace = c.userspace
-	created, err := engine.Init(o)
+	created, err := enrol.Init(o)
 	if err != nil {
 		return suggestRootless(err, c.userspace, "--userspace")
 	}
@@ -318,7 +319,7 @@ func (c *initCommand) adaptBrokers(cmd *cobra.Command, brokers []broker) {
 }
 
 // routeBrokers fills in the brokers to which the hub routes the sites' connections.
-func (c *initCommand) routeBrokers(brokers []broker, o *engine.InitOptions, g *hostsetup.Gateway) {
+func (c *initCommand) routeBrokers(brokers []broker, o *enrol.InitOptions, g *hostsetup.Gateway) {
 	for _, b := range brokers {
 		a := b.addr()
 		switch {
@@ -345,7 +346,7 @@ func onHub(pools []netip.Prefix, port uint16) (all []netip.AddrPort) {
 }
 
 // parseAddresses fills in the listening address and the endpoint. Each completes the other.
-func (c *initCommand) parseAddresses(o *engine.InitOptions, g *hostsetup.Gateway) error {
+func (c *initCommand) parseAddresses(o *enrol.InitOptions, g *hostsetup.Gateway) error {
 	public, publicPort, err := splitAddress(c.endpoint, 0)
 	if err != nil {
 		return fmt.Errorf("--endpoint %q: %w", c.endpoint, err)
@@ -402,7 +403,7 @@ func guessAddress(attached, tunnelled []netip.Prefix) (best string) {
 	return best
 }
 
-func (c *initCommand) describe(w io.Writer, o *engine.InitOptions) {
+func (c *initCommand) describe(w io.Writer, o *enrol.InitOptions) {
 	fmt.Fprintf(w,
 		"Sites will dial %s. Any firewall or NAT in front of this host must pass that port for UDP and TCP.\n",
 		o.Endpoint)

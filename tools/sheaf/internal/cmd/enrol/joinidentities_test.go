@@ -5,7 +5,7 @@ import (
 	"regexp"
 	"testing"
 
-	"sheaf/engine"
+	"sheaf/engine/fleet/enrol"
 	"sheaf/internal/base/advice"
 	"sheaf/tools/sheaf/internal/clitest"
 )
@@ -24,7 +24,7 @@ func TestJoinPromisesOnlyWhatTheHubConfirms(t *testing.T) {
 		{"", true, "every client.*strict_identities=true"},
 		{"of a later release", true, "every client"},
 	} {
-		var g engine.Grant
+		var g enrol.Grant
 		clitest.Must(t, json.Unmarshal([]byte(`{"name":"plant","identity_use":"`+test.use+`"}`), &g))
 		if got := identityNote(&g, test.hasTLS, advice.Shell{}); !regexp.MustCompile("(?s)" + test.want).MatchString(got) {
 			t.Errorf("%+v: the note is %q, want a match for %q", test, got, test.want)

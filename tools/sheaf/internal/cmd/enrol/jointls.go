@@ -12,6 +12,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
+	"sheaf/engine/fleet/enrol"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/cli"
 )
@@ -31,7 +32,7 @@ func (c *joinCommand) savedEndpoint() string {
 }
 
 // explainTLS prints what the devices need in order to use the site's TLS server.
-func (c *joinCommand) explainTLS(w io.Writer, g *engine.Grant) error {
+func (c *joinCommand) explainTLS(w io.Writer, g *enrol.Grant) error {
 	cfg, err := cli.LoadConfig(c.config)
 	if err != nil {
 		return err
@@ -74,7 +75,7 @@ func explainResolution(w io.Writer, name, address string) {
 }
 
 // explainOtherPorts says which of the provider's other services the devices keep under the broker's name.
-func explainOtherPorts(w io.Writer, g *engine.Grant) {
+func explainOtherPorts(w io.Writer, g *enrol.Grant) {
 	var ports []string
 	for _, a := range g.NamedBroker.Passthrough {
 		if port := fmt.Sprint(a.Port()); !slices.Contains(ports, port) {
@@ -90,7 +91,7 @@ func explainOtherPorts(w io.Writer, g *engine.Grant) {
 }
 
 // explainTLSForward says how devices reach the broker's name at a site without a TUN interface.
-func (c *joinCommand) explainTLSForward(w io.Writer, forwards []engine.Forward, g *engine.Grant) {
+func (c *joinCommand) explainTLSForward(w io.Writer, forwards []engine.Forward, g *enrol.Grant) {
 	name := g.NamedBroker.Name
 	servers := g.TLSServers()
 	i := slices.IndexFunc(forwards, func(f engine.Forward) bool {
@@ -119,7 +120,7 @@ func (c *joinCommand) explainTLSForward(w io.Writer, forwards []engine.Forward, 
 }
 
 // explainMissingForwards prints a table for each port with passthrough that no local port leads to.
-func explainMissingForwards(w io.Writer, forwards []engine.Forward, host string, g *engine.Grant) {
+func explainMissingForwards(w io.Writer, forwards []engine.Forward, host string, g *enrol.Grant) {
 	var tables string
 	for _, server := range g.NamedBroker.Passthrough {
 		isForwarded := slices.ContainsFunc(forwards, func(f engine.Forward) bool { return leadsTo(f, server) })

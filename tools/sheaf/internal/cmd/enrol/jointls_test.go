@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/engine"
+	"sheaf/engine/fleet/enrol"
 	"sheaf/internal/testbed/porttest"
 	"sheaf/tools/sheaf/internal/clitest"
 	"sheaf/tunnel"
@@ -47,7 +47,7 @@ func TestJoinSaysWhatTLSDevicesNeed(t *testing.T) {
 	const grant = `{"routes": ["10.99.0.1/32"], "named_broker": {"name": "broker.test", "port": 8883, "backends": ["10.99.0.1:1883"],
 		"passthrough": ["10.99.0.1:443", "10.99.0.1:8443"]}}`
 	const forward = "address = ['10.99.0.2/32']\n[[forward]]\nfrom = 'tcp:127.0.0.1:18883'\nto = "
-	var g engine.Grant
+	var g enrol.Grant
 	clitest.Must(t, json.Unmarshal([]byte(grant), &g))
 	for tables, wants := range map[string][]string{
 		tunTable:                     {"tls-ca.crt", "10.99.0.1 broker.test", "address=/broker.test/10.99.0.1", "local=/broker.test/", "keep the provider's CA", "only: 443, 8443.", "sheaf peer add-subnet", "--endpoint"},

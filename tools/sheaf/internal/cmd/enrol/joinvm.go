@@ -6,9 +6,9 @@ import (
 	"net/netip"
 	"slices"
 
-	"sheaf/engine"
 	"sheaf/engine/config"
 	"sheaf/engine/config/configedit"
+	"sheaf/engine/fleet/enrol"
 	"sheaf/internal/base/cidr"
 	"sheaf/internal/base/durable"
 	"sheaf/internal/base/usertext"
@@ -33,7 +33,7 @@ func (c *joinCommand) withoutGuests(subnets []netip.Prefix) []netip.Prefix {
 
 // addGuests applies --vm to the configuration of a site that has joined. It returns the [vm]
 // table, or nil without the flag.
-func (c *joinCommand) addGuests(w io.Writer, g *engine.Grant) (*config.VM, error) {
+func (c *joinCommand) addGuests(w io.Writer, g *enrol.Grant) (*config.VM, error) {
 	if !netstack.HasStack || !c.vm.isSet {
 		return nil, nil
 	}
@@ -46,7 +46,7 @@ func (c *joinCommand) addGuests(w io.Writer, g *engine.Grant) (*config.VM, error
 	return table, nil
 }
 
-func (c *joinCommand) writeGuests(w io.Writer, g *engine.Grant) (*config.VM, error) {
+func (c *joinCommand) writeGuests(w io.Writer, g *enrol.Grant) (*config.VM, error) {
 	before, err := usertext.ReadFile(c.config, config.MaxFileSize)
 	if err != nil {
 		return nil, err
@@ -82,7 +82,7 @@ func (c *joinCommand) writeGuests(w io.Writer, g *engine.Grant) (*config.VM, err
 
 // withGuests returns a configuration's text with the guests' networks, and with the host's
 // resolvers unless it names its own.
-func (c *joinCommand) withGuests(text string, g *engine.Grant) (string, error) {
+func (c *joinCommand) withGuests(text string, g *enrol.Grant) (string, error) {
 	cfg, err := config.Parse([]byte(text))
 	if err != nil {
 		return "", err

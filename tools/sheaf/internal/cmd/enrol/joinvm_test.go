@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"sheaf/engine"
+	"sheaf/engine/fleet/enrol"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
 	"sheaf/tunnel"
@@ -53,7 +53,7 @@ func TestJoinAddsGuests(t *testing.T) {
 			if args := join.vm.takeNetworks(flags.Args()); len(args) != 1 {
 				t.Errorf("the token is %q", args)
 			}
-			var grant engine.Grant
+			var grant enrol.Grant
 			grant.Name = "plant"
 			if c.subnets != "" {
 				clitest.Must(t, (*cli.PrefixList)(&grant.Subnets).Set(c.subnets))

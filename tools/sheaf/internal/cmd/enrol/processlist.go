@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"sheaf/engine"
+	"sheaf/engine/fleet/enrol"
 	"sheaf/internal/base/boundedfile"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/base/machine"
@@ -34,7 +34,7 @@ func hideToken(args []string) (words []string) {
 
 // warnIfShown names a program such as sudo that has started this one, and has the token in its own command line.
 // Only a debugger could remove it there. That matters once join waits for its hub, or runs the gateway.
-func warnIfShown(w io.Writer, host machine.Machine, token engine.Token) {
+func warnIfShown(w io.Writer, host machine.Machine, token enrol.Token) {
 	if program := ancestorWith(host, os.Getppid(), token.Text()); program != "" {
 		fmt.Fprintf(w, "sheaf: warning: every user of this host can read the token in the arguments of %s until that ends. "+
 			"Write \"-\" in its place, and join reads it from the terminal or from standard input.\n", display.OneLine(program))

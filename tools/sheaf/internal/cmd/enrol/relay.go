@@ -11,9 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sheaf/engine"
 	"sheaf/engine/config"
 	"sheaf/engine/credentials"
+	"sheaf/engine/fleet/enrol"
 	"sheaf/internal/base/boundedfile"
 	"sheaf/internal/base/brokeraddr"
 	"sheaf/tools/sheaf/internal/brokercheck"
@@ -33,7 +33,7 @@ var flagTerms = brokercheck.Terms{
 }
 
 // addUpstreams tests each relayed broker, and adds its [[upstream]] table to the options.
-func (f *relayFlags) addUpstreams(cmd *cobra.Command, brokers []broker, o *engine.InitOptions) (err error) {
+func (f *relayFlags) addUpstreams(cmd *cobra.Command, brokers []broker, o *enrol.InitOptions) (err error) {
 	if err := f.checkFlags(brokers); err != nil {
 		return cli.UsageError(cmd, err)
 	}
@@ -63,7 +63,7 @@ func (f *relayFlags) addUpstreams(cmd *cobra.Command, brokers []broker, o *engin
 var webPorts = []uint16{443, 8443}
 
 // passthroughUpstreams returns the tables for the other services of the broker for whose name a site may answer.
-func passthroughUpstreams(brokers []broker, o *engine.InitOptions) (all []config.Upstream) {
+func passthroughUpstreams(brokers []broker, o *enrol.InitOptions) (all []config.Upstream) {
 	i := slices.IndexFunc(o.Upstreams, func(u config.Upstream) bool {
 		_, notIP := netip.ParseAddr(u.Credentials().ServerName)
 		return !u.Plaintext && notIP != nil

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sheaf/engine"
+	"sheaf/engine/fleet/enrol"
 	"sheaf/internal/base/usertext"
 	"sheaf/tools/sheaf/internal/cli"
 )
@@ -29,43 +29,43 @@ var errNoToken = errors.New("there is no token")
 
 // readToken takes the token from the arguments, into which a shell may have split it, from the
 // environment, or from standard input. With --up, only "-" selects standard input.
-func (c *joinCommand) readToken(cmd *cobra.Command, args []string) (engine.Token, error) {
+func (c *joinCommand) readToken(cmd *cobra.Command, args []string) (enrol.Token, error) {
 	text := strings.Join(args, "")
 	variable := os.Getenv(tokenVariable)
 	path := os.Getenv(tokenFileVariable)
 	switch {
 	case c.refresh && len(args) > 0:
-		return engine.Token{}, errors.New("--refresh takes no token")
+		return enrol.Token{}, errors.New("--refresh takes no token")
 	case c.refresh:
-		return engine.Token{}, nil
+		return enrol.Token{}, nil
 	case text == "-":
 	case len(args) > 0:
-		return engine.ParseToken(text)
+		return enrol.ParseToken(text)
 	case strings.TrimSpace(variable) != "":
-		return engine.ParseToken(variable)
+		return enrol.ParseToken(variable)
 	case path != "":
 		return readTokenFile(path)
 	case c.extendsSite() && cli.IsTerminal(cmd.InOrStdin()):
-		return engine.Token{}, errNoToken
+		return enrol.Token{}, errNoToken
 	case c.up:
-		return engine.Token{}, fmt.Errorf("%w, and %s does not exist yet: set %s or %s",
+		return enrol.Token{}, fmt.Errorf("%w, and %s does not exist yet: set %s or %s",
 			errNoToken, c.config, tokenVariable, tokenFileVariable)
 	}
 	return c.readStandardInput(cmd)
 }
 
-func readTokenFile(path string) (engine.Token, error) {
+func readTokenFile(path string) (enrol.Token, error) {
 	b, err := usertext.ReadFile(path, maxTokenInput)
 	switch {
 	case errors.Is(err, fs.ErrNotExist), err == nil && strings.TrimSpace(string(b)) == "":
-		return engine.Token{}, fmt.Errorf("%w in %s, which %s names", errNoToken, path, tokenFileVariable)
+		return enrol.Token{}, fmt.Errorf("%w in %s, which %s names", errNoToken, path, tokenFileVariable)
 	case err != nil:
-		return engine.Token{}, fmt.Errorf("%s cannot be read: %w", tokenFileVariable, err)
+		return enrol.Token{}, fmt.Errorf("%s cannot be read: %w", tokenFileVariable, err)
 	}
-	return engine.ParseToken(string(b))
+	return enrol.ParseToken(string(b))
 }
 
-func (c *joinCommand) readStandardInput(cmd *cobra.Command) (engine.Token, error) {
+func (c *joinCommand) readStandardInput(cmd *cobra.Command) (enrol.Token, error) {
 	in := io.LimitReader(cmd.InOrStdin(), maxTokenInput+1)
 	if cli.IsTerminal(cmd.InOrStdin()) {
 		return promptToken(in, cmd.ErrOrStderr())
@@ -75,26 +75,26 @@ func (c *joinCommand) readStandardInput(cmd *cobra.Command) (engine.Token, error
 		err = fmt.Errorf("it has more than %d bytes", maxTokenInput)
 	}
 	if err != nil {
-		return engine.Token{}, fmt.Errorf("reading the token from standard input: %w", err)
+		return enrol.Token{}, fmt.Errorf("reading the token from standard input: %w", err)
 	}
 	text := string(usertext.Decode(b))
 	if c.extendsSite() && strings.TrimSpace(text) == "" {
-		return engine.Token{}, errNoToken
+		return enrol.Token{}, errNoToken
 	}
-	return engine.ParseToken(text)
+	return enrol.ParseToken(text)
 }
 
 // promptToken reads lines until they make up a token or one is empty, because a mail program
 // may have wrapped the token.
-func promptToken(in io.Reader, out io.Writer) (engine.Token, error) {
+func promptToken(in io.Reader, out io.Writer) (enrol.Token, error) {
 	fmt.Fprint(out, "Token: ")
 	var text string
 	for lines := bufio.NewScanner(in); lines.Scan() && lines.Text() != ""; {
 		text += lines.Text()
-		if token, err := engine.ParseToken(text); err == nil {
+		if token, err := enrol.ParseToken(text); err == nil {
 			return token, nil
 		}
 		fmt.Fprint(out, "Rest of the token, if any: ")
 	}
-	return engine.ParseToken(text)
+	return enrol.ParseToken(text)
 }

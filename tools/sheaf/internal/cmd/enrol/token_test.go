@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/engine"
 	"sheaf/engine/config/configedit"
+	"sheaf/engine/fleet/enrol"
 	"sheaf/internal/testbed/porttest"
 	"sheaf/tools/sheaf/internal/clitest"
 )
@@ -31,7 +31,7 @@ func TestJoinedSiteStartsWithoutItsHub(t *testing.T) {
 	hub, site := newTestHost(t), newTestHost(t)
 	hub.sheaf("init --broker --endpoint "+porttest.Free(t), 0)
 	used := hub.sheaf("invite plant", 0)
-	token, err := engine.ParseToken(used)
+	token, err := enrol.ParseToken(used)
 	clitest.Must(t, err, os.MkdirAll(filepath.Dir(site.DefaultConfig()), 0o755))
 	clitest.WriteText(t, site.DefaultConfig(), `# Written by "sheaf join" for invitation `+token.ID()+` and key A.
 key = "key"

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"sheaf/engine"
+	"sheaf/engine/fleet/enrol"
 	"sheaf/internal/base/cidr"
 	"sheaf/netstack"
 	"sheaf/tools/sheaf/internal/base/display"
@@ -56,7 +56,7 @@ func (v *vmFlag) takeNetworks(args []string) (others []string) {
 
 // choose returns the guests' networks. It never takes a network to which the host is attached, because the devices
 // there would lose the tunnel. It keeps the current networks if the hub knows one of them.
-func (v *vmFlag) choose(g *engine.Grant, attached, current []netip.Prefix) ([]netip.Prefix, error) {
+func (v *vmFlag) choose(g *enrol.Grant, attached, current []netip.Prefix) ([]netip.Prefix, error) {
 	isGranted := func(p netip.Prefix) bool { return cidr.AnyCovers(g.Subnets, p) }
 	isAttached := func(p netip.Prefix) bool { return slices.ContainsFunc(attached, p.Overlaps) }
 	addSubnet := "run on the hub: sudo sheaf peer add-subnet " + display.ShellQuote(g.Name)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sheaf/engine"
+	"sheaf/engine/fleet/enrol"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
@@ -46,7 +46,7 @@ func TestTerminalChangesOnlySentences(t *testing.T) {
 	}
 
 	token, instructions, _ := strings.Cut(h.narrow("invite plant"), "\n")
-	_, err := engine.ParseToken(token)
+	_, err := enrol.ParseToken(token)
 	clitest.Must(t, err)
 	for line := range strings.SplitSeq(wrapped+instructions+h.narrow("join sheaf1_cut"), "\n") {
 		if len(line) > 30 && strings.Index(line, " ") > 0 && !strings.HasPrefix(line, `"`) {

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"sheaf/engine"
+	"sheaf/engine/config/configedit"
 	"sheaf/engine/status"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/base/machine"
@@ -105,7 +106,7 @@ returns when the gateway restarts, or when you reload it.`,
 				return err
 			}
 			for _, path := range places {
-				if err := engine.ForgetPort(path, name); err != nil {
+				if err := configedit.RemovePort(path, name); err != nil {
 					return fmt.Errorf("the port was removed, but the change was not saved: %w", err)
 				}
 			}

@@ -61,7 +61,7 @@ func (c *portAddCommand) addForLibvirt(
 				display.OneLine(err.Error()))
 		}
 	case len(places) > 0:
-		err = engine.SavePort(placeOf(p.Name, places), p)
+		err = configedit.AddPort(placeOf(p.Name, places), p)
 	}
 	settings.Notes = append(access.notes, settings.Notes...)
 	return settings, explainUnsaved(err)

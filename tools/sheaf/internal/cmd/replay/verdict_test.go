@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine"
+	"sheaf/engine/fleet/enrol"
 	"sheaf/internal/testbed/results"
 	"sheaf/internal/testbed/sites"
 	"sheaf/tools/sheaf/internal/base/display"
@@ -137,7 +137,7 @@ func TestVerdictBeginsTheReport(t *testing.T) {
 func meteredHub(t *testing.T) string {
 	t.Helper()
 	hub := filepath.Join(t.TempDir(), "sheaf.toml")
-	_, err := engine.Init(engine.InitOptions{
+	_, err := enrol.Init(enrol.InitOptions{
 		Config: hub, Name: "hub", Listen: ":4747", Endpoint: "gw.example.net:4747", Metered: true,
 		Pool: []netip.Prefix{netip.MustParsePrefix("10.99.0.0/16")}, Subnets: []netip.Prefix{netip.MustParsePrefix("10.2.0.0/24")},
 	})

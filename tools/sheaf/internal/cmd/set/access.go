@@ -12,6 +12,7 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/config"
 	"sheaf/engine/config/setkeys"
+	"sheaf/engine/fleet/enrol"
 	"sheaf/internal/base/cidr"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/base/machine"
@@ -50,7 +51,7 @@ func (c *command) writeWithdrawal() {
 // An invitation holds the terms of a token that has the given ID.
 type invitation struct {
 	ID string
-	engine.Invitation
+	enrol.Invitation
 }
 
 // openInvitations returns the invitations with which sites in the scope can still join.

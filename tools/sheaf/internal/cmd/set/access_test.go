@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/engine/fleet/enrol"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
 )
@@ -18,7 +19,7 @@ import (
 // invite issues a token for one site with a subnet, and with a map unless within is empty.
 func (h *testHub) invite(name, subnet, within string, lifetime time.Duration) {
 	h.t.Helper()
-	terms := engine.Invitation{Name: name, Uses: 1, Expires: time.Now().Add(lifetime), Subnets: []netip.Prefix{netip.MustParsePrefix(subnet)}}
+	terms := enrol.Invitation{Name: name, Uses: 1, Expires: time.Now().Add(lifetime), Subnets: []netip.Prefix{netip.MustParsePrefix(subnet)}}
 	if within != "" {
 		terms.Map = []netip.Prefix{netip.MustParsePrefix(within)}
 	}

@@ -14,6 +14,7 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/config"
 	"sheaf/engine/config/setkeys"
+	"sheaf/engine/host/hostconns"
 	"sheaf/internal/base/brokeraddr"
 	"sheaf/tools/sheaf/internal/firewall"
 	"sheaf/tunnel"
@@ -46,7 +47,7 @@ var hostNetwork = network{
 	alias:      net.DefaultResolver.LookupCNAME,
 	dial:       (&net.Dialer{Timeout: dialTimeout}).DialContext,
 	source:     tunnel.HostNetwork{}.Source,
-	natTargets: engine.NATTargets,
+	natTargets: hostconns.NATTargets,
 	firewall:   firewall.Local(),
 	trySources: trySources,
 }
