@@ -1,6 +1,3 @@
-// Package calendar decides which billing month bytes are counted in. It is the only place that ends a
-// month, follows a change of the billing day, or disbelieves a wrong clock. It has no clock or I/O.
-
 package bill
 
 import "time"
@@ -15,15 +12,17 @@ const (
 	MaxDoubt = 24 * time.Hour
 )
 
-// A Calendar holds the latest billing months. Its JSON form is a part of the bills file.
+// A Calendar holds the latest billing months, and decides which of them bytes are counted in. It is the
+// only place that ends a month, follows a change of the billing day, or disbelieves a wrong clock. It has
+// no clock or I/O. Its JSON form is a part of the bills file.
 type Calendar struct {
-	Months [Kept]CalendarMonth `json:"months"`
+	Months [Kept]Cycle `json:"months"`
 	// Behind is how long the clock has shown a time before the current month.
 	Behind time.Duration `json:"behind_ns,omitempty"`
 }
 
-// A Month is one billing month. It has no name while the clock has never been set.
-type CalendarMonth struct {
+// A Cycle is the time span of one billing month. It has no name while the clock has never been set.
+type Cycle struct {
 	Name  string    `json:"name,omitempty"`
 	Start time.Time `json:"start,omitzero"`
 	End   time.Time `json:"end,omitzero"`
@@ -34,7 +33,7 @@ type CalendarMonth struct {
 }
 
 // Contains reports whether t lies in the month.
-func (m *CalendarMonth) Contains(t time.Time) bool { return !t.Before(m.Start) && t.Before(m.End) }
+func (m *Cycle) Contains(t time.Time) bool { return !t.Before(m.Start) && t.Before(m.End) }
 
 // Counts is what a caller keeps for each month of a Calendar. It moves when the months do.
 type Counts interface {
@@ -58,11 +57,11 @@ func Unshift[T any](months *[Kept]T) {
 
 // Advance moves the calendar to the month that the clock shows, and reports whether the month has
 // changed. The elapsed time comes from the monotonic clock.
-func (c *Calendar) Advance(day CalendarDay, now time.Time, elapsed time.Duration, counts Counts) bool {
+func (c *Calendar) Advance(day Day, now time.Time, elapsed time.Duration, counts Counts) bool {
 	m := &c.Months[Current]
 	start, end := day.Bounds(now)
 	switch {
-	case !CalendarClockIsSet(now):
+	case !ClockIsSet(now):
 		return false
 	case m.Name == "":
 		c.label(day, now, now)
@@ -90,7 +89,7 @@ func (c *Calendar) Advance(day CalendarDay, now time.Time, elapsed time.Duration
 }
 
 // label makes the current month the one that contains now.
-func (c *Calendar) label(day CalendarDay, now, since time.Time) {
+func (c *Calendar) label(day Day, now, since time.Time) {
 	m := &c.Months[Current]
 	m.Name = day.MonthOf(now)
 	m.Start, m.End = day.Bounds(now)
@@ -105,7 +104,7 @@ func (c *Calendar) label(day CalendarDay, now, since time.Time) {
 
 // realign moves the calendar to a month that does not follow the current one. The new month takes all
 // counts that began within or after it. A count that began earlier cannot be divided, so it ends.
-func (c *Calendar) realign(day CalendarDay, now time.Time, counts Counts) {
+func (c *Calendar) realign(day Day, now time.Time, counts Counts) {
 	start, _ := day.Bounds(now)
 	for c.Months[Previous].Name != "" && !c.Months[Previous].Since.Before(start) {
 		c.reopenMonth(counts)

@@ -26,10 +26,9 @@ type File struct {
 	savedAt time.Time
 }
 
-// Open opens the file at path, and creates it and its directory if necessary. A damaged file is
-// renamed with the suffix ".damaged". Open then returns both a new file and an error that matches
-// [ErrDamaged].
-func MonthfileOpen(path string, now time.Time) (*File, error) {
+// OpenFile opens the month file at path, and creates it and its directory if necessary. A damaged file is
+// renamed with the suffix ".damaged". OpenFile then returns both a new file and an error.
+func OpenFile(path string, now time.Time) (*File, error) {
 	f, err := openAlone(path)
 	if err != nil {
 		return nil, err
@@ -37,7 +36,7 @@ func MonthfileOpen(path string, now time.Time) (*File, error) {
 	r, damage := load(f)
 	if damage != nil {
 		f.Close()
-		if !errors.Is(damage, ErrMonthfileDamaged) {
+		if !errors.Is(damage, errDamaged) {
 			return nil, damage
 		}
 		if err := os.Rename(path, path+".damaged"); err != nil {
@@ -65,14 +64,24 @@ func openAlone(path string) (*os.File, error) {
 	return f, nil
 }
 
-// Read returns the record of a file that may be in use.
-func MonthfileRead(path string) (Record, error) {
+// ReadRecord returns the record of a month file that may be in use.
+func ReadRecord(path string) (Record, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return Record{}, err
 	}
 	defer f.Close()
 	return load(f)
+}
+
+// Read returns the current month as it was last written to a month file, which may be in use.
+func Read(path string, now time.Time) (Month, error) {
+	r, err := ReadRecord(path)
+	if err != nil {
+		return Month{}, err
+	}
+	r.Advance(r.Day, now, 0)
+	return r.Current, nil
 }
 
 // Saved returns the record that the file holds. It is zero if the file is new.

@@ -32,8 +32,8 @@ const formatVersion = 1
 // Such a file is refused instead of being renamed as damaged.
 const maxFileSize = 64 << 10
 
-// ErrDamaged reports that a file has no intact record.
-var ErrMonthfileDamaged = errors.New("damaged")
+// errDamaged reports that a file has no intact record.
+var errDamaged = errors.New("damaged")
 
 // formatSlot encodes a record. It leaves out the bills if they do not fit.
 func formatSlot(r Record) []byte {
@@ -87,7 +87,7 @@ func load(f *os.File) (latest Record, err error) {
 		}
 	}
 	if n > 0 && latest.Serial == 0 {
-		return latest, fmt.Errorf("%s: %w", f.Name(), ErrMonthfileDamaged)
+		return latest, fmt.Errorf("%s: %w", f.Name(), errDamaged)
 	}
 	return latest, nil
 }

@@ -1,6 +1,3 @@
-// Package monthfile reads and writes the month file, which holds a gateway's monthly totals. The file
-// is small and is overwritten in place, so that it suits a router's flash memory.
-
 package bill
 
 import (
@@ -18,35 +15,15 @@ type Record struct {
 
 // Totals are the counts of the whole link.
 type Totals struct {
-	Current  MonthfileMonth   `json:"current"`
-	Previous MonthfileMonth   `json:"previous,omitzero"`
-	Behind   time.Duration    `json:"behind_ns,omitempty"` // Behind is as in [calendar.Calendar].
-	Savings  MonthfileSavings `json:"savings,omitzero"`
-	Day      CalendarDay      `json:"billing_day,omitempty"`
-}
-
-// A Month holds the link bytes of one billing month.
-type MonthfileMonth struct {
-	Name  string `json:"month"`
-	Bytes uint64 `json:"bytes"`
-}
-
-// Savings holds the counts of the current day and month.
-type MonthfileSavings struct {
-	Today MonthfilePeriod `json:"today"`
-	Month MonthfilePeriod `json:"month"`
-}
-
-// A Period holds the bytes of a day or a month, without the tunnel and with it.
-type MonthfilePeriod struct {
-	Name  string    `json:"name"`
-	Since time.Time `json:"since"`
-	Plain uint64    `json:"bytes_plain"`
-	Link  uint64    `json:"bytes_link"`
+	Current  Month         `json:"current"`
+	Previous Month         `json:"previous,omitzero"`
+	Behind   time.Duration `json:"behind_ns,omitempty"` // Behind is as in [Calendar].
+	Savings  Savings       `json:"savings,omitzero"`
+	Day      Day           `json:"billing_day,omitempty"`
 }
 
 // SetDay sets the billing day, without changing the months.
-func (t *Totals) SetDay(day CalendarDay) {
+func (t *Totals) SetDay(day Day) {
 	t.Day = day
 	if day == 1 {
 		t.Day = 0 // The file omits the default.
@@ -56,8 +33,8 @@ func (t *Totals) SetDay(day CalendarDay) {
 // Calendar returns the months of the totals.
 func (t *Totals) Calendar() Calendar {
 	c := Calendar{Behind: t.Behind}
-	for i, m := range []MonthfileMonth{Current: t.Current, Previous: t.Previous} {
-		c.Months[i] = t.Day.Named(m.Name)
+	for i, m := range []Month{Current: t.Current, Previous: t.Previous} {
+		c.Months[i] = t.Day.named(m.Name)
 		if p := t.Savings.Month; p.Name == m.Name && c.Months[i].Contains(p.Since) {
 			c.Months[i].Since = p.Since
 		}
@@ -65,8 +42,8 @@ func (t *Totals) Calendar() Calendar {
 	return c
 }
 
-// Advance moves the totals to the month that the clock shows. See [calendar.Calendar.Advance].
-func (t *Totals) Advance(day CalendarDay, now time.Time, elapsed time.Duration) {
+// Advance moves the totals to the month that the clock shows. See [Calendar.Advance].
+func (t *Totals) Advance(day Day, now time.Time, elapsed time.Duration) {
 	c := t.Calendar()
 	c.Advance(day, now, elapsed, t)
 	t.Current.Name = c.Months[Current].Name
@@ -77,14 +54,14 @@ func (t *Totals) Advance(day CalendarDay, now time.Time, elapsed time.Duration) 
 	t.SetDay(day)
 }
 
-// EndMonth implements [calendar.Counts].
+// EndMonth implements [Counts].
 func (t *Totals) EndMonth() {
 	t.Previous = t.Current
-	t.Current = MonthfileMonth{}
+	t.Current = Month{}
 }
 
-// ReopenMonth implements [calendar.Counts].
+// ReopenMonth implements [Counts].
 func (t *Totals) ReopenMonth() {
 	t.Current.Bytes += t.Previous.Bytes
-	t.Previous = MonthfileMonth{}
+	t.Previous = Month{}
 }

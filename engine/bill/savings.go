@@ -1,8 +1,6 @@
 package bill
 
-import (
-	"time"
-)
+import "time"
 
 // A Period holds the bytes of one day or month, in both directions.
 type Period struct {
@@ -27,7 +25,7 @@ func (s *Savings) Turn(now time.Time) {
 	if day := now.Format(time.DateOnly); day != s.Today.Name {
 		s.Today = Period{Name: day, Since: now}
 	}
-	if month := MonthOf(now); month != s.Month.Name {
+	if month := Day(1).MonthOf(now); month != s.Month.Name {
 		s.Month = Period{Name: month, Since: now}
 	}
 }
@@ -38,18 +36,4 @@ func (s *Savings) Add(plain, link uint64) {
 		p.Plain += plain
 		p.Link += link
 	}
-}
-
-// Savings returns the value that was last given to Keep, which may be from an earlier run.
-func (b *Book) Savings() Savings {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return Savings{Today: Period(b.record.Savings.Today), Month: Period(b.record.Savings.Month)}
-}
-
-// Keep stores s in the book. It is written to the file together with the month.
-func (b *Book) Keep(s Savings) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.record.Savings = MonthfileSavings{Today: MonthfilePeriod(s.Today), Month: MonthfilePeriod(s.Month)}
 }

@@ -24,7 +24,7 @@ func TestStoredMonthOpens(t *testing.T) {
 			}
 		}
 
-		file, err := MonthfileOpen(f.Path("month"), time.Now())
+		file, err := OpenFile(f.Path("month"), time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}

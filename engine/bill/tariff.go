@@ -1,8 +1,3 @@
-// Package bill calculates the cost of a metered link. A [Tariff] converts bytes to money, and a
-// [Book] stores the month's byte count across restarts.
-//
-// All counts are IP bytes in both directions, and a month begins on a [Day] in UTC. The package does
-// not model an operator's rounding, included volume or fees. It never limits traffic.
 package bill
 
 import (

@@ -23,12 +23,12 @@ func (l *Ledger) openMonthFile(path string) error {
 	case l.monthPath != "":
 		return errors.New("restart the gateway to change month_file")
 	}
-	f, err := bill.MonthfileOpen(path, l.now)
+	f, err := bill.OpenFile(path, l.now)
 	if f == nil {
 		l.reportMonthFile(
 			fmt.Errorf("%w; set month_file to a writable file that only this gateway uses, and reload", err))
 		if errors.Is(err, syscall.EROFS) || errors.Is(err, fs.ErrPermission) { // Otherwise it may be another gateway's.
-			stored, _ := bill.MonthfileRead(path)
+			stored, _ := bill.ReadRecord(path)
 			l.continueMonthFile(stored)
 		}
 		return nil
@@ -65,7 +65,7 @@ func (l *Ledger) continueMonthFile(r bill.Record) {
 		return
 	}
 	l.todayRestored = true
-	if today := bill.Period(r.Savings.Today); today.Name == l.today.Name || (today.Name != "" && !l.believesClock()) {
+	if today := r.Savings.Today; today.Name == l.today.Name || (today.Name != "" && !l.believesClock()) {
 		today.Plain += l.today.Plain
 		today.Link += l.today.Link
 		l.today = today
@@ -108,12 +108,12 @@ func (l *Ledger) saveMonthFile(last bool) {
 func (l *Ledger) totals() bill.Totals {
 	month := l.thisMonth()
 	t := bill.Totals{
-		Current:  bill.MonthfileMonth{Name: month.Name, Bytes: month.Link},
-		Previous: bill.MonthfileMonth{Name: l.sheet.Months[previous].Name, Bytes: l.sheet.total(previous).Link},
+		Current:  bill.Month{Name: month.Name, Bytes: month.Link},
+		Previous: bill.Month{Name: l.sheet.Months[previous].Name, Bytes: l.sheet.total(previous).Link},
 		Behind:   l.sheet.Behind,
-		Savings:  bill.MonthfileSavings{Today: bill.MonthfilePeriod(l.today), Month: bill.MonthfilePeriod(month)},
+		Savings:  bill.Savings{Today: l.today, Month: month},
 	}
-	t.SetDay(bill.CalendarDay(l.day))
+	t.SetDay(l.day)
 	return t
 }
 

@@ -212,3 +212,123 @@ func TestRestGrowsAfterAHandshakeHasMovedToAPeer(t *testing.T) {
 		t.Errorf("today has %d bytes, want 57", today)
 	}
 }
+
+// wantMonths compares the link bytes of the current month and the previous one.
+func (h *hub) wantMonths(is, was bill.Month) {
+	h.t.Helper()
+	if got := h.totals(); got.Current != is || got.Previous != was {
+		h.t.Errorf("the months are %v after %v, want %v after %v", got.Current, got.Previous, is, was)
+	}
+}
+
+// wantInMonthFile checks the count in the month file, which is what would remain if the process were killed.
+func (h *hub) wantInMonthFile(want uint64) {
+	h.t.Helper()
+	if m, err := bill.Read(h.month, h.wall); err != nil || m.Bytes != want {
+		h.t.Errorf("on %v the month file has %v, %v; want %d bytes", h.wall, m, err, want)
+	}
+}
+
+func TestWhenTheMonthFileIsWritten(t *testing.T) {
+	const quarter = 15 * time.Minute
+	h := newHub(t, "2030-05-01", false)
+	h.month = filepath.Join(t.TempDir(), "new", "month")
+	h.reload()
+	start := h.wall
+	for _, c := range []struct {
+		after               time.Duration
+		total, kept, writes uint64
+	}{
+		{0, 1000, 1000, 2}, {0, 1010, 1000, 2}, {0, 1011, 1011, 3},
+		{quarter - 1, 1012, 1011, 3}, {quarter, 1012, 1012, 4},
+		{9 * quarter, 1012, 1012, 4},
+		{31 * oneDay, 1012, 0, 5},
+	} {
+		h.CountLink(c.total)
+		h.pass(start.Add(c.after).Sub(h.wall))
+		h.wantInMonthFile(c.kept)
+		if got := h.monthFile.Saved().Serial; got != c.writes {
+			t.Errorf("%+v: got %d writes", c, got)
+		}
+	}
+}
+
+func TestLateTotalsDoNotLowerTheMonthFile(t *testing.T) {
+	h := newSite(t, "2030-05-01", false)
+	h.send("a", 1012)
+	h.pass(0)
+	writes := h.monthFile.Saved().Serial
+	h.Count(h.meters["a"], status.Totals{Link: 5})
+	h.pass(time.Hour)
+	h.wantInMonthFile(1012)
+	if got := h.monthFile.Saved().Serial; got != writes {
+		t.Errorf("got %d writes, want %d as before", got, writes)
+	}
+}
+
+func TestMonthContinuesAfterARestart(t *testing.T) {
+	h := newSite(t, "2030-05-01", false)
+	h.CountLink(1000)
+	h.pass(0)
+	if _, err := bill.OpenFile(h.month, h.wall); err == nil {
+		t.Error("the month file was opened twice")
+	}
+	h.CountLink(1001)
+	h.reboot()
+
+	h.wall = at("2030-06-01").Add(-1).In(time.FixedZone("west", -3600))
+	h.pass(0)
+	h.CountLink(5)
+	h.pass(1)
+	h.CountLink(12)
+	h.wantMonths(bill.Month{Name: "2030-06", Bytes: 7}, bill.Month{Name: "2030-05", Bytes: 1006})
+}
+
+func TestMonthEndsOnTheBillingDay(t *testing.T) {
+	h := newSite(t, "2030-05-01", false)
+	h.CountLink(1000)
+	h.day = 31
+	h.reload()
+	h.pass(30*oneDay - 1)
+	h.CountLink(1005)
+	h.pass(1)
+	h.CountLink(1012)
+	h.wantMonths(bill.Month{Name: "2030-05-31", Bytes: 7}, bill.Month{Name: "2030-04-30", Bytes: 1005})
+}
+
+// An earlier run has stored 100 bytes. This one counts 25 in memory, and 5 more once a reload has opened a month file.
+func TestMonthFileThatOpensLateKeepsTheCount(t *testing.T) {
+	for name, c := range map[string]struct {
+		isReadable bool
+		opened     string
+		days       time.Duration
+		want       uint64
+	}{
+		"writable again":      {true, "month", 0, 130},
+		"in the next month":   {true, "month", 1, 10},
+		"mounted late":        {false, "month", 0, 130},
+		"moved to a new file": {true, "new", 0, 130},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newSite(t, "2030-05-31", false)
+			path := h.month
+			h.CountLink(100)
+			h.month = ""
+			h.reboot()
+			if c.isReadable { // No mode makes a file read-only for root, so the test takes the ledger's step itself.
+				stored, err := bill.ReadRecord(path)
+				must(t, err)
+				h.continueMonthFile(stored)
+			}
+
+			h.CountLink(20)
+			h.pass(c.days * oneDay)
+			h.CountLink(25)
+			h.month = filepath.Join(filepath.Dir(path), c.opened)
+			h.reload()
+			h.CountLink(30)
+			h.Close()
+			h.wantInMonthFile(c.want)
+		})
+	}
+}

@@ -30,7 +30,7 @@ func (l *Ledger) continueFrom(stored *sheet) {
 
 // A monthTotal is what earlier runs have counted in one month.
 type monthTotal struct {
-	bill.CalendarMonth
+	bill.Cycle
 	volume
 }
 
@@ -46,7 +46,7 @@ func (s *sheet) totals() (all []monthTotal) {
 
 // indexOf returns the index of the month with the given name, or -1.
 func (s *sheet) indexOf(name string) int {
-	return slices.IndexFunc(s.Months[:], func(m bill.CalendarMonth) bool { return m.Name == name })
+	return slices.IndexFunc(s.Months[:], func(m bill.Cycle) bool { return m.Name == name })
 }
 
 // restore continues a stored sheet, and adds what this process has counted without it. The entries of
@@ -81,7 +81,7 @@ func (s *sheet) raise(floors []monthTotal) {
 		if floor.volume == (volume{}) {
 			continue
 		}
-		if i, ok := s.place(floor.CalendarMonth, n == current); ok {
+		if i, ok := s.place(floor.Cycle, n == current); ok {
 			have := s.totals()[i]
 			carried := &s.Rest[i].CarriedOver
 			carried.Link += max(floor.Link, have.Link) - have.Link
@@ -93,7 +93,7 @@ func (s *sheet) raise(floors []monthTotal) {
 
 // place returns the index for another file's month, and adds the month if there is room for it. Two
 // files that disagree about the current month have seen different clocks, but the same bytes.
-func (s *sheet) place(m bill.CalendarMonth, isCurrent bool) (index int, ok bool) {
+func (s *sheet) place(m bill.Cycle, isCurrent bool) (index int, ok bool) {
 	if i := s.indexOf(m.Name); m.Name != "" && i >= 0 {
 		return i, true
 	}

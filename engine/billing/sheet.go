@@ -87,10 +87,10 @@ func (s *sheet) advance(day bill.Day, now time.Time, elapsed time.Duration) bool
 			e.Rate.advance(elapsed)
 		}
 	}
-	return s.Advance(bill.CalendarDay(day), now, elapsed, s)
+	return s.Advance(day, now, elapsed, s)
 }
 
-// EndMonth implements [calendar.Counts].
+// EndMonth implements [bill.Counts].
 func (s *sheet) EndMonth() {
 	bill.Shift(&s.Rest)
 	for _, e := range s.Peers {
@@ -100,7 +100,7 @@ func (s *sheet) EndMonth() {
 	}
 }
 
-// ReopenMonth implements [calendar.Counts].
+// ReopenMonth implements [bill.Counts].
 func (s *sheet) ReopenMonth() {
 	s.Rest[current].add(s.Rest[previous])
 	s.Rest[current].PeersSince = s.Rest[previous].PeersSince

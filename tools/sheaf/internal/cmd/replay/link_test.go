@@ -43,12 +43,15 @@ func TestReplayConfig(t *testing.T) {
 func TestReplayBill(t *testing.T) {
 	month := filepath.Join(t.TempDir(), "month")
 	future := time.Now().Add(time.Hour) // the month may turn meanwhile
-	book, err := bill.Open(month, future)
+	file, err := bill.OpenFile(month, future)
 	if err != nil {
 		t.Fatal(err)
 	}
-	book.Count(future, 250e6)
-	book.Close()
+	defer file.Close()
+	totals := bill.Totals{Current: bill.Month{Name: bill.Day(1).MonthOf(future), Bytes: 250e6}}
+	if err := file.Write(totals, nil, future); err != nil {
+		t.Fatal(err)
+	}
 	config := clitest.Edited(t, clitest.NewPair(t, "127.0.0.1:1").Clients, "control =", "price = '1 USD/GB'\nbudget = '1 GB/month'\nmonth_file = '"+month+"'\ncontrol =")
 	args := []string{"-c", config, "--price", "4 EUR/GB", captured("telemetry-40.pcap.gz")}
 	objects, _ := replayJSON(t, args...)
