@@ -31,8 +31,8 @@ func TestRecordsBeforeAFrame(t *testing.T) {
 		"two offers":                {tunnel.ClassMessages, slices.Concat(offer, offer), false},
 		"an offer on the bulk lane": {tunnel.ClassBulk, offer, false},
 		"a note on the bulk lane":   {tunnel.ClassBulk, wire.AppendNote(nil, wire.Note{}), false},
-		"a stamp":                   {tunnel.ClassBulk, []byte{wire.Stamp, 0, 3}, true},
-		"a mark without datagrams":  {tunnel.ClassMessages, []byte{wire.Lack, 1}, false},
+		"a stamp":                   {tunnel.ClassBulk, []byte{wire.RecordStamp, 0, 3}, true},
+		"a mark without datagrams":  {tunnel.ClassMessages, []byte{wire.RecordLack, 1}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

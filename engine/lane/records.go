@@ -18,7 +18,7 @@ func (e *epoch) appendRecords(dst []byte, now time.Duration) []byte {
 	}
 	if e.recheck.Load() && !e.core.Path().Silent {
 		e.recheck.Store(false)
-		dst = append(dst, wire.Recheck)
+		dst = append(dst, wire.RecordRecheck)
 	}
 	return e.appendEchoes(dst, now)
 }
@@ -27,22 +27,22 @@ func (e *epoch) appendRecords(dst []byte, now time.Duration) []byte {
 // begins with the next frame. A record that the epoch does not allow is taken for a frame, which the
 // decoder then rejects. b must not be empty. The caller holds mu.
 func (e *epoch) takeRecord(now time.Duration, b []byte) (int, error) {
-	if e.split.awaited && b[0] != wire.RecordtypeOffer {
+	if e.split.awaited && b[0] != wire.RecordOffer {
 		e.missOffer()
 	}
 
 	switch b[0] {
-	case wire.RecordtypeOffer:
+	case wire.RecordOffer:
 		if e.split.awaited {
 			return e.takeOffer(b)
 		}
-	case wire.EchoRequest, wire.EchoReply:
+	case wire.RecordEchoRequest, wire.RecordEchoReply:
 		return e.takeEcho(now, b)
-	case wire.RecordtypeNote:
+	case wire.RecordNote:
 		if e.lane.Settings != nil {
 			return e.takeNote(b)
 		}
-	case wire.Recheck:
+	case wire.RecordRecheck:
 		if e.overTCP {
 			e.lane.Recheck()
 			return 1, nil

@@ -1,7 +1,7 @@
 // Package wire encodes and parses what travels on a lane: the hello that each end sends first, the
-// limits that both ends negotiate, and the envelope of a frame. SPEC.md in this directory specifies
-// every byte. That includes the envelope's content, which the packages engine/aggregate/codec and
-// engine/aggregate/model implement.
+// limits that both ends negotiate, the envelope of a frame, and the records between frames, such as an
+// [Echo], an [Offer] or a [Note]. SPEC.md in this directory specifies every byte. That includes the
+// envelope's content, which the packages engine/aggregate/codec and engine/aggregate/model implement.
 //
 //	Hello -> AppendHello ~~> ParseHello -> Negotiate   once for each lane
 //	Frame -> AppendFrame ~~> ParseFrame                from then on

@@ -32,14 +32,14 @@ func TestEcho(t *testing.T) {
 }
 
 func TestEchoProgram(t *testing.T) {
-	longest := strings.Repeat("x", MaxProgram)
+	longest := strings.Repeat("x", maxProgram)
 	for said, want := range map[string]string{"": "", longest: longest, longest + "y": longest, "\x1b[2J\n\xff": "?[2J??"} {
 		if got, _, err := ParseEcho(AppendEcho(nil, Echo{Reply: true, Program: said})); got.Program != want || err != nil {
 			t.Errorf("the program %q arrives as %q, %v, want %q", said, got.Program, err, want)
 		}
 	}
 	b := AppendEcho(nil, Echo{Reply: true})
-	b[len(b)-1] = MaxProgram + 1
+	b[len(b)-1] = maxProgram + 1
 	if _, _, err := ParseEcho(b); !errors.Is(err, ErrFrame) {
 		t.Errorf("too long: %v", err)
 	}

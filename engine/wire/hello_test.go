@@ -44,12 +44,12 @@ func TestHelloErrors(t *testing.T) {
 		{"most bodies", edit(func(h *Hello) { h.Limits.Bodies = MaxBodies }), nil},
 		{"too many bodies", edit(func(h *Hello) { h.Limits.Bodies = MaxBodies + 256 }), ErrHello},
 		{"no packets", edit(func(h *Hello) { h.Limits.Packets = 0 }), ErrHello},
-		{"most packets", edit(func(h *Hello) { h.Limits.Packets = MaxPackets }), nil},
-		{"too many packets", edit(func(h *Hello) { h.Limits.Packets = MaxPackets + 1 }), ErrHello},
+		{"most packets", edit(func(h *Hello) { h.Limits.Packets = maxPackets }), nil},
+		{"too many packets", edit(func(h *Hello) { h.Limits.Packets = maxPackets + 1 }), ErrHello},
 		{"no room for a packet", edit(func(h *Hello) { h.Limits.Bytes = MaxPacket - 1 }), ErrHello},
 		{"room for one packet", edit(func(h *Hello) { h.Limits.Bytes = MaxPacket }), nil},
-		{"most bytes", edit(func(h *Hello) { h.Limits.Bytes = MaxBytes }), nil},
-		{"too many bytes", edit(func(h *Hello) { h.Limits.Bytes = MaxBytes + 1 }), ErrHello},
+		{"most bytes", edit(func(h *Hello) { h.Limits.Bytes = maxBytes }), nil},
+		{"too many bytes", edit(func(h *Hello) { h.Limits.Bytes = maxBytes + 1 }), ErrHello},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			h, n, err := ParseHello([]byte(tt.in))
@@ -104,8 +104,8 @@ var genHello = rapid.Custom(func(t *rapid.T) Hello {
 		Flows:     rapid.Uint32Range(1, MaxFlows).Draw(t, "flows"),
 		Templates: rapid.Uint32Range(1, MaxTemplates).Draw(t, "templates"),
 		Bodies:    rapid.Uint32Range(0, MaxBodies).Draw(t, "bodies"),
-		Packets:   rapid.Uint32Range(1, MaxPackets).Draw(t, "packets"),
-		Bytes:     rapid.Uint32Range(MaxPacket, MaxBytes).Draw(t, "bytes"),
+		Packets:   rapid.Uint32Range(1, maxPackets).Draw(t, "packets"),
+		Bytes:     rapid.Uint32Range(MaxPacket, maxBytes).Draw(t, "bytes"),
 	}
 	h.Limits = h.Limits.unpack()
 	return h

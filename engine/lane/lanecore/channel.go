@@ -82,7 +82,7 @@ func (c *channel) send(out *thin.Output, now time.Duration, f outgoing) (datagra
 	if c.requests != nil {
 		awaited = c.requests.sent(now, f)
 		if awaited {
-			out.Stream = append(out.Stream, wire.Ask)
+			out.Stream = append(out.Stream, wire.RecordAsk)
 		}
 	}
 

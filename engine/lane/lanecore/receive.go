@@ -16,7 +16,7 @@ func (e *End) Skip(now time.Duration, b []byte) (int, error) {
 	arrival := e.withSuspends(now)
 	e.expiry.heard(arrival, e.maxAge())
 
-	if e.hasStamps() && b[0] == wire.Stamp {
+	if e.hasStamps() && b[0] == wire.RecordStamp {
 		s, n, err := parseStamp(b)
 		if err == nil {
 			e.expiry.stamped(arrival, s)
@@ -24,7 +24,7 @@ func (e *End) Skip(now time.Duration, b []byte) (int, error) {
 		return n, err
 	}
 
-	if r := e.channel.requests; r != nil && b[0] == wire.Ask {
+	if r := e.channel.requests; r != nil && b[0] == wire.RecordAsk {
 		r.peerAsks = true
 		return 1, nil
 	}

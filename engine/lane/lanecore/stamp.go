@@ -28,7 +28,7 @@ type stamp struct {
 }
 
 func appendStamp(dst []byte, s stamp) []byte {
-	dst = binary.AppendUvarint(append(dst, wire.Stamp), uint64(min(s.at/tick, maxTicks)))
+	dst = binary.AppendUvarint(append(dst, wire.RecordStamp), uint64(min(s.at/tick, maxTicks)))
 	return binary.AppendUvarint(dst, uint64(min((s.maxAge+tick-1)/tick, maxTicks)))
 }
 

@@ -25,7 +25,7 @@ func TestStampFormat(t *testing.T) {
 			t.Errorf("%x: %v, want %v", text, err, want)
 		}
 	}
-	if _, _, err := wire.ParseFrame(append([]byte{wire.Stamp}, 0, 0, 0, 0, 0)); !errors.Is(err, wire.ErrFrame) {
+	if _, _, err := wire.ParseFrame(append([]byte{wire.RecordStamp}, 0, 0, 0, 0, 0)); !errors.Is(err, wire.ErrFrame) {
 		t.Errorf("a frame can begin like a stamp: %v", err)
 	}
 }
@@ -33,7 +33,7 @@ func TestStampFormat(t *testing.T) {
 func FuzzStamp(f *testing.F) {
 	f.Add([]byte{0x96, 1, 3})
 	f.Fuzz(func(t *testing.T, fields []byte) {
-		s, n, err := parseStamp(append([]byte{wire.Stamp}, fields...))
+		s, n, err := parseStamp(append([]byte{wire.RecordStamp}, fields...))
 		if err != nil {
 			return
 		}
@@ -70,7 +70,7 @@ func TestWhenStampsAreWritten(t *testing.T) {
 			s.poll(a)
 			s.now += 10 * ms
 			out, _ := s.ends[a].Poll(s.now, nil)
-			if bytes.HasPrefix(out.Stream, []byte{wire.Stamp}) {
+			if bytes.HasPrefix(out.Stream, []byte{wire.RecordStamp}) {
 				stamps++
 			}
 			if err := s.ends[b].Deliver(s.now, out, func([][]byte) error { return nil }); err != nil {

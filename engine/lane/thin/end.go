@@ -104,6 +104,6 @@ func (e *End) Repair(out *Output, now time.Duration) {
 		e.missed = e.rebuilt + 1
 	}
 	if overtaken || streamed { // The lost datagram may have been the answer, so the peer must know.
-		out.Stream = appendMark(out.Stream, wire.Lack, e.rebuilt+1)
+		out.Stream = appendMark(out.Stream, wire.RecordLack, e.rebuilt+1)
 	}
 }

@@ -51,7 +51,7 @@ func (e *End) AnswerAt() (at time.Duration, ok bool) { return e.owed.at, e.owed.
 func (e *End) Skip(now time.Duration, b []byte) (n int, err error) {
 	e.thin = false
 	switch {
-	case b[0] == wire.Skip || b[0] == wire.Lack:
+	case b[0] == wire.RecordSkip || b[0] == wire.RecordLack:
 		return e.mark(now, b)
 	case e.position == e.rebuilt:
 		return 0, nil
@@ -71,10 +71,10 @@ func (e *End) mark(now time.Duration, b []byte) (int, error) {
 	switch {
 	case err != nil:
 		return 0, err
-	case b[0] == wire.Skip && v > e.rebuilt-e.position:
+	case b[0] == wire.RecordSkip && v > e.rebuilt-e.position:
 		return 0, fmt.Errorf("%w: the stream skips %d frames, but only %d arrived",
 			wire.ErrFrame, v, e.rebuilt-e.position)
-	case b[0] == wire.Skip:
+	case b[0] == wire.RecordSkip:
 		e.position += v
 	case v == 0 || v-1 > e.written:
 		return 0, fmt.Errorf("%w: frame %d is reported missing, but only %d were sent", wire.ErrFrame, v, e.written)

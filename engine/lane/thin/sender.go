@@ -119,7 +119,7 @@ func (e *End) UseStream() { e.useStream = true }
 // skipTo appends the mark that makes the given frame the next one on the stream.
 func (s *sender) skipTo(stream []byte, number uint64) []byte {
 	if skipped := number - s.streamed - 1; skipped > 0 {
-		stream = appendMark(stream, wire.Skip, skipped)
+		stream = appendMark(stream, wire.RecordSkip, skipped)
 	}
 	s.streamed = number
 	return stream
