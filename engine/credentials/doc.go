@@ -10,6 +10,15 @@
 // [Open] fails if a file is invalid. If a file becomes invalid later, the
 // previous credentials stay in use and [Credentials.Fault] reports the error.
 //
+// # File formats
+//
+// [ParsePair] and [ParseAuthorities] accept certificates and private keys in the
+// forms in which CAs and tools deliver them. A file is in DER, or in PEM with any
+// text around its blocks. One PEM file may hold both a chain and its key, and the
+// chain may begin with either end. An error says what a file holds instead, and
+// how to convert it. ParsePair accepts all that [tls.X509KeyPair] does. These
+// functions do no I/O, so callers choose their limits and permissions.
+//
 // # Revocation
 //
 // If a CRL file is configured, every client certificate needs a current CRL

@@ -30,7 +30,7 @@ func parseKey(file []byte) (crypto.Signer, error) {
 	switch {
 	case len(blocks) > 1:
 		return key, fmt.Errorf("it holds %d private keys; put each in a file of its own", len(blocks))
-	case key == nil && IsEncrypted(file):
+	case key == nil && IsEncryptedKey(file):
 		return nil, errEncrypted
 	}
 	return key, err
@@ -50,8 +50,9 @@ func parseDERKey(der []byte) (crypto.Signer, error) {
 	return nil, errors.New("expected an RSA, ECDSA or Ed25519 key in PKCS #1, SEC 1 or PKCS #8 format")
 }
 
-// IsEncrypted recognises an EncryptedPrivateKeyInfo (RFC 5958 section 3) in DER or PEM, and OpenSSL's older PEM form.
-func IsEncrypted(file []byte) bool {
+// IsEncryptedKey recognises an EncryptedPrivateKeyInfo (RFC 5958 section 3) in DER or PEM, and OpenSSL's older
+// PEM form.
+func IsEncryptedKey(file []byte) bool {
 	var info struct {
 		Algorithm pkix.AlgorithmIdentifier
 		Data      []byte

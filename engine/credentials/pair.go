@@ -1,10 +1,3 @@
-// Package certfile parses certificates and private keys in the forms in which CAs and tools deliver them.
-//
-// A file is in DER, or in PEM with any text around its blocks. One PEM file may hold both a chain and its key, and the
-// chain may begin with either end. An error says what a file holds instead, and how to convert it.
-//
-// The package accepts all that [tls.X509KeyPair] does. It does no I/O, so callers choose their limits and permissions.
-
 package credentials
 
 import (
@@ -88,9 +81,9 @@ func parseChain(file []byte) (chain []*x509.Certificate, err error) {
 	return chain, err
 }
 
-// Authorities returns the certificates in a bundle of CAs, without any key that lies beside them. It leaves damaged
-// blocks out, and does not look into the others.
-func Authorities(file []byte) ([]*pem.Block, error) {
+// ParseAuthorities returns the certificates in a bundle of CAs, without any key that lies beside them. It leaves
+// damaged blocks out, and does not look into the others.
+func ParseAuthorities(file []byte) ([]*pem.Block, error) {
 	blocks, err := findCertificates(file)
 	if len(blocks) == 0 {
 		return nil, err
@@ -105,8 +98,8 @@ func findCertificates(file []byte) ([]*pem.Block, error) {
 	return findBlocks(file, certificateType)
 }
 
-// Encode returns one PEM file with a chain in DER, followed by its key in PKCS #8.
-func Encode(chain [][]byte, key []byte) (text []byte) {
+// EncodePair returns one PEM file with a chain in DER, followed by its key in PKCS #8.
+func EncodePair(chain [][]byte, key []byte) (text []byte) {
 	for _, der := range chain {
 		text = append(text, pem.EncodeToMemory(&pem.Block{Type: certificateType, Bytes: der})...)
 	}

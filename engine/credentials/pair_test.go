@@ -34,7 +34,7 @@ func forms(t testing.TB) map[string]form {
 		Data      []byte
 	}{pkix.AlgorithmIdentifier{Algorithm: asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 5, 13}}, []byte{1}})
 	chain := func(all ...[]byte) []byte { return certtest.PEM(certificateType, all...) }
-	crt, key, both := chain(leaf), certtest.PEM(keyType, pkcs8), Encode([][]byte{leaf, root}, pkcs8)
+	crt, key, both := chain(leaf), certtest.PEM(keyType, pkcs8), EncodePair([][]byte{leaf, root}, pkcs8)
 	joined := slices.Concat(bytes.TrimSpace(crt), chain(root))
 	return map[string]form{
 		"one file":          {both, both, [][]byte{leaf, root}, ""},
@@ -74,7 +74,7 @@ func TestParsePair(t *testing.T) {
 func TestAuthorities(t *testing.T) {
 	all := forms(t)
 	for name, want := range map[string]int{"one file": 2, "DER": 1, "a truncated block": 1, "a trusted issuer": 2, "no line break": 0, "PKCS #12": 0} {
-		blocks, err := Authorities(all[name].certificate)
+		blocks, err := ParseAuthorities(all[name].certificate)
 		if len(blocks) != want || (err != nil) != (want == 0) {
 			t.Errorf("%s: %d certificates, %v", name, len(blocks), err)
 		}
@@ -87,7 +87,7 @@ func FuzzParsePair(f *testing.F) {
 		f.Add(form.certificate, form.key)
 	}
 	f.Fuzz(func(t *testing.T, certificate, key []byte) {
-		if blocks, err := Authorities(certificate); (len(blocks) == 0) == (err == nil) {
+		if blocks, err := ParseAuthorities(certificate); (len(blocks) == 0) == (err == nil) {
 			t.Errorf("%d authorities, %v", len(blocks), err)
 		}
 		pair, err := ParsePair(File{Content: certificate}, File{Content: key})

@@ -73,7 +73,7 @@ func (f Files) WriteCopy(p *Pair) (changed bool, err error) {
 // encode returns only the chain and the key, so that nothing else in the originals is disclosed.
 func (p *Pair) encode() (text []byte, err error) {
 	key, err := x509.MarshalPKCS8PrivateKey(p.PrivateKey)
-	return credentials.Encode(p.Certificate.Certificate, key), err
+	return credentials.EncodePair(p.Certificate.Certificate, key), err
 }
 
 // Prune deletes the copies that are not among those to keep, and the directory if that leaves it empty.

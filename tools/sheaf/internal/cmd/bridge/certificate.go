@@ -84,7 +84,7 @@ func (c *command) addCertificates(r *mosquitto.Recipe, b broker, plan *hostsetup
 		return err
 	}
 	if c.install {
-		r.Certificate = plan.AddCopy(hostsetup.IdentityCopy, credentials.Encode(id.Chain, id.Key))
+		r.Certificate = plan.AddCopy(hostsetup.IdentityCopy, credentials.EncodePair(id.Chain, id.Key))
 		r.Key = r.Certificate
 		return nil
 	}
@@ -113,7 +113,7 @@ func (c *command) addBrokerCA(r *mosquitto.Recipe, plan *hostsetup.BridgePlan) e
 		r.CA, err = filepath.Abs(c.given.CA)
 		return err
 	}
-	blocks, err := credentials.Authorities(text)
+	blocks, err := credentials.ParseAuthorities(text)
 	if err != nil {
 		return fmt.Errorf("--broker-ca: %s holds no certificate: %w", c.given.CA, err)
 	}

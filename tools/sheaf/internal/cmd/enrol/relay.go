@@ -188,7 +188,7 @@ func readCertificates(path string) (certificates []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
-	blocks, err := credentials.Authorities(file)
+	blocks, err := credentials.ParseAuthorities(file)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}

@@ -62,7 +62,7 @@ func (r Request) convert(file []byte) (*Conversion, error) {
 		c := r.withOpenSSL("pkcs12 -nodes", "-legacy", file)
 		c.What = "is a PKCS #12 archive"
 		return c, nil
-	case credentials.IsEncrypted(file):
+	case credentials.IsEncryptedKey(file):
 		c := r.withOpenSSL("pkey", "-provider legacy -provider default", file)
 		c.What = "holds a key with a passphrase"
 		c.IsOnlyKey = true
