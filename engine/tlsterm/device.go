@@ -31,7 +31,7 @@ type Device struct {
 	Dialled netip.Addr
 	Site    *Site
 	// Proofs has the client certificates that have been proved through the site.
-	Proofs *clientcert.Site
+	Proofs *clientcert.SiteProofs
 	// Asker is nil if the connection uses packet mode.
 	Asker Asker
 	// CheckSigning returns why the device's site must get no signature for a certificate, or nil.

@@ -28,7 +28,7 @@
 // A device's signature is valid only in its own handshake, so the hub cannot pass the device's certificate on. The hub
 // presents a copy instead, which has a key of the hub's and is signed with the CA's key. The copy has the same issuer,
 // subject, serial number, dates and extensions as the original. Certificates are public, so the hub must itself see a
-// device prove its key before it believes a site's report of that certificate. Package proofs remembers those proofs.
+// device prove its key before it believes a site's report of that certificate. Package clientcert keeps those proofs.
 //
 //   - If a device connects for the first time or from a new address, the hub terminates that connection itself. After
 //     10 s or a little more, it resets the connection, and the site terminates the TLS from then on.

@@ -89,7 +89,7 @@ func (r *certificateRig) setCA(ca *tls.Certificate) {
 // restartProofs reads the proofs from their files, which also spares the test the wait for further devices.
 func (r *certificateRig) restartProofs() {
 	r.proofs.Save()
-	r.proofs = clientcert.NewStore(filepath.Join(r.dir, "proofs"), r.cfg.Log)
+	r.proofs = clientcert.NewProofStore(filepath.Join(r.dir, "proofs"), r.cfg.Log)
 	r.site.proofs.Store(nil)
 	r.Identify(&r.site, []string{"the site's key"})
 }

@@ -49,7 +49,7 @@ type Hub struct {
 	names *Table
 	relay relay
 	// proofs is nil in the slim build.
-	proofs *clientcert.Store
+	proofs *clientcert.ProofStore
 	// added is signalled when an entry is added or removed.
 	added chan struct{}
 
@@ -70,7 +70,7 @@ func New(cfg Config) *Hub {
 	h := &Hub{cfg: cfg, current: cfg.Start, entries: map[string]*entry{}, added: make(chan struct{}, 1)}
 	h.relay.started = make(chan struct{})
 	if netstack.HasStack {
-		h.proofs = clientcert.NewStore(cfg.Proofs, cfg.Log)
+		h.proofs = clientcert.NewProofStore(cfg.Proofs, cfg.Log)
 	}
 	var err error
 	if h.names, err = Open(cfg.File, cfg.Network.Lookup); err != nil {

@@ -37,7 +37,7 @@ type Site struct {
 	// entries is guarded by the hub's lock.
 	entries []*entry
 	// proofs is nil after the site's removal, and in the slim build.
-	proofs atomic.Pointer[clientcert.Site]
+	proofs atomic.Pointer[clientcert.SiteProofs]
 }
 
 // A grant lets one site connect to one address.

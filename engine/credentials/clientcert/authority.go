@@ -1,14 +1,3 @@
-// Package clientcert copies the certificates of devices, for a hub that connects to a broker in their place.
-//
-// A device's signature is valid only in its own handshake, so the hub cannot pass it on. The hub instead presents a
-// copy of the device's certificate, which has a key of the hub's and is signed by the devices' CA. The copy has the
-// same issuer, subject, serial number, dates and extensions, so the broker's user names, ACLs and revocation lists
-// apply to it.
-//
-// # Limitations
-//
-//   - A copy has another hash and another public key than the original.
-//   - The caller must know that the device has the original's key.
 package clientcert
 
 import (
@@ -31,8 +20,8 @@ import (
 var (
 	ErrOtherIssuer = errors.New("the client CA has not issued it")
 	ErrNotValid    = errors.New("it has expired, or is not valid yet")
-	ErrIsCA        = errors.New("it is a CA's certificate")
-	ErrWeak        = errors.New("its key or its signature is too weak")
+	errIsCA        = errors.New("it is a CA's certificate")
+	errWeak        = errors.New("its key or its signature is too weak")
 )
 
 // maxCopies bounds the copies that an Authority keeps for further connections. At the bound, it forgets all.
@@ -132,13 +121,13 @@ func (a *Authority) check(c *x509.Certificate) error {
 	key, isRSA := c.PublicKey.(*rsa.PublicKey)
 	switch {
 	case errors.As(err, new(x509.InsecureAlgorithmError)):
-		return ErrWeak
+		return errWeak
 	case err != nil:
 		return ErrOtherIssuer
 	case c.IsCA, c.KeyUsage&x509.KeyUsageCertSign != 0, isSelfIssued(c):
-		return ErrIsCA
+		return errIsCA
 	case isRSA && key.N.BitLen() < minRSABits:
-		return ErrWeak
+		return errWeak
 	}
 	return nil
 }

@@ -130,11 +130,11 @@ func TestWhatIsNotCopied(t *testing.T) {
 		"a CA of the same name": {issue(pump, newKey(), issue(caNamed("devices"), newKey(), nil)), ErrOtherIssuer},
 		"self-signed":           {issue(pump, newKey(), nil), ErrOtherIssuer},
 		"issued indirectly":     {issue(pump, newKey(), below), ErrOtherIssuer},
-		"the CA itself":         {ca, ErrIsCA},
-		"an intermediate":       {below, ErrIsCA},
-		"may sign certificates": {issue(signer, newKey(), ca), ErrIsCA},
-		"the CA's name":         {issue(x509.Certificate{Subject: ca.Leaf.Subject}, newKey(), ca), ErrIsCA},
-		"a short key":           {issue(pump, must(rsa.GenerateKey(nil, minRSABits-1)), ca), ErrWeak},
+		"the CA itself":         {ca, errIsCA},
+		"an intermediate":       {below, errIsCA},
+		"may sign certificates": {issue(signer, newKey(), ca), errIsCA},
+		"the CA's name":         {issue(x509.Certificate{Subject: ca.Leaf.Subject}, newKey(), ca), errIsCA},
+		"a short key":           {issue(pump, must(rsa.GenerateKey(nil, minRSABits-1)), ca), errWeak},
 	} {
 		if _, err := a.Copy(append(c.device.Certificate, below.Certificate[0])); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", name, err, c.want)

@@ -26,7 +26,7 @@ var signerOptions = map[x509.SignatureAlgorithm]crypto.SignerOpts{
 func reissue(original *x509.Certificate, keyInfo []byte, issuer crypto.Signer) ([]byte, error) {
 	options, isKnown := signerOptions[original.SignatureAlgorithm]
 	if !isKnown {
-		return nil, ErrWeak
+		return nil, errWeak
 	}
 	var fields []asn1.RawValue
 	if _, err := asn1.Unmarshal(original.RawTBSCertificate, &fields); err != nil {

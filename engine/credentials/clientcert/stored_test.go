@@ -23,7 +23,7 @@ func TestStoredProofsOpen(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		store := NewStore(f.Path("sheaf.proofs"), slog.New(slog.DiscardHandler))
+		store := NewProofStore(f.Path("sheaf.proofs"), slog.New(slog.DiscardHandler))
 		site := store.Follow(nil, peer.Fingerprint)
 		store.Sweep() // This deletes a file that belongs to no site.
 		if chain := r.Chains[0]; !reflect.DeepEqual(site.Find(IDOf(chain)), chain) {

@@ -1,5 +1,5 @@
 // Command proofs stores or looks up the proof of one client certificate, with the code of the release that it is
-// built in. It must be built below that release's engine, whose internal package it uses.
+// built in. It must be built below that release's engine, because release 0.14.0 has that code in an internal package.
 //
 //	proofs store|find DIRECTORY FINGERPRINT
 package main
@@ -11,14 +11,13 @@ import (
 	"os"
 	"reflect"
 
-	"sheaf/engine/internal/adoption/proofs"
-	"sheaf/internal/base/clientcert"
+	"sheaf/engine/credentials/clientcert"
 )
 
 func main() {
 	chain := [][]byte{[]byte("the device's certificate"), []byte("its issuer")}
-	client := proofs.Client{Server: "gw.example.net:8883", Address: netip.MustParseAddr("10.1.0.20")}
-	store := proofs.NewStore(os.Args[2], slog.Default())
+	client := clientcert.Client{Server: "gw.example.net:8883", Address: netip.MustParseAddr("10.1.0.20")}
+	store := clientcert.NewProofStore(os.Args[2], slog.Default())
 	site := store.Follow(nil, os.Args[3:])
 	switch {
 	case os.Args[1] == "store":

@@ -1,15 +1,3 @@
-// Package proofs remembers the client certificates whose keys a hub has seen proved through each site.
-//
-// A site that terminates a device's TLS only reports which certificate the device has presented.
-// Certificates are public, so the hub believes that report only if the same chain has once completed a full handshake
-// with the hub itself, through the same site. The record of that handshake is a proof.
-//
-// The hub must decide which gateway terminates a connection before it knows the certificate. It therefore also
-// remembers the clients' addresses, and itself terminates the first connection from an unknown address.
-//
-// A site's proofs belong to its tunnel keys, and are deleted when those keys are removed or changed.
-// Losing the proofs is safe, because the hub then only terminates one more connection of each device.
-
 package clientcert
 
 import (
@@ -30,26 +18,26 @@ import (
 
 const fileSuffix = ".json"
 
-// A Store holds the proofs of all sites, in one file for each. It is safe for concurrent use.
-type Store struct {
+// A ProofStore holds the proofs of all sites, in one file for each. It is safe for concurrent use.
+type ProofStore struct {
 	dir string
 	log *slog.Logger
 
 	// mu guards the fields below. It is held while a file changes, and is taken before a site's lock.
 	mu    sync.Mutex
-	sites map[*Site]struct{}
+	sites map[*SiteProofs]struct{}
 	// isFailing is set while the files cannot be written, so that the log says so once.
 	isFailing bool
 }
 
-// NewStore returns a store in a directory, which it creates for the first proof. If dir is empty, nothing is stored.
-func NewStore(dir string, log *slog.Logger) *Store {
-	return &Store{dir: dir, log: log, sites: map[*Site]struct{}{}}
+// NewProofStore returns a store in a directory, which it creates for the first proof. If dir is empty, nothing is stored.
+func NewProofStore(dir string, log *slog.Logger) *ProofStore {
+	return &ProofStore{dir: dir, log: log, sites: map[*SiteProofs]struct{}{}}
 }
 
 // Follow returns the proofs of the site that has these tunnel keys, or nil if keys is empty.
 // previous is the last result for the same site, or nil. If previous belongs to other keys, its proofs are deleted.
-func (s *Store) Follow(previous *Site, keys []string) *Site {
+func (s *ProofStore) Follow(previous *SiteProofs, keys []string) *SiteProofs {
 	name := nameFor(keys)
 	if previous != nil && previous.name == name {
 		return previous
@@ -64,7 +52,7 @@ func (s *Store) Follow(previous *Site, keys []string) *Site {
 	if name == "" {
 		return nil
 	}
-	site := &Site{store: s, name: name}
+	site := &SiteProofs{store: s, name: name}
 	s.sites[site] = struct{}{}
 	return site
 }
@@ -79,7 +67,7 @@ func nameFor(keys []string) string {
 }
 
 // remove deletes a site's file. The caller holds mu.
-func (s *Store) remove(name string) {
+func (s *ProofStore) remove(name string) {
 	if s.dir == "" {
 		return
 	}
@@ -90,7 +78,7 @@ func (s *Store) remove(name string) {
 
 // Sweep deletes the files of the sites that were removed while the hub was stopped.
 // Follow must have been called for all sites.
-func (s *Store) Sweep() {
+func (s *ProofStore) Sweep() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	inUse := map[string]bool{}
@@ -106,7 +94,7 @@ func (s *Store) Sweep() {
 }
 
 // Save writes the files of the sites whose proofs have changed. After a failure, the next call tries again.
-func (s *Store) Save() {
+func (s *ProofStore) Save() {
 	if s.dir == "" {
 		return
 	}
@@ -118,7 +106,7 @@ func (s *Store) Save() {
 	}
 }
 
-func (s *Store) save(site *Site) {
+func (s *ProofStore) save(site *SiteProofs) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := site.takeChanges()
@@ -137,7 +125,7 @@ func (s *Store) save(site *Site) {
 }
 
 // load returns a site's stored record, which is empty if there is none.
-func (s *Store) load(name string) record {
+func (s *ProofStore) load(name string) record {
 	if s.dir == "" {
 		return record{}
 	}

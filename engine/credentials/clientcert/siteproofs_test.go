@@ -24,11 +24,11 @@ func chain(i, size int) [][]byte {
 	return [][]byte{binary.BigEndian.AppendUint32(nil, uint32(i)), make([]byte, size-4)}
 }
 
-func has(s *Site, chain [][]byte) bool { return s.Find(IDOf(chain)) != nil }
+func has(s *SiteProofs, chain [][]byte) bool { return s.Find(IDOf(chain)) != nil }
 
 // A hub has a store that can be opened again, and its log.
 type hub struct {
-	*Store
+	*ProofStore
 	dir string
 	log bytes.Buffer
 }
@@ -39,14 +39,16 @@ func newHub(t *testing.T) *hub {
 	return h
 }
 
-func (h *hub) start() { h.Store = NewStore(h.dir, slog.New(slog.NewTextHandler(&h.log, nil))) }
+func (h *hub) start() {
+	h.ProofStore = NewProofStore(h.dir, slog.New(slog.NewTextHandler(&h.log, nil)))
+}
 
 func (h *hub) restart() {
 	h.Save()
 	h.start()
 }
 
-func (h *hub) site(keys ...string) *Site { return h.Follow(nil, keys) }
+func (h *hub) site(keys ...string) *SiteProofs { return h.Follow(nil, keys) }
 
 func (h *hub) files() []string {
 	all, _ := filepath.Glob(filepath.Join(h.dir, "*"))
@@ -133,7 +135,7 @@ func TestFailedWriteIsRepeated(t *testing.T) {
 
 func TestWhenASiteMayEndAClientsTLS(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, c, renewed := NewStore("", nil).Follow(nil, []string{"a"}), client(1), chain(2, 8)
+		s, c, renewed := NewProofStore("", nil).Follow(nil, []string{"a"}), client(1), chain(2, 8)
 		wantAfter := func(what string, wait time.Duration) {
 			t.Helper()
 			time.Sleep(wait - time.Nanosecond)
@@ -144,11 +146,11 @@ func TestWhenASiteMayEndAClientsTLS(t *testing.T) {
 			}
 		}
 		_ = s.Prove(c, nil)
-		wantAfter("a new client", SettleTime)
+		wantAfter("a new client", settleTime)
 		_ = s.Prove(c, chain(1, 8))
 		time.Sleep(time.Second)
 		_ = s.Prove(c, chain(1, 8))
-		wantAfter("a new certificate", SettleTime-time.Second)
+		wantAfter("a new certificate", settleTime-time.Second)
 
 		for _, step := range []struct{ pause, want time.Duration }{
 			{0, minAwait}, {time.Hour - minAwait, awaitFactor * time.Hour}, {maxAwait, maxAwait},
@@ -165,7 +167,7 @@ func TestWhenASiteMayEndAClientsTLS(t *testing.T) {
 			s.Await(c, IDOf(renewed))
 			_ = s.Prove(c, nil)
 			end()
-			wantAfter("a reported certificate that is "+what, SettleTime)
+			wantAfter("a reported certificate that is "+what, settleTime)
 		}
 	})
 }
@@ -177,7 +179,7 @@ func TestBounds(t *testing.T) {
 	for _, size := range []int{8, maxChain} {
 		h := newHub(t)
 		s, room := h.site("a"), maxBytes/max(size, minCost)
-		if err := s.Prove(client(0), chain(0, maxChain+1)); err != ErrLongChain {
+		if err := s.Prove(client(0), chain(0, maxChain+1)); err != errLongChain {
 			t.Errorf("a longer chain gives %v", err)
 		}
 		for i := range maxClients {

@@ -23,9 +23,9 @@ const (
 )
 
 const (
-	// SettleTime is how long the hub keeps terminating a client's connections after it has first seen that client,
+	// settleTime is how long the hub keeps terminating a client's connections after it has first seen that client,
 	// or a new certificate from it. Devices behind one NAT share an address, and tend to connect together.
-	SettleTime = 10 * time.Second
+	settleTime = 10 * time.Second
 	// The hub also terminates a client's connections for minAwait after the site has reported a certificate without
 	// a proof. The time is short, because the certificate may belong to a command that somebody has run once.
 	// After a further report, the time is awaitFactor times the interval between the two reports, up to maxAwait,
@@ -34,8 +34,8 @@ const (
 	awaitFactor        = 3
 )
 
-// ErrLongChain means that a chain is too long to be kept.
-var ErrLongChain = errors.New("its chain is longer than 16 kB")
+// errLongChain means that a chain is too long to be kept.
+var errLongChain = errors.New("its chain is longer than 16 kB")
 
 // A Client stands for the devices at one address that connect to one server.
 type Client struct {
@@ -43,9 +43,9 @@ type Client struct {
 	Address netip.Addr `json:"address"`
 }
 
-// A Site holds the proofs of one site. It is safe for concurrent use.
-type Site struct {
-	store *Store
+// SiteProofs holds the proofs of one site. It is safe for concurrent use.
+type SiteProofs struct {
+	store *ProofStore
 	name  string
 
 	mu sync.Mutex // mu guards the fields below.
@@ -60,7 +60,7 @@ type Site struct {
 	hasEnded   bool
 }
 
-// A usage says when an entry was last used, as a value of Site.uses.
+// A usage says when an entry was last used, as a value of SiteProofs.uses.
 type usage struct{ lastUse uint64 }
 
 func (u *usage) order() uint64 { return u.lastUse }
@@ -85,7 +85,7 @@ type claim struct {
 }
 
 // lock locks mu. The first call also loads the site's proofs from its file.
-func (s *Site) lock() {
+func (s *SiteProofs) lock() {
 	s.mu.Lock()
 	if s.chains != nil {
 		return
@@ -102,7 +102,7 @@ func (s *Site) lock() {
 }
 
 // reset forgets everything. The caller holds mu.
-func (s *Site) reset() {
+func (s *SiteProofs) reset() {
 	s.chains = map[ID]*proof{}
 	s.clients = map[Client]*knownClient{}
 	s.awaited = map[ID]*claim{}
@@ -111,7 +111,7 @@ func (s *Site) reset() {
 }
 
 // end makes the site forget its proofs, and accept no further ones.
-func (s *Site) end() {
+func (s *SiteProofs) end() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.reset()
@@ -119,13 +119,13 @@ func (s *Site) end() {
 }
 
 // use returns the usage of an entry that is used now. The caller holds mu.
-func (s *Site) use() usage {
+func (s *SiteProofs) use() usage {
 	s.uses++
 	return usage{lastUse: s.uses}
 }
 
 // Find returns a proved chain, which must not be modified, or nil.
-func (s *Site) Find(id ID) [][]byte {
+func (s *SiteProofs) Find(id ID) [][]byte {
 	s.lock()
 	defer s.mu.Unlock()
 	p := s.chains[id]
@@ -138,7 +138,7 @@ func (s *Site) Find(id ID) [][]byte {
 
 // Prove records that a client has completed a full handshake with the hub, with a chain that is empty if the client has
 // presented none. The chain is borrowed for the call.
-func (s *Site) Prove(c Client, chain [][]byte) error {
+func (s *SiteProofs) Prove(c Client, chain [][]byte) error {
 	s.lock()
 	defer s.mu.Unlock()
 	if s.hasEnded {
@@ -147,20 +147,20 @@ func (s *Site) Prove(c Client, chain [][]byte) error {
 	delete(s.awaited, IDOf(chain))
 	isNew, err := s.add(chain)
 	if err == nil && (isNew || s.clients[c] == nil) {
-		s.findOrAdd(c).settlesAt = time.Now().Add(SettleTime)
+		s.findOrAdd(c).settlesAt = time.Now().Add(settleTime)
 	}
 	return err
 }
 
 // add keeps a chain, and reports whether it is new. The caller holds mu.
-func (s *Site) add(chain [][]byte) (isNew bool, err error) {
+func (s *SiteProofs) add(chain [][]byte) (isNew bool, err error) {
 	id := IDOf(chain)
 	cost := costOf(chain)
 	switch {
 	case len(chain) == 0, s.chains[id] != nil:
 		return false, nil
 	case cost > maxChain:
-		return false, ErrLongChain
+		return false, errLongChain
 	}
 	for s.bytes+cost > maxBytes {
 		oldest := oldestIn(s.chains)
@@ -185,7 +185,7 @@ func costOf(chain [][]byte) (bytes int) {
 }
 
 // findOrAdd returns the entry of a client, which it adds if necessary. The caller holds mu.
-func (s *Site) findOrAdd(c Client) *knownClient {
+func (s *SiteProofs) findOrAdd(c Client) *knownClient {
 	if s.clients[c] == nil {
 		if len(s.clients) == maxClients {
 			delete(s.clients, oldestIn(s.clients))
@@ -198,7 +198,7 @@ func (s *Site) findOrAdd(c Client) *knownClient {
 
 // Await records that the site has reported a chain that has no proof, such as a renewed one. The hub then terminates
 // the client's next connections, so that the device can prove its key.
-func (s *Site) Await(c Client, id ID) {
+func (s *SiteProofs) Await(c Client, id ID) {
 	s.lock()
 	defer s.mu.Unlock()
 	if s.clients[c] != nil {
@@ -217,14 +217,14 @@ func (s *Site) Await(c Client, id ID) {
 }
 
 // DismissAll ends the effect of Await for all chains.
-func (s *Site) DismissAll() {
+func (s *SiteProofs) DismissAll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	clear(s.awaited)
 }
 
 // Dismiss ends the effect of Await for a chain that the hub has seen, and will not copy.
-func (s *Site) Dismiss(id ID) {
+func (s *SiteProofs) Dismiss(id ID) {
 	s.lock()
 	defer s.mu.Unlock()
 	delete(s.awaited, id)
@@ -232,7 +232,7 @@ func (s *Site) Dismiss(id ID) {
 
 // Expects reports whether a client's next certificate is likely to have a proof, so that the site may terminate the
 // client's TLS.
-func (s *Site) Expects(c Client) bool {
+func (s *SiteProofs) Expects(c Client) bool {
 	s.lock()
 	defer s.mu.Unlock()
 	known := s.clients[c]
@@ -250,7 +250,7 @@ func (s *Site) Expects(c Client) bool {
 }
 
 // takeChanges returns the site's record, or nil if its file is up to date.
-func (s *Site) takeChanges() *record {
+func (s *SiteProofs) takeChanges() *record {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.hasChanges {
@@ -265,7 +265,7 @@ func (s *Site) takeChanges() *record {
 }
 
 // keepChanges marks the file as out of date again, after the result of takeChanges could not be written.
-func (s *Site) keepChanges() {
+func (s *SiteProofs) keepChanges() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.hasChanges = true
