@@ -352,7 +352,7 @@ func (t *contention) quantum(now time.Duration, p *peers.Peer) int {
 type rejecter struct {
 	mu sync.Mutex
 	// limit is nil until the first packet is rejected.
-	limit *limit.Limiter
+	limit *limit.ICMPLimiter
 	buf   []byte
 }
 
@@ -363,7 +363,7 @@ func (r *rejecter) reject(now time.Duration, p *peers.Peer, h *ip.Header) {
 	defer r.mu.Unlock()
 
 	if r.limit == nil {
-		r.limit = limit.New()
+		r.limit = limit.NewICMPLimiter()
 	}
 	if layer4.TCPFlags(h).Contains(header.TCPFlagRst) || !r.limit.Allow(now, h, &p.RejectReserve) {
 		return

@@ -196,7 +196,7 @@ func TestReject(t *testing.T) {
 		if got := s.Losses; got.Malformed != 2 || got.Reasons()["malformed"] != 2 {
 			t.Errorf("the losses are %+v, want 2 malformed packets", got)
 		}
-		if len(out.packets) != limit.FlowBurst || g.path.outbound.unroutable.Load() != 21 {
+		if len(out.packets) != limit.ICMPFlowBurst || g.path.outbound.unroutable.Load() != 21 {
 			t.Errorf("%d answers, %d unroutable", len(out.packets), g.path.outbound.unroutable.Load())
 		}
 		for _, b := range out.packets {

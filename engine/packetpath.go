@@ -88,7 +88,7 @@ func newPacketPath(e *env, cfg pathConfig) (*packetPath, error) {
 		hosts:     t.hosts,
 		split:     t.split,
 		detour:    detour,
-		icmpLimit: limit.New(),
+		icmpLimit: limit.NewICMPLimiter(),
 	}
 	p.inbound = &inbound{clock: e.clock, router: e.router, local: local, split: t.split, detour: detour, log: e.log}
 

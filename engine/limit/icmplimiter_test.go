@@ -23,14 +23,14 @@ func TestRepliesToOneFlow(t *testing.T) {
 	ping := packettest.UDP("10.1.0.7", "10.2.0.10")
 	ping[9], ping[20] = ip.ICMP, 8
 	for _, p := range [][]byte{syn(1), packettest.UDP("10.1.0.7", "10.2.0.10"), packettest.UDP("fd01::7", "fd02::10"), ping} {
-		r, n, h := New(), 0, packettest.Header(p)
+		r, n, h := NewICMPLimiter(), 0, packettest.Header(p)
 		now := 5 * time.Second
 		for range 1000 {
 			if r.Allow(now, h, nil) {
 				n++
 			}
 		}
-		if n != FlowBurst {
+		if n != ICMPFlowBurst {
 			t.Errorf("%d answers at once", n)
 		}
 		if r.Allow(now+replyEvery-1, h, nil) || !r.Allow(now+replyEvery, h, nil) || r.Allow(now+replyEvery, h, nil) {
@@ -42,7 +42,7 @@ func TestRepliesToOneFlow(t *testing.T) {
 				n++
 			}
 		}
-		if n < 99 || n > 100+FlowBurst {
+		if n < 99 || n > 100+ICMPFlowBurst {
 			t.Errorf("%d answers in 10 s", n)
 		}
 	}
@@ -50,7 +50,7 @@ func TestRepliesToOneFlow(t *testing.T) {
 
 // All clients of a link that ended are told, and told again when they try again.
 func TestRepliesToMany(t *testing.T) {
-	r := New()
+	r := NewICMPLimiter()
 	const clients = 2000
 	for round := range 5 {
 		now := time.Duration(round) * time.Second
@@ -69,7 +69,7 @@ func TestRepliesToMany(t *testing.T) {
 // However many flows there are, no more is answered than the bound, and they take
 // no more memory.
 func TestRepliesToAll(t *testing.T) {
-	r := New()
+	r := NewICMPLimiter()
 	n := 0
 	flood := func(now time.Duration) {
 		for c := range 1 << 16 {
@@ -108,14 +108,14 @@ func TestNoReplyToHalfOpenConnections(t *testing.T) {
 		segment.Encode(&header.TCPFields{DataOffset: header.TCPMinimumSize, Flags: c.flags})
 		p := append(syn(1)[:header.IPv4MinimumSize], segment...)
 		header.IPv4(p).SetTotalLength(uint16(len(p)))
-		if got := New().Allow(0, packettest.Header(p), nil); got != c.want {
+		if got := NewICMPLimiter().Allow(0, packettest.Header(p), nil); got != c.want {
 			t.Errorf("flags %v with %d bytes: answered = %v", c.flags, c.payload, got)
 		}
 	}
 }
 
 func TestOneSiteCannotUseUpTheErrorsOfAnother(t *testing.T) {
-	r := New()
+	r := NewICMPLimiter()
 	var flooded, quiet Bucket
 	answered := func(reserve *Bucket, packets int) (n int) {
 		for c := range packets {

@@ -1,5 +1,3 @@
-// Package icmplimit limits the rate of ICMP errors (RFC 1812 section 4.3.2.8, RFC 4443 section 2.4 (f)).
-
 package limit
 
 import (
@@ -17,7 +15,7 @@ import (
 // get 10,000 a second, so that thousands of clients learn of an outage at once.
 const (
 	replyEvery    = 100 * time.Millisecond
-	FlowBurst     = 10
+	ICMPFlowBurst = 10
 	allReplyEvery = 100 * time.Microsecond
 	allReplyBurst = 10_000
 	replyFlows    = 1 << 13 // Flows whose hashes collide share a bucket.
@@ -27,19 +25,20 @@ const (
 	reserveBurst = 100
 )
 
-// A Limiter decides which packets are answered. It is not safe for concurrent use.
-type Limiter struct {
+// An ICMPLimiter decides which packets are answered with an ICMP error (RFC 1812 section 4.3.2.8, RFC 4443
+// section 2.4 (f)). It is not safe for concurrent use.
+type ICMPLimiter struct {
 	all   Bucket
 	flows [replyFlows]Bucket
 	seed  maphash.Seed // The random seed prevents deliberate collisions.
 }
 
-// New returns a Limiter that has answered nothing yet.
-func New() *Limiter { return &Limiter{seed: maphash.MakeSeed()} }
+// NewICMPLimiter returns an ICMPLimiter that has answered nothing yet.
+func NewICMPLimiter() *ICMPLimiter { return &ICMPLimiter{seed: maphash.MakeSeed()} }
 
 // Allow reports whether a packet may be answered with an error, and charges for the answer. It falls back on a peer's
 // reserve, which may be nil.
-func (l *Limiter) Allow(now time.Duration, h *ip.Header, reserve *Bucket) bool {
+func (l *ICMPLimiter) Allow(now time.Duration, h *ip.Header, reserve *Bucket) bool {
 	// An error about a SYN-ACK makes the server forget the connection (RFC 5461 section 4), although
 	// the client may have received an earlier copy. Its next segment would then be reset.
 	// The same holds for a bare ACK, with which a server may answer a repeated SYN.
@@ -51,7 +50,7 @@ func (l *Limiter) Allow(now time.Duration, h *ip.Header, reserve *Bucket) bool {
 	}
 	flow := &l.flows[l.hash(h)%replyFlows]
 	before := *flow
-	if !flow.Take(now, replyEvery, FlowBurst) {
+	if !flow.Take(now, replyEvery, ICMPFlowBurst) {
 		return false
 	}
 	if l.all.Take(now, allReplyEvery, allReplyBurst) ||
@@ -63,7 +62,7 @@ func (l *Limiter) Allow(now time.Duration, h *ip.Header, reserve *Bucket) bool {
 }
 
 // hash hashes a packet's addresses, protocol and ports.
-func (l *Limiter) hash(h *ip.Header) uint64 {
+func (l *ICMPLimiter) hash(h *ip.Header) uint64 {
 	var key [16 + 16 + 4 + 1]byte
 	src, dst := h.Src().As16(), h.Dst().As16()
 	copy(key[:], src[:])
