@@ -196,7 +196,7 @@ func splitHostPort(address string) (host string, port int, ok bool) {
 
 // Transports returns the configured transports in order of preference.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func Transports(c *Config) ([]tunnel.Carrier, error) {
 	var out []tunnel.Carrier
 	for _, name := range c.Carrier {
@@ -217,7 +217,7 @@ func Transports(c *Config) ([]tunnel.Carrier, error) {
 // MTU returns the MTU of the TUN interface or, without one, that of the guests or the userspace
 // stack.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func MTU(c *Config) int {
 	switch {
 	case c.TUN != nil:
@@ -231,7 +231,7 @@ func MTU(c *Config) int {
 // LocalPrefixes returns the prefixes that the configuration places at this end: the source
 // addresses of [[forward]], the single addresses of [terminate], and the guest networks.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func LocalPrefixes(c *Config) (all []netip.Prefix) {
 	for _, p := range c.Address {
 		all = append(all, netip.PrefixFrom(p.Addr(), p.Addr().BitLen()))

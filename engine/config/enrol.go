@@ -34,7 +34,7 @@ type EnrolHub struct {
 
 // These limits keep the hub's reply within [tunnel.MaxEnrolMessage].
 //
-// Deprecated: Only sheaf itself needs them.
+// Only sheaf itself needs them.
 const (
 	MaxEnrolPrefixes = 32 // This applies to each list.
 	MaxEnrolHubs     = 12
@@ -105,7 +105,7 @@ func (h EnrolHub) Check() error {
 // CheckEnrolPrefixes validates a list of prefixes that a hub passes to sites. The error starts
 // with key.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func CheckEnrolPrefixes(key string, all []netip.Prefix) error {
 	if len(all) > MaxEnrolPrefixes {
 		return fmt.Errorf("%s: expected at most %d prefixes", key, MaxEnrolPrefixes)
@@ -125,7 +125,7 @@ func CheckEnrolPrefixes(key string, all []netip.Prefix) error {
 
 // CheckPublicEndpoint validates an endpoint that must mean the same on other hosts.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func CheckPublicEndpoint(endpoint string) error {
 	host, port, _ := net.SplitHostPort(endpoint)
 	valid := host != "" && strings.Trim(host, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-") == ""

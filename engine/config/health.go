@@ -31,7 +31,7 @@ const (
 
 // HealthTimes returns the interval and the timeout of the check, or their defaults.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func HealthTimes(h *Health) (interval, timeout time.Duration) {
 	return h.Interval.or(2 * time.Second), h.Timeout.or(time.Second)
 }

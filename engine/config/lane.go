@@ -13,7 +13,7 @@ import (
 
 // Lane returns the encoder settings of a lane.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func Lane(c *Config, reg *parsers.Registry) (aggregate.Config, error) {
 	t := c.Times()
 	a := aggregate.Config{
@@ -51,7 +51,7 @@ func compression(v any) (int, error) {
 
 // Registry returns the built-in protocols with the configured port bindings.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func Registry(c *Config) (*parsers.Registry, error) {
 	return binding.Registry(c.Bindings())
 }

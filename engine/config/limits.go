@@ -26,7 +26,7 @@ const (
 
 // QueueLimits returns the limits of each lane's queue.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func QueueLimits(c *Config) (bytes int, age time.Duration) {
 	return cmp.Or(c.Queue.Bytes, defaultQueueBytes), c.Queue.Time.or(defaultQueueTime)
 }
@@ -54,7 +54,7 @@ const MinProcessor = 0.01
 
 // PeerRate returns the rate limits of a peer, with every field set.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func PeerRate(c *Config, p *Peer) Rate { return p.Rate.or(c.Rate).or(DefaultRate) }
 
 // or fills the unset fields of r from def.
@@ -121,7 +121,7 @@ func checkSize(key string, bytes *int64) error {
 
 // Sizes returns the configured model and history sizes.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func Sizes(c *Config) limit.Sizes {
 	size := func(bytes *int64) int64 {
 		if bytes == nil {

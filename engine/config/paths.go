@@ -98,7 +98,7 @@ func stateDirFor(dir string) string {
 // StatePath returns the file in which the gateway remembers its peers' addresses, or "" for none.
 // The default name contains the gateway's own fingerprint, so that gateways can share a directory.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func StatePath(c *Config, own tunnel.Fingerprint) string {
 	dir := c.stateDir
 	if c.MonthFile != "" {
@@ -118,7 +118,7 @@ func StatePath(c *Config, own tunnel.Fingerprint) string {
 // file or the month file. It is named after the configuration file, so that gateways can share a
 // directory and the bills outlast a change of key. On OpenWrt, its default directory is in flash.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func BillsPath(c *Config) string {
 	beside := cmp.Or(StatePath(c, tunnel.Fingerprint{}), c.MonthPath())
 	// A site has nobody to bill unless it is told to, and its storage may be flash memory.
@@ -137,7 +137,7 @@ func BillsPath(c *Config) string {
 // ControlPath returns the path of the control socket, or "" if it is turned off. Without the control key, that is
 // [DefaultControlPath], unless this user may not create that socket or another gateway has it.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func ControlPath(c *Config) string {
 	if c.Control == off {
 		return ""

@@ -12,7 +12,7 @@ import (
 // PeerIndex is a set of valid peers that do not conflict with each other or with the rest of a
 // configuration. No operation scans the other peers.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 type PeerIndex struct {
 	cfg *Config
 	// own is the gateway's fingerprint. While it is nil, fingerprints are not compared.
@@ -26,7 +26,7 @@ type PeerIndex struct {
 // NewPeerIndex returns an index of the [[peer]] tables of c. The gateway's own fingerprint may be
 // zero if it is unknown.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func NewPeerIndex(c *Config, own tunnel.Fingerprint) (*PeerIndex, error) { return indexTables(c, &own) }
 
 func indexTables(c *Config, own *tunnel.Fingerprint) (*PeerIndex, error) {

@@ -13,7 +13,7 @@ import (
 
 // PeerMap parses a peer's map key. It returns nil if the peer has none.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func PeerMap(p *Peer) (*prefixmap.Map, error) {
 	if len(p.Map) == 0 {
 		return nil, nil

@@ -14,7 +14,7 @@ const maxPortFiles = 1 << 12
 
 // ListPortFiles returns the port files in a directory by name.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func ListPortFiles(directory string) (map[string]fs.FileInfo, error) {
 	return tabledir.List(directory, maxPortFiles)
 }

@@ -9,7 +9,7 @@ import (
 
 // PortSet detects conflicts between ports.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 type PortSet struct {
 	vm        *VM
 	stack     bool // stack is set if the gateway has a userspace stack.
@@ -23,7 +23,7 @@ type PortSet struct {
 
 // NewPortSet returns an empty set for a configuration that has a [vm] table.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func NewPortSet(c *Config) *PortSet {
 	t := &PortSet{
 		vm:        c.VM,

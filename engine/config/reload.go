@@ -12,7 +12,7 @@ import (
 // NeedRestart returns the top-level keys that differ between a and b and that a reload cannot
 // apply.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func NeedRestart(a, b *Config) (keys []string) {
 	fixed := func(c Config) reflect.Value {
 		c.Split = c.fixedSplit() // This needs the peers.
@@ -78,7 +78,7 @@ var errStaleCredential = errors.New("the old key stays in use: " +
 
 // CheckCredential returns an error if the key file has changed since systemd copied it.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func CheckCredential(start, now *Config) error {
 	a, b := start.KeyOriginal, now.KeyOriginal
 	if a == nil || b == nil || (os.SameFile(a, b) && a.ModTime().Equal(b.ModTime())) {

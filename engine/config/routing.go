@@ -10,7 +10,7 @@ import (
 
 // RoutingWarnings describes the valid settings that cannot carry traffic as they suggest.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func RoutingWarnings(c *Config, peers []Peer) (warnings []string) {
 	own := List(c.Address)
 	if c.TUN != nil {

@@ -63,7 +63,7 @@ func (c *Config) SplitHeartbeat() time.Duration {
 
 // SplitServers parses the server key.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func SplitServers(s *Split) (servers []netip.AddrPort, err error) {
 	for _, text := range s.Servers {
 		server, err := netip.ParseAddrPort(strings.TrimSpace(text))

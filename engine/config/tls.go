@@ -181,7 +181,7 @@ func (c *Config) checkTerminationRoute(servers []netip.AddrPort) error {
 
 // TLSServers returns the server addresses, with IPv4-mapped addresses unmapped.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func TLSServers(t *TLS) ([]netip.AddrPort, error) { return parseServers(t.Servers) }
 
 func parseServers(servers []string) ([]netip.AddrPort, error) {
@@ -207,7 +207,7 @@ func isServerAddress(address string) bool {
 
 // TLSCredentials returns the certificate settings of a TLS termination.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func TLSCredentials(t *TLS) credentials.Config {
 	return credentials.Config{
 		Certificate: t.Certificate, PrivateKey: t.PrivateKey,

@@ -45,7 +45,7 @@ func (t *TUN) Plain() bool { return t != nil && t.Fallback == fallbackPlain }
 
 // Refuses reports whether the gateway installs unreachable routes that outlast it.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func Refuses(t *TUN) bool { return t.Fallback != fallbackRoute && !t.Plain() }
 
 // ConnectedRoutes reports whether a peer has kernel routes only while it is connected. t may be nil.

@@ -102,7 +102,7 @@ func (c *Config) checkForward(i int) error {
 // TerminateTargets parses the map key into servers that have an IP address and servers that are
 // reached over vsock.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func TerminateTargets(t *Terminate) (map[netip.AddrPort]netip.AddrPort, map[netip.AddrPort]vsock.Addr, error) {
 	m := make(map[netip.AddrPort]netip.AddrPort)
 	sockets := make(map[netip.AddrPort]vsock.Addr)
@@ -130,7 +130,7 @@ func TerminateTargets(t *Terminate) (map[netip.AddrPort]netip.AddrPort, map[neti
 
 // VsockFrom returns the vsock address that f listens on. If f does not use vsock, ok is false.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func VsockFrom(f *Forward) (a vsock.Addr, ok bool, err error) {
 	if !strings.HasPrefix(f.From, vsockScheme) {
 		return a, false, nil
@@ -143,7 +143,7 @@ func VsockFrom(f *Forward) (a vsock.Addr, ok bool, err error) {
 
 // NeedsVsock reports whether the gateway may use vsock.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func NeedsVsock(c *Config) bool {
 	if len(c.Forward) == 0 && c.Terminate == nil {
 		return false

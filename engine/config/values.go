@@ -96,7 +96,7 @@ func (p Prefixes) contains(a netip.Addr) bool {
 
 // List converts prefixes to their standard type.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func List(p Prefixes) []netip.Prefix {
 	out := make([]netip.Prefix, len(p))
 	for i := range p {
@@ -107,7 +107,7 @@ func List(p Prefixes) []netip.Prefix {
 
 // JoinPrefixes formats prefixes with a separator between them.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func JoinPrefixes(all []netip.Prefix, separator string) string {
 	var text []string
 	for _, p := range all {

@@ -154,7 +154,7 @@ func isReserved(network netip.Prefix, a netip.Addr) bool {
 
 // GuestNetworks returns the prefixes of the guest networks.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func GuestNetworks(v *VM) []netip.Prefix {
 	var all []netip.Prefix
 	for _, a := range v.Address {
@@ -165,7 +165,7 @@ func GuestNetworks(v *VM) []netip.Prefix {
 
 // IsGuestAddr reports whether a is in a guest network.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func IsGuestAddr(v *VM, a netip.Addr) bool {
 	return v.Address.contains(a)
 }
@@ -173,7 +173,7 @@ func IsGuestAddr(v *VM, a netip.Addr) bool {
 // CheckOutsideGuests returns an error if p is inside a guest network. A prefix that encloses one
 // is accepted, because the longest match wins.
 //
-// Deprecated: Only sheaf itself needs this.
+// Only sheaf itself needs this.
 func CheckOutsideGuests(v *VM, p netip.Prefix) error {
 	for _, n := range GuestNetworks(v) {
 		if n.Overlaps(p) && p.Bits() >= n.Bits() {
