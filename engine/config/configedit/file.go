@@ -1,5 +1,6 @@
 // Package configedit changes values, peers, routes and VM ports in configuration files. It preserves
-// comments, layout, ownership and permissions, and replaces files atomically.
+// comments, layout, ownership and permissions, and replaces files atomically. It also finds the other
+// configuration files in the directory of a gateway's own: see [Siblings].
 package configedit
 
 import (

@@ -13,8 +13,8 @@ import (
 // array of tables has its index as a part, as in "peer.2.budget". Values are TOML. No comment is
 // lost: those inside a value that goes away are moved to the lines above it.
 
-// ErrLayout reports a table that is written in a way that cannot be edited.
-var ErrLayout = errors.New("cannot edit this table as it is written; change it by hand")
+// errLayout reports a table that is written in a way that cannot be edited.
+var errLayout = errors.New("cannot edit this table as it is written; change it by hand")
 
 var (
 	hasIndex    = lazyregexp.New(`(^|\.)\d+(\.|$)`)
@@ -90,7 +90,7 @@ func AddElement(text, array string, fields ...string) (string, error) {
 	case e != nil && !e.isHeader() && text[e.value] == '[':
 		return text[:e.value+1] + inline + text[e.value+1:], nil
 	case e != nil:
-		return "", fmt.Errorf("%s: %w", array, ErrLayout)
+		return "", fmt.Errorf("%s: %w", array, errLayout)
 	case first != nil:
 		return l.appendSection(l.lineEnd(l.lastIn(array).to), text[first.from:first.to], fields...), nil
 	case c != nil && c.inline, hasIndex().MatchString(array):
@@ -125,7 +125,7 @@ func (l *layout) insert(path, value string) (string, error) {
 		key = path[len(c.path)+1:]
 	}
 	if hasIndex().MatchString(key) {
-		return "", fmt.Errorf("%s: %w", path, ErrLayout)
+		return "", fmt.Errorf("%s: %w", path, errLayout)
 	}
 	line := key + " = " + value
 	last := l.last(func(e *entry) bool { return e.parent == c && !e.isHeader() })

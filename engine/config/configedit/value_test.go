@@ -48,7 +48,7 @@ func TestSet(t *testing.T) {
 	} {
 		checkEdit(t, c.text, c.want, func(text string) (string, error) { return Set(text, c.table, c.key, "1") })
 	}
-	if _, err := Set("[p]\n", "p.0", "k", "1"); !errors.Is(err, ErrLayout) {
+	if _, err := Set("[p]\n", "p.0", "k", "1"); !errors.Is(err, errLayout) {
 		t.Errorf("an array that is written as a table: %v", err)
 	}
 }

@@ -50,7 +50,7 @@ func RecordWritten(configFile string, paths ...string) error {
 // digestOf returns the digest of a file's first PEM block, or "". During a rotation,
 // the previous key follows that block.
 func digestOf(path string) string {
-	block, _ := pem.Decode([]byte(Text(path)))
+	block, _ := pem.Decode([]byte(ReadText(path)))
 	if block == nil {
 		return ""
 	}

@@ -11,7 +11,7 @@ import (
 // key. The header of a table counts as one for each opening bracket.
 const (
 	MaxInValue = 1_000_000
-	MaxInFile  = 4_000_000
+	maxInFile  = 4_000_000
 )
 
 // Check returns an error that names a line if a document has too many items. It leaves the syntax to the parser.
@@ -43,9 +43,9 @@ func Check(text []byte) error {
 		switch {
 		case inValue > MaxInValue:
 			return fmt.Errorf("line %d: this key has more than %d items", lineAt(text, start), MaxInValue)
-		case inFile > MaxInFile:
+		case inFile > maxInFile:
 			return fmt.Errorf("line %d: the file has more than %d items in lists; move the peers to peers_dir",
-				lineAt(text, start), MaxInFile)
+				lineAt(text, start), maxInFile)
 		}
 	}
 	return nil

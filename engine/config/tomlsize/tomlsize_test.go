@@ -21,7 +21,7 @@ func TestLimits(t *testing.T) {
 		"dotted key":   {MaxInValue, func(n int) string { return "a" + strings.Repeat(".a", n) + " = 1" }, inValue},
 		"inline table": {MaxInValue, func(n int) string { return "a = {" + strings.Repeat("b=1,", n-1) + "b=1}" }, inValue},
 		"nested lists": {MaxInValue, func(n int) string { return "a = " + strings.Repeat("[", n) }, inValue},
-		"file": {MaxInFile, func(n int) string {
+		"file": {maxInFile, func(n int) string {
 			return strings.Repeat(list(MaxInValue/2), 7) + list(n-7*MaxInValue/2)
 		}, "line 3500002: the file has more than 4000000 items"},
 	} {

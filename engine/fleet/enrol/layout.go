@@ -30,7 +30,7 @@ func layoutOf(file string) (l layout) {
 		return chooseLayout(controlpath.Canonical(file),
 			controlpath.Canonical(controlpath.ServiceFile), config.DefaultControlPath())
 	}
-	if filepath.Base(configedit.KeyOf(file)) == prefixOf(file)+keyName {
+	if filepath.Base(configedit.KeyPathOf(file)) == prefixOf(file)+keyName {
 		l.prefix = prefixOf(file)
 	}
 	if cfg, err := config.Parse(text); err == nil {
@@ -50,7 +50,7 @@ func chooseLayout(file, serviceFile, shared string) (l layout) {
 	}
 	dir := filepath.Dir(file)
 	key := filepath.Join(dir, keyName)
-	isKeyTaken := slices.ContainsFunc(configedit.Of(file), func(s configedit.Sibling) bool { return s.Uses(key) })
+	isKeyTaken := slices.ContainsFunc(configedit.Siblings(file), func(s configedit.Sibling) bool { return s.Uses(key) })
 	isBesideService := dir == filepath.Dir(serviceFile)
 	// An existing key may be that of the running gateway, whose file has been moved away to be written again.
 	isOtherRunning := controlpath.IsListening(shared) && (isBesideService || !exists(key))

@@ -39,7 +39,7 @@ type Neighbours []Neighbour
 // running gateways.
 func (m Machine) Neighbours(file, key string) (all Neighbours) {
 	file, _ = filepath.Abs(file) // The caller has read the file.
-	candidates := append(configedit.Candidates(file), Matching(filepath.Dir(key), `.*\.toml`)...)
+	candidates := append(configedit.SiblingCandidates(file), Matching(filepath.Dir(key), `.*\.toml`)...)
 	for _, pattern := range []string{
 		"/etc/*.toml", "/etc/*/*.toml", "/etc/sheaf/*/*.toml", "/usr/local/etc/*.toml", "/usr/local/etc/*/*.toml",
 	} {
@@ -55,7 +55,7 @@ func (m Machine) Neighbours(file, key string) (all Neighbours) {
 	}
 	slices.Sort(candidates)
 	for _, other := range slices.Compact(candidates) {
-		text := configedit.Text(other)
+		text := configedit.ReadText(other)
 		if IsSameConfig(other, file) || !keyLine().MatchString(text) {
 			continue
 		}
@@ -118,7 +118,7 @@ func (n Neighbour) mayHaveTUN() bool {
 // key is out of this user's reach can own any route.
 func (all Neighbours) MayOwn(route Entry) bool {
 	return slices.ContainsFunc(all, func(n Neighbour) bool {
-		key, err := tunnel.LoadKey(configedit.KeyOf(n.File))
+		key, err := tunnel.LoadKey(configedit.KeyPathOf(n.File))
 		isHidden := errors.Is(err, fs.ErrPermission) || errors.Is(err, tunnel.ErrOwner)
 		return n.mayHaveTUN() &&
 			(isHidden || (err == nil && route.Metric == int(engine.FallbackMetric(key.Fingerprint()))))

@@ -1,5 +1,3 @@
-// Package siblings finds the other configuration files in the directory of a gateway's own.
-
 package configedit
 
 import (
@@ -13,22 +11,23 @@ import (
 	"sheaf/internal/base/usertext"
 )
 
-// A Sibling holds the paths of a configuration file and of its key.
+// A Sibling is another configuration file in the directory of a gateway's own. It holds the paths of that file
+// and of its key.
 type Sibling struct{ File, Key string }
 
-// Of returns the siblings of a file, which need not exist. A sibling may have invalid settings.
-func Of(file string) (all []Sibling) {
-	for _, path := range Candidates(file) {
-		if key := KeyOf(path); key != "" {
+// Siblings returns the siblings of a file, which need not exist. A sibling may have invalid settings.
+func Siblings(file string) (all []Sibling) {
+	for _, path := range SiblingCandidates(file) {
+		if key := KeyPathOf(path); key != "" {
 			all = append(all, Sibling{File: path, Key: key})
 		}
 	}
 	return all
 }
 
-// Candidates returns the other files in a file's directory whose names end in ".toml" or in its own extension. That
-// leaves out most backups.
-func Candidates(file string) (all []string) {
+// SiblingCandidates returns the other files in a file's directory whose names end in ".toml" or in its own
+// extension. That leaves out most backups.
+func SiblingCandidates(file string) (all []string) {
 	entries, _ := os.ReadDir(filepath.Dir(file)) // A new directory has no siblings.
 	for _, e := range entries {
 		extension := filepath.Ext(e.Name())
@@ -39,10 +38,10 @@ func Candidates(file string) (all []string) {
 	return all
 }
 
-// KeyOf returns the path of a configuration file's key, or "" for any other file.
-func KeyOf(file string) string {
+// KeyPathOf returns the path of a configuration file's key, or "" for any other file.
+func KeyPathOf(file string) string {
 	var only struct{ Key string }
-	if text := []byte(Text(file)); tomlsize.Check(text) != nil || toml.Unmarshal(text, &only) != nil {
+	if text := []byte(ReadText(file)); tomlsize.Check(text) != nil || toml.Unmarshal(text, &only) != nil {
 		return ""
 	}
 	if only.Key == "" || filepath.IsAbs(only.Key) {
@@ -51,8 +50,8 @@ func KeyOf(file string) string {
 	return filepath.Join(filepath.Dir(file), only.Key)
 }
 
-// Text returns "" unless the file is a regular one that can be read.
-func Text(file string) string {
+// ReadText returns the text of a file, or "" unless it is a regular one that can be read.
+func ReadText(file string) string {
 	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
 		return ""
 	}
