@@ -33,8 +33,8 @@ func newAccount(path *packetPath) *account {
 func adoptCounts(cfg *Config) error {
 	besideBills := cmp.Or(config.StatePath(cfg, tunnel.Fingerprint{}), config.DefaultMonthFile)
 	return errors.Join(
-		durable.Adopt(cfg.MonthPath(), filepath.Dir(config.DefaultMonthFile)),
-		durable.Adopt(config.BillsPath(cfg), filepath.Dir(besideBills)),
+		durable.MoveToFlash(cfg.MonthPath(), filepath.Dir(config.DefaultMonthFile)),
+		durable.MoveToFlash(config.BillsPath(cfg), filepath.Dir(besideBills)),
 	)
 }
 

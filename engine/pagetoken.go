@@ -41,7 +41,7 @@ func generatedPageToken(cfg *Config) (string, error) {
 		write = durable.CreateIn // Replicas share the file, and all use the first one's token.
 	}
 
-	dir, err := durable.Ensure(filepath.Dir(path), 0o755)
+	dir, err := durable.EnsureDir(filepath.Dir(path), 0o755)
 	if err != nil {
 		return "", err
 	}

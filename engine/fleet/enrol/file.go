@@ -26,7 +26,7 @@ type configDir struct {
 
 // openConfigDir returns the directory of a configuration file, once it is known to be writable.
 func openConfigDir(file string) (configDir, error) {
-	root, err := durable.Ensure(filepath.Dir(file), 0o755)
+	root, err := durable.EnsureDir(filepath.Dir(file), 0o755)
 	if err != nil {
 		return configDir{}, err
 	}

@@ -92,7 +92,7 @@ func Init(o InitOptions) (created bool, err error) {
 	if _, err := dir.ensureKey(); err != nil {
 		return false, err
 	}
-	peers, err := durable.Ensure(filepath.Join(cmp.Or(o.StateDir, dir.Name()), l.prefix+peersName), 0o755)
+	peers, err := durable.EnsureDir(filepath.Join(cmp.Or(o.StateDir, dir.Name()), l.prefix+peersName), 0o755)
 	if err != nil {
 		return false, err
 	}

@@ -209,7 +209,7 @@ func (l *leaseLog) save() error {
 	if len(b) > maxLeaseLogSize {
 		return fmt.Errorf("the record of assignments would be larger than %d MiB", maxLeaseLogSize>>20)
 	}
-	dir, err := durable.Ensure(string(l.store), 0o700)
+	dir, err := durable.EnsureDir(string(l.store), 0o700)
 	if err != nil {
 		return err
 	}

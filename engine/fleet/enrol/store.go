@@ -124,7 +124,7 @@ func (s Store) change(id string, apply func(*os.Root) error) error {
 }
 
 func (s Store) add(t Token, inv Invitation) error {
-	dir, err := durable.Ensure(s.path(t.ID(), ""), 0o700)
+	dir, err := durable.EnsureDir(s.path(t.ID(), ""), 0o700)
 	if err != nil {
 		return err
 	}

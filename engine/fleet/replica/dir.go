@@ -46,7 +46,7 @@ func (d Dir) Create() error {
 	if d == "" {
 		return nil
 	}
-	root, err := durable.Ensure(string(d), 0o700)
+	root, err := durable.EnsureDir(string(d), 0o700)
 	if err != nil {
 		return err
 	}
@@ -105,7 +105,7 @@ func parseNote(b []byte) note {
 }
 
 func writeNote(path string, n note) error {
-	dir, err := durable.Ensure(filepath.Dir(path), 0o700)
+	dir, err := durable.EnsureDir(filepath.Dir(path), 0o700)
 	if err != nil {
 		return err
 	}

@@ -74,7 +74,7 @@ func (s Store) Update(h Holder, change func([]Identity) ([]Identity, error)) err
 	if s == "" {
 		return errors.New("identities are stored beside the peer directory, but peers_dir is not set")
 	}
-	dir, err := durable.Ensure(string(s), 0o700)
+	dir, err := durable.EnsureDir(string(s), 0o700)
 	if err != nil {
 		return err
 	}

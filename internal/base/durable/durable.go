@@ -4,6 +4,12 @@
 // state or the new one, and at most a hidden temporary file, which [Sweep] and later writes delete. Readers
 // never see a partly written file.
 //
+// [EnsureDir] and [InheritOwner] create directories and files that root's commands share with a gateway that
+// runs as another user.
+//
+// OpenWrt keeps /var in memory, so [FlashDir] places the few files that must survive a reboot in flash.
+// Files that change often and can be rebuilt stay in /var, to spare the router's flash.
+//
 // Package durabletest simulates the power failure.
 package durable
 

@@ -1,6 +1,3 @@
-// Package flash places the few files that must survive a reboot on OpenWrt, which keeps /var in
-// memory. Files that change often and can be rebuilt stay in /var, to spare the router's flash.
-
 package durable
 
 import (
@@ -11,13 +8,13 @@ import (
 	"sheaf/internal/base/boundedfile"
 )
 
-// persistentDir is writable even where the root file system is not, and a firmware upgrade keeps it.
-const persistentDir = "/etc/sheaf"
+// openWrtDir is writable even where the root file system is not, and a firmware upgrade keeps it.
+const openWrtDir = "/etc/sheaf"
 
-// maxFileSize bounds the memory that [Adopt] uses. A router's files are far smaller.
-const maxFileSize = 16 << 20
+// maxMovedSize bounds the memory that [MoveToFlash] uses. A router's files are far smaller.
+const maxMovedSize = 16 << 20
 
-// Dir returns dir, or a directory in flash if this host keeps dir in memory.
+// FlashDir returns dir, or a directory in flash if this host keeps dir in memory.
 func FlashDir(dir string) string {
 	if !strings.HasPrefix(dir, "/var/") {
 		return dir
@@ -25,12 +22,12 @@ func FlashDir(dir string) string {
 	if _, err := os.Stat("/etc/openwrt_release"); err != nil {
 		return dir
 	}
-	return persistentDir
+	return openWrtDir
 }
 
-// Adopt moves a file of the same name from formerDir to path, if [Dir] has replaced that directory.
-// The counts then continue from a file that was kept in memory.
-func Adopt(path, formerDir string) error {
+// MoveToFlash moves a file of the same name from formerDir to path, if [FlashDir] has replaced that
+// directory. The counts then continue from a file that was kept in memory.
+func MoveToFlash(path, formerDir string) error {
 	if dir := FlashDir(formerDir); dir == formerDir || dir != filepath.Dir(path) {
 		return nil
 	}
@@ -46,7 +43,7 @@ func move(dst, src string) error {
 	if info, err := os.Lstat(src); err != nil || !info.Mode().IsRegular() {
 		return nil
 	}
-	content, err := boundedfile.Read(src, maxFileSize)
+	content, err := boundedfile.Read(src, maxMovedSize)
 	if err != nil {
 		return err
 	}

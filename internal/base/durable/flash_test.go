@@ -9,10 +9,10 @@ import (
 	_ "sheaf/internal/testbed/testenv"
 )
 
-// The package tests run Dir and Adopt on a router.
+// The package tests run FlashDir and MoveToFlash on a router.
 func TestMove(t *testing.T) {
 	const absent = "absent"
-	largest := strings.Repeat("x", maxFileSize)
+	largest := strings.Repeat("x", maxMovedSize)
 	for _, tt := range []struct {
 		name, dst, src, wantDst, wantSrc string
 		fails                            bool

@@ -1,6 +1,3 @@
-// Package statedir creates directories and files that root's commands share with a gateway that runs
-// as another user.
-
 package durable
 
 import (
@@ -26,14 +23,14 @@ func InheritOwner(dir *os.Root, chown func(uid, gid int) error) error {
 	return nil
 }
 
-// Ensure opens a directory. If it is missing, Ensure creates it and any missing parents
+// EnsureDir opens a directory. If it is missing, EnsureDir creates it and any missing parents
 // with the given mode, whatever the umask, and with the owner of the existing parent.
-func Ensure(path string, mode fs.FileMode) (*os.Root, error) {
+func EnsureDir(path string, mode fs.FileMode) (*os.Root, error) {
 	path = filepath.Clean(path)
 	if dir, err := os.OpenRoot(path); !errors.Is(err, fs.ErrNotExist) || filepath.Dir(path) == path {
 		return dir, err
 	}
-	parent, err := Ensure(filepath.Dir(path), mode)
+	parent, err := EnsureDir(filepath.Dir(path), mode)
 	if err != nil {
 		return nil, err
 	}
