@@ -78,7 +78,7 @@ func listenControl(path string) (net.Listener, error) {
 	case err != nil:
 		return nil, fmt.Errorf("%w: %w", controlpath.ErrControl, err)
 	}
-	return controlpath.Listener{UnixListener: l}, nil
+	return controlpath.OwnerListener{UnixListener: l}, nil
 }
 
 func controlHandler(g Controller, file string) http.Handler {

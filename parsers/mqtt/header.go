@@ -63,9 +63,9 @@ func parseHeader(b []byte, version uint8, hdr *header) fault {
 	}
 	hdr.name = Name(b[0] >> 4)
 	hdr.flags = b[0] & 0x0f
-	length, n, err := mqttpacket.Parse(b[1:])
+	length, n, err := mqttpacket.ParseVarint(b[1:])
 	switch {
-	case err == mqttpacket.ErrShort:
+	case err == mqttpacket.ErrShortVarint:
 		return short
 	case err != nil:
 		return faultLength
@@ -220,9 +220,9 @@ func (hdr *header) publish(b []byte, length int, version uint8) fault {
 		return ok
 	}
 	hdr.version = 5
-	properties, n, err := mqttpacket.Parse(b[hdr.body:])
+	properties, n, err := mqttpacket.ParseVarint(b[hdr.body:])
 	switch {
-	case err == mqttpacket.ErrShort && len(b) < hdr.size:
+	case err == mqttpacket.ErrShortVarint && len(b) < hdr.size:
 		return short
 	case err != nil:
 		return faultPropertyLength

@@ -75,7 +75,7 @@ func readConnect(l *parsers.Login, version uint8) {
 
 // propertyLength reads the length of a list of properties (2.2.2.1). An invalid one leaves the login cut.
 func propertyLength(l *parsers.Login) int {
-	length, n, err := mqttpacket.Parse(l.Bytes[min(l.At, len(l.Bytes)):])
+	length, n, err := mqttpacket.ParseVarint(l.Bytes[min(l.At, len(l.Bytes)):])
 	if err != nil {
 		n = len(l.Bytes) + 1
 	}

@@ -268,7 +268,7 @@ func (r *reader) properties(kind FieldKind, place Name) {
 	if r.bad != ok {
 		return
 	}
-	length, n, err := mqttpacket.Parse(r.b[r.at:])
+	length, n, err := mqttpacket.ParseVarint(r.b[r.at:])
 	if err != nil || r.at+n+length > len(r.b) {
 		r.bad = faultPropertyLength
 		return

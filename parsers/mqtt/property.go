@@ -102,8 +102,8 @@ func leastPropertySize(b []byte) (int, fault) {
 	case kindUint32:
 		n += 4
 	case kindVarint:
-		_, size, err := mqttpacket.Parse(b[1:])
-		if err == mqttpacket.ErrShort {
+		_, size, err := mqttpacket.ParseVarint(b[1:])
+		if err == mqttpacket.ErrShortVarint {
 			return len(b) + 1, ok
 		}
 		if err != nil {

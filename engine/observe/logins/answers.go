@@ -64,7 +64,7 @@ func messageLen(b []byte) int {
 	if len(b) < 2 {
 		return 0
 	}
-	length, n, err := mqttpacket.Parse(b[1:])
+	length, n, err := mqttpacket.ParseVarint(b[1:])
 	if err != nil || length > len(b)-1-n {
 		return 0
 	}

@@ -180,7 +180,7 @@ func clientID(body []byte, level uint8) (id []byte, isComplete bool) {
 
 // skipProperties returns what follows a list of properties (section 2.2.2), or nil if b ends before that.
 func skipProperties(b []byte) []byte {
-	length, n, err := mqttpacket.Parse(b)
+	length, n, err := mqttpacket.ParseVarint(b)
 	if err != nil || length > len(b)-n {
 		return nil
 	}

@@ -26,7 +26,7 @@ func nextMQTT(b []byte) Reply {
 	if b[0] != byte(mqtt.CONNACK)<<4 {
 		return Reply{Kind: Foreign}
 	}
-	_, n, err := mqttpacket.Parse(b[1:])
+	_, n, err := mqttpacket.ParseVarint(b[1:])
 	codeAt := 1 + n + 1 // The flags come first.
 	if err != nil || len(b) <= codeAt {
 		return Reply{}

@@ -22,8 +22,8 @@ type mqttScanner struct {
 func (s *mqttScanner) scan(b []byte) (int, part) {
 	const disconnect = 0xe0
 	n, _ := s.head.fill(b, len(s.head)+1)
-	length, _, err := mqttpacket.Parse(s.head[1:])
-	if err == mqttpacket.ErrShort {
+	length, _, err := mqttpacket.ParseVarint(s.head[1:])
+	if err == mqttpacket.ErrShortVarint {
 		return n, part{}
 	}
 

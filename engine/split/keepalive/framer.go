@@ -13,7 +13,7 @@ const maxHandshake = 16 << 10
 // at a boundary.
 type framer struct {
 	// header holds the first headerLen bytes of the current packet's fixed header.
-	header    [1 + mqttpacket.MaxSize]byte
+	header    [1 + mqttpacket.MaxVarintSize]byte
 	headerLen uint8
 	inBody    bool
 	remaining int
@@ -33,8 +33,8 @@ func (f *framer) advance(b []byte) (n int, ok bool) {
 	for ; n < len(b) && !f.inBody; n++ {
 		f.header[f.headerLen] = b[n]
 		f.headerLen++
-		length, _, err := mqttpacket.Parse(f.header[1:f.headerLen])
-		if err == mqttpacket.ErrTooLong {
+		length, _, err := mqttpacket.ParseVarint(f.header[1:f.headerLen])
+		if err == mqttpacket.ErrLongVarint {
 			return n, false
 		}
 		f.remaining = length

@@ -30,8 +30,8 @@ type mqtt struct {
 }
 
 func (m *mqtt) read(head []byte, _ side) unit {
-	length, n, err := mqttpacket.Parse(head[1:])
-	if errors.Is(err, mqttpacket.ErrShort) {
+	length, n, err := mqttpacket.ParseVarint(head[1:])
+	if errors.Is(err, mqttpacket.ErrShortVarint) {
 		return unit{}
 	}
 	if err != nil {
@@ -99,7 +99,7 @@ func readPublish(c *cursor, isQoS0 bool) (p properties) {
 
 // varint reads a variable byte integer of MQTT.
 func (c *cursor) varint() uint64 {
-	value, n, err := mqttpacket.Parse(c.rest)
+	value, n, err := mqttpacket.ParseVarint(c.rest)
 	c.isShort = c.isShort || err != nil
 	c.take(uint64(n))
 	return uint64(value)

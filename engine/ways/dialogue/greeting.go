@@ -112,8 +112,8 @@ func scanMQTTConnect(b []byte) int {
 	if mqtt.Name(b[0]>>4) != mqtt.CONNECT || b[0]&0x0f != 0 {
 		return 0
 	}
-	remaining, n, err := mqttpacket.Parse(b[1:])
-	if errors.Is(err, mqttpacket.ErrShort) {
+	remaining, n, err := mqttpacket.ParseVarint(b[1:])
+	if errors.Is(err, mqttpacket.ErrShortVarint) {
 		return len(b)
 	}
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 
 // bodyOf returns what follows the fixed header of the packet at the start of b, or nil.
 func bodyOf(b []byte) []byte {
-	_, n, err := mqttpacket.Parse(b[1:])
+	_, n, err := mqttpacket.ParseVarint(b[1:])
 	if err != nil {
 		return nil
 	}

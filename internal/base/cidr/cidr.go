@@ -1,4 +1,5 @@
-// Package cidr has the operations on IP prefixes that net/netip lacks.
+// Package cidr has the operations on IP prefixes that net/netip lacks. It also tells the addresses of the
+// Internet from those of private networks, and holds the advice about private addresses that several commands give.
 package cidr
 
 import (

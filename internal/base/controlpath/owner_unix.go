@@ -26,11 +26,11 @@ func userAt(c *net.UnixConn) (uid int, err error) {
 	return uid, err
 }
 
-// Listener admits only root and the gateway's own user, whatever the socket's file mode is.
-type Listener struct{ *net.UnixListener }
+// OwnerListener admits only root and the gateway's own user, whatever the socket's file mode is.
+type OwnerListener struct{ *net.UnixListener }
 
 // Accept closes the connections of all other users.
-func (l Listener) Accept() (net.Conn, error) {
+func (l OwnerListener) Accept() (net.Conn, error) {
 	for {
 		c, err := l.AcceptUnix()
 		if err != nil {
@@ -43,9 +43,9 @@ func (l Listener) Accept() (net.Conn, error) {
 	}
 }
 
-// Check verifies that the socket at path is private and that its owner is the one listening.
+// CheckOwner verifies that the socket at path is private and that its owner is the one listening.
 // This stops another user from impersonating the gateway by creating the socket first.
-func Check(c *net.UnixConn, path string) error {
+func CheckOwner(c *net.UnixConn, path string) error {
 	uid, err := userAt(c)
 	if err != nil {
 		return err

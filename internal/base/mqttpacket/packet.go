@@ -1,5 +1,5 @@
 // Package mqttpacket reads and writes the few MQTT packets with which sheaf takes part in a bridge's connection,
-// and compares topic filters. Sections are those of MQTT 5.0.
+// and compares topic filters. [ParseVarint] reads MQTT's lengths for other packages too. Sections are those of MQTT 5.0.
 //
 // Limitations: it checks only what it needs to find a field. Package parsers/mqtt follows other hosts' traffic.
 package mqttpacket
@@ -40,10 +40,10 @@ const (
 	Level5   = 5
 	// FirstFailure is the lowest reason code that reports a failure (section 2.4).
 	FirstFailure = 0x80
-	// MaxLength is the length of the longest body.
-	MaxLength = 1<<28 - 1
-	// MaxControl limits the packets that are read into memory. It fits a CONNECT with five of the longest strings.
-	MaxControl = 6 << 16
+	// maxLength is the length of the longest body.
+	maxLength = 1<<28 - 1
+	// maxControl limits the packets that are read into memory. It fits a CONNECT with five of the longest strings.
+	maxControl = 6 << 16
 )
 
 // ErrMalformed reports bytes that are not the expected packet.
@@ -102,19 +102,19 @@ func ReadHeader(r *bufio.Reader) (Header, error) {
 		if err != nil {
 			return Header{}, err
 		}
-		switch length, n, err := Parse(start); err {
+		switch length, n, err := ParseVarint(start); err {
 		case nil:
 			_, _ = r.Discard(n) // These bytes are in the buffer.
 			return Header{Type: Type(first >> 4), Flags: first & 0x0f, Length: length}, nil
-		case ErrTooLong:
+		case ErrLongVarint:
 			return Header{}, ErrMalformed
 		}
 	}
 }
 
-// ReadBody reads the body that follows a header, unless it is longer than MaxControl.
+// ReadBody reads the body that follows a header, unless it is longer than maxControl.
 func ReadBody(r *bufio.Reader, h Header) ([]byte, error) {
-	if h.Length > MaxControl {
+	if h.Length > maxControl {
 		return nil, fmt.Errorf("%w: it has %d bytes", ErrMalformed, h.Length)
 	}
 	body := make([]byte, h.Length)

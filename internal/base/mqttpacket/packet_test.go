@@ -31,14 +31,14 @@ func TestConnect(t *testing.T) {
 }
 
 func TestLengthBounds(t *testing.T) {
-	longest := Header{PUBLISH, 3, MaxLength}
-	if h, err := ReadHeader(reader(AppendHeader(nil, longest))); h != longest || err != nil || h.Size() != 5+MaxLength {
+	longest := Header{PUBLISH, 3, maxLength}
+	if h, err := ReadHeader(reader(AppendHeader(nil, longest))); h != longest || err != nil || h.Size() != 5+maxLength {
 		t.Errorf("got %+v, %v", h, err)
 	}
-	if _, err := ReadHeader(reader(AppendHeader(nil, Header{Length: MaxLength + 1}))); !errors.Is(err, ErrMalformed) {
+	if _, err := ReadHeader(reader(AppendHeader(nil, Header{Length: maxLength + 1}))); !errors.Is(err, ErrMalformed) {
 		t.Errorf("got %v", err)
 	}
-	for length, want := range map[int]error{MaxControl: nil, MaxControl + 1: ErrMalformed} {
+	for length, want := range map[int]error{maxControl: nil, maxControl + 1: ErrMalformed} {
 		if _, err := Read(reader(Append(nil, CONNECT, 0, make([]byte, length)...)), CONNECT); !errors.Is(err, want) {
 			t.Errorf("%d bytes: got %v", length, err)
 		}
@@ -70,7 +70,7 @@ func TestOverlap(t *testing.T) {
 func TestReadPublishHoldsOnlyTheStart(t *testing.T) {
 	const prefix = 3 // This is the length of the length of a long list of properties.
 	for _, c := range []struct{ properties, payload, unread int }{
-		{200, 0, 0}, {200, PayloadStart, 0}, {200, PayloadStart + 1, 1}, {MaxControl - prefix, 1, 0}, {MaxControl - prefix + 1, 1, MaxControl + 2},
+		{200, 0, 0}, {200, payloadStart, 0}, {200, payloadStart + 1, 1}, {maxControl - prefix, 1, 0}, {maxControl - prefix + 1, 1, maxControl + 2},
 	} {
 		body := append(binary.AppendUvarint([]byte{0, 1, 't', 0, 7}, uint64(c.properties)), make([]byte, c.properties+c.payload)...)
 		packet := Append(nil, PUBLISH, 2, body...)

@@ -62,7 +62,7 @@ func (all Properties) Without(ids ...PropertyID) Properties {
 
 // ParseProperties parses the list at the start of b, and returns its length.
 func ParseProperties(b []byte) (all Properties, n int, err error) {
-	length, n, err := Parse(b)
+	length, n, err := ParseVarint(b)
 	if err != nil || length > len(b)-n {
 		return nil, 0, ErrMalformed
 	}

@@ -6,8 +6,8 @@ import (
 	"encoding/binary"
 )
 
-// PayloadStart is how much of a payload [ReadPublish] reads.
-const PayloadStart = 4 << 10
+// payloadStart is how much of a payload [ReadPublish] reads.
+const payloadStart = 4 << 10
 
 // A Publish is the start of a PUBLISH (section 3.3). Its slices are owned.
 type Publish struct {
@@ -16,7 +16,7 @@ type Publish struct {
 	Topic string
 	ID    uint16 // ID is 0 at QoS 0.
 	// Properties holds the list with its length. It is nil before MQTT 5, and so is a list above
-	// MaxControl, which stays unread.
+	// maxControl, which stays unread.
 	Properties []byte
 	// Payload holds the start of the payload, and Unread counts the bytes of the packet that follow.
 	Payload []byte
@@ -52,17 +52,17 @@ func ReadPublish(r *bufio.Reader, h Header, level uint8) (p Publish, err error) 
 	}
 	if level == Level5 && err == nil {
 		// After an error, the length is incomplete, or the next read fails.
-		start, _ := r.Peek(min(p.Unread, MaxSize))
-		switch length, n, lengthErr := Parse(start); {
+		start, _ := r.Peek(min(p.Unread, MaxVarintSize))
+		switch length, n, lengthErr := ParseVarint(start); {
 		case lengthErr != nil:
 			return p, ErrMalformed
-		case n+length > MaxControl:
+		case n+length > maxControl:
 			return p, nil
 		default:
 			p.Properties = read(n + length)
 		}
 	}
-	p.Payload = read(min(p.Unread, PayloadStart))
+	p.Payload = read(min(p.Unread, payloadStart))
 	return p, err
 }
 

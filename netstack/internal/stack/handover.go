@@ -207,7 +207,7 @@ func retainedTopics(b []byte) iter.Seq[[]byte] {
 	)
 	return func(yield func([]byte) bool) {
 		for len(b) > 0 && b[0] >= firstType {
-			length, n, err := mqttpacket.Parse(b[1:])
+			length, n, err := mqttpacket.ParseVarint(b[1:])
 			if err != nil {
 				return
 			}

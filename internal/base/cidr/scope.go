@@ -1,5 +1,3 @@
-// Package addrscope tells the addresses of the Internet from those of private networks.
-
 package cidr
 
 import "net/netip"
