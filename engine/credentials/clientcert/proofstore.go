@@ -30,7 +30,8 @@ type ProofStore struct {
 	isFailing bool
 }
 
-// NewProofStore returns a store in a directory, which it creates for the first proof. If dir is empty, nothing is stored.
+// NewProofStore returns a store in a directory, which it creates for the first proof. If dir is empty, nothing is
+// stored.
 func NewProofStore(dir string, log *slog.Logger) *ProofStore {
 	return &ProofStore{dir: dir, log: log, sites: map[*SiteProofs]struct{}{}}
 }
