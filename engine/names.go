@@ -8,7 +8,7 @@ import (
 
 // newNameWatcher returns the watcher of the peers' endpoint names, or nil if the network has no resolver for it.
 // It needs the open tunnel.
-func newNameWatcher(path *packetPath) *health.Watcher {
+func newNameWatcher(path *packetPath) *health.NameWatcher {
 	resolver := path.network.resolver
 	if path.underlay != nil {
 		resolver = path.underlay
@@ -17,8 +17,8 @@ func newNameWatcher(path *packetPath) *health.Watcher {
 		return nil
 	}
 
-	return health.New(health.Config{
-		Look:   func() (map[string]string, health.Tunnel) { return endpointNames(path) },
+	return health.NewNameWatcher(health.NameWatcherConfig{
+		Look:   func() (map[string]string, health.TunnelAddresses) { return endpointNames(path) },
 		Lookup: resolver.LookupNetIP,
 		Report: path.peers.SetEndpointFault,
 		Log:    path.log,
@@ -26,9 +26,9 @@ func newNameWatcher(path *packetPath) *health.Watcher {
 }
 
 // endpointNames returns the names of the endpoints by peer, and the addresses that lead into the tunnel.
-func endpointNames(path *packetPath) (map[string]string, health.Tunnel) {
+func endpointNames(path *packetPath) (map[string]string, health.TunnelAddresses) {
 	names := map[string]string{}
-	t := health.Tunnel{Own: ownAddresses(path.cfg), Route: func(a netip.Addr) netip.Prefix {
+	t := health.TunnelAddresses{Own: ownAddresses(path.cfg), Route: func(a netip.Addr) netip.Prefix {
 		if route := path.router.PeerRoute(a); route != nil {
 			return route.Prefix
 		}
@@ -39,7 +39,7 @@ func endpointNames(path *packetPath) (map[string]string, health.Tunnel) {
 		if p.Endpoint() == "" {
 			continue
 		}
-		if name := health.Of(p.Endpoint()); name != "" {
+		if name := health.EndpointName(p.Endpoint()); name != "" {
 			names[p.Name] = name
 		}
 		if remote := p.Remote(); remote.IsValid() {

@@ -101,7 +101,7 @@ func (w *words) addPeer(p *status.Peer, line CommandLine) {
 		}
 	}
 	if p.EndpointFault != "" {
-		w.addWarning(p.EndpointFault, health.HubnameFix)
+		w.addWarning(p.EndpointFault, health.EndpointNameFix)
 	}
 
 	for _, c := range p.Ways {

@@ -102,12 +102,12 @@ func (e Access) permitServer(a observe.Attempt) remedy {
 	case e.IsBehindPeer(a.Server.Addr()) && !isSite:
 		return fixf(`the server is behind another peer; if the two should reach each other, add "peers" to the reach of both, and reload; see docs/reference/routing.md`)
 	case isDDS:
-		fix, command := PermitFix(a.Server.Addr().String(), e.Peer, isSite)
+		fix, command := ReachFix(a.Server.Addr().String(), e.Peer, isSite)
 		return remedy{
 			advice.Textf("this is DDS (RTPS), whose ports vary, so it needs every port of that address; %s", fix),
 			command,
 		}
 	}
-	fix, command := PermitFix(a.Server.String(), e.Peer, isSite)
+	fix, command := ReachFix(a.Server.String(), e.Peer, isSite)
 	return remedy{fix, command}
 }

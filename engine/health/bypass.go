@@ -53,7 +53,7 @@ const (
 // Bypassing describes the connections that pass beside the tunnel to one server for one cause.
 type Bypassing struct {
 	Server netip.AddrPort
-	Cause  Cause
+	Cause  BypassCause
 	// Why completes the cause DirectPath.
 	Why string
 	// Adopt is the server as "sheaf set" needs it.
@@ -67,15 +67,15 @@ type Bypassing struct {
 	Connections int
 }
 
-// A Cause says why connections pass beside the tunnel.
-type Cause uint8
+// A BypassCause says why connections pass beside the tunnel.
+type BypassCause uint8
 
 // These are the causes.
 const (
-	NotAdopted Cause = iota
-	UnknownLAN       // The server is adopted, but the clients are outside the site's subnets.
-	NotSteered       // The server is adopted, and the hub cannot see why the connections stay outside.
-	DirectPath       // The server is adopted, and is on its direct path for a reason that is reported or will pass.
+	NotAdopted BypassCause = iota
+	UnknownLAN             // The server is adopted, but the clients are outside the site's subnets.
+	NotSteered             // The server is adopted, and the hub cannot see why the connections stay outside.
+	DirectPath             // The server is adopted, and is on its direct path for a reason that is reported or will pass.
 )
 
 // Judge returns the verdicts. There are none if the evidence is nil.

@@ -15,7 +15,7 @@ func TestTextLeavesOutThePeer(t *testing.T) {
 		"read: EOF":                failed,
 		"hello: read: EOF (twice)": fmt.Errorf("hello: %w (twice)", failed),
 	} {
-		if got := Text(err); got != want {
+		if got := PeerErrorText(err); got != want {
 			t.Errorf("for %q, got %q, want %q", err, got, want)
 		}
 	}

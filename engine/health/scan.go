@@ -11,8 +11,8 @@ import (
 // has lost its power for days, and one that is this quiet costs next to nothing.
 const maxIdle = 10 * time.Minute
 
-// A Host describes what both ends know about their host.
-type Host struct {
+// A ScannedHost describes what both ends know about their host.
+type ScannedHost struct {
 	// IsOwn reports whether an address is the host's, and IsBroker whether a port is that of a pub-sub protocol.
 	IsOwn    func(netip.Addr) bool
 	IsBroker func(port uint16) bool
@@ -22,12 +22,12 @@ type Host struct {
 	Sockets, Tracked func(yield func(hostconns.Conn)) error
 }
 
-// Gaps says why connections could not be seen.
-type Gaps struct{ Own, Forwarded error }
+// ScanGaps says why connections could not be seen.
+type ScanGaps struct{ Own, Forwarded error }
 
-// Scan passes each recent connection to a broker's port to the given functions, once.
+// ScanConns passes each recent connection to a broker's port to the given functions, once.
 // An attempt to connect carries no traffic, and is left out.
-func Scan(h *Host, finders ...func(hostconns.Conn)) Gaps {
+func ScanConns(h *ScannedHost, finders ...func(hostconns.Conn)) ScanGaps {
 	pass := func(c hostconns.Conn) {
 		isRecent := c.Idle < maxIdle && (!c.Closed || c.Idle < h.Uptime)
 		if isRecent && c.Handshake == hostconns.Complete {
@@ -48,7 +48,7 @@ func Scan(h *Host, finders ...func(hostconns.Conn)) Gaps {
 	hasSocket := func(c hostconns.Conn) bool {
 		return !c.Closed && (h.IsOwn(c.Client.Addr()) || h.IsOwn(c.Target.Addr()))
 	}
-	var gaps Gaps
+	var gaps ScanGaps
 	gaps.Forwarded = tracked(func(c hostconns.Conn) bool { return !hasSocket(c) })
 	gaps.Own = h.Sockets(func(c hostconns.Conn) {
 		if h.IsBroker(c.Server.Port()) && (!c.Closed || gaps.Forwarded != nil) {

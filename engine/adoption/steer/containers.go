@@ -11,7 +11,7 @@ import (
 // Containers therefore need only policy rules.
 //
 // Many hosts have a bridge without any client, so a network that is left out is not reported as a problem.
-// If such a network does have connections to the server, package bypass reports them.
+// If such a network does have connections to the server, package health reports them.
 
 // addContainers adds container networks to a plan, and returns their number. The parameter room limits that number.
 func (s *Survey) addContainers(p *Plan, room int) int {

@@ -6,7 +6,7 @@
 //     and its MQTT messages (requests.go, answers.go). Package reply reads the logins of NATS, AMQP, STOMP and
 //     WebSocket (reading.go), and the spans show the errors after those (protocols.go, errors.go).
 //  3. Its results go to a client, which outlives the connection (client.go).
-//  4. [Table.Report] returns the evidence, which package verdict puts into words.
+//  4. [Table.Report] returns the evidence, which package health puts into words.
 //
 // Both gateways see the same bytes, so they need not tell each other anything. Of a CONNECT, only the client
 // identifier is kept, and of other logins nothing. A connection that has sent nothing from a probe's port is never a client.

@@ -59,9 +59,9 @@ func (p *Peer) HubObstacle() health.Obstacle {
 }
 
 // Member describes a connected site with its outer address.
-func (s *Set) Member(p *Peer, outer netip.Addr) *health.Member {
+func (s *Set) Member(p *Peer, outer netip.Addr) *health.ConnectedSite {
 	allowed := s.Allowed(p)
-	m := &health.Member{
+	m := &health.ConnectedSite{
 		Name:     p.Name,
 		Outer:    outer,
 		HasNoLAN: len(s.TunnelAddresses(allowed)) == len(allowed),
@@ -121,7 +121,7 @@ func (p *Peer) siteHistory() siteHistory {
 	}
 }
 
-// settled returns [bypass.Member.Settled], and the reason for the wait. The hub need not wait out an outage for a site
+// settled returns [health.ConnectedSite.Settled], and the reason for the wait. The hub need not wait out an outage for a site
 // that reports the devices which the outage has left on the direct path.
 func (h siteHistory) settled(now time.Time) (time.Duration, string) {
 	settled := now.Sub(h.connectedAt) - settleAfterStart
@@ -138,7 +138,7 @@ func (h siteHistory) settled(now time.Time) (time.Duration, string) {
 	return min(settled, now.Sub(h.directAt)-settleAfterChange), why
 }
 
-// recovered returns [bypass.Member.Recovered].
+// recovered returns [health.ConnectedSite.Recovered].
 func (h siteHistory) recovered(now time.Time) time.Duration {
 	h.reportsPaths = false
 	h.directAt = time.Time{}

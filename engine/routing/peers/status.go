@@ -188,7 +188,7 @@ func (p *Peer) reportLink(s *status.Peer, link tunnel.PeerStatus) {
 		s.Up = true
 	}
 	if err != nil {
-		s.Error = health.Text(err)
+		s.Error = health.PeerErrorText(err)
 	}
 	if g := p.Role.Group.Load(); g != nil {
 		s.Group = g.Name

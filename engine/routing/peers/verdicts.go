@@ -15,7 +15,7 @@ import (
 	"sheaf/tunnel"
 )
 
-// This file gathers the evidence for package verdict.
+// This file gathers the evidence for package health.
 
 // answerTrips is how many round trips a server behind the peer may take to answer. That allows for losses.
 const answerTrips = 4

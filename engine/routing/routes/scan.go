@@ -36,14 +36,14 @@ type Gateway struct {
 // Run updates the peers' evidence. It reports false if no peer is connected, so that it has not read the host's tables.
 func Run(g Gateway) (hasScanned bool) {
 	cfg := g.Config
-	host := &health.Host{
+	host := &health.ScannedHost{
 		IsOwn:    hostAddresses(),
 		IsBroker: g.IsBroker,
 		Uptime:   g.Uptime,
 		Sockets:  hostconns.Sockets,
 		Tracked:  hostconns.Tracked,
 	}
-	members := map[*peers.Peer]*health.Member{}
+	members := map[*peers.Peer]*health.ConnectedSite{}
 	site, hub := g.asSite(host), g.asHub(host, members)
 	var hubs []*peers.Peer
 	for _, p := range g.Peers.Active() {
@@ -71,7 +71,7 @@ func Run(g Gateway) (hasScanned bool) {
 	if len(finders) == 0 {
 		return false
 	}
-	gaps := health.Scan(host, finders...)
+	gaps := health.ScanConns(host, finders...)
 	for p, m := range members {
 		p.SetBypass(hub.Evidence(m, gaps))
 	}
@@ -90,21 +90,21 @@ func hostAddresses() func(netip.Addr) bool {
 	return func(a netip.Addr) bool { return a.IsLoopback() || own[a] }
 }
 
-func (g Gateway) asSite(host *health.Host) *health.Site {
+func (g Gateway) asSite(host *health.ScannedHost) *health.SiteScan {
 	cfg := g.Config
 	// The steering follows the configuration a moment later, and a server that was given back has no subnets.
 	adopted := slices.DeleteFunc(g.Steering, func(s status.Steering) bool {
 		return !slices.ContainsFunc(cfg.Adopted, func(a config.AdoptedServer) bool { return a.Server == s.Server })
 	})
-	return &health.Site{
-		Host: host, Forwards: cfg.TUN != nil && forwarding.IsAnyOn("/"), Adopted: adopted, Subnets: cfg.AdoptedFrom,
+	return &health.SiteScan{
+		ScannedHost: host, Forwards: cfg.TUN != nil && forwarding.IsAnyOn("/"), Adopted: adopted, Subnets: cfg.AdoptedFrom,
 		IsTunnelled: func(a netip.Addr) bool { return g.Router.Locate(a).Zone == ZonePeers },
 	}
 }
 
 // reportAtSite gives a site's evidence to one of its hubs, so that each problem is shown once. That is
 // a selected hub from which the site takes settings, if there is one.
-func reportAtSite(cfg *config.Config, site *health.Site, hubs []*peers.Peer, gaps health.Gaps) {
+func reportAtSite(cfg *config.Config, site *health.SiteScan, hubs []*peers.Peer, gaps health.ScanGaps) {
 	rank := func(p *peers.Peer) (n int) {
 		if p.Role.Spare.Load() {
 			n++
@@ -129,8 +129,8 @@ func reportAtSite(cfg *config.Config, site *health.Site, hubs []*peers.Peer, gap
 	}
 }
 
-func (g Gateway) asHub(host *health.Host, members map[*peers.Peer]*health.Member) *health.Hub {
-	hub := &health.Hub{Host: host}
+func (g Gateway) asHub(host *health.ScannedHost, members map[*peers.Peer]*health.ConnectedSite) *health.HubScan {
+	hub := &health.HubScan{ScannedHost: host}
 	if table := g.Config.Enrol; table != nil {
 		hub.Endpoint, _, _ = net.SplitHostPort(table.Endpoint)
 	}
@@ -138,7 +138,7 @@ func (g Gateway) asHub(host *health.Host, members map[*peers.Peer]*health.Member
 		listen, _ := netip.ParseAddrPort(g.Listen.String())
 		hub.Port = listen.Port()
 	}
-	hub.OwnerOf = func(client netip.Addr, server netip.AddrPort) (*health.Member, bool) {
+	hub.OwnerOf = func(client netip.Addr, server netip.AddrPort) (*health.ConnectedSite, bool) {
 		route := g.Router.Locate(client).Route
 		if route == nil || route.NextHop == nil {
 			return nil, false

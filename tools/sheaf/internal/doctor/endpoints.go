@@ -15,14 +15,14 @@ const fixDNS = "check that the servers in /etc/resolv.conf respond, and those th
 // checkEndpointName warns if the name of a peer that is up or on standby resolves into the tunnel, or not at all.
 // Doctor's own look-up is fresher than the gateway's, but the gateway may have another resolver.
 func (d *doctor) checkEndpointName(p *engine.Peer, s *status.Peer, found lookup) {
-	name := health.Of(p.Endpoint)
+	name := health.EndpointName(p.Endpoint)
 	if name == "" || found == nil {
 		return
 	}
 	answers, err := found()
 	switch problem := cmp.Or(d.runningTunnel().Problem(name, answers), s.EndpointFault); {
 	case problem != "":
-		d.caution(subjectPeer, plain(health.HubnameFix), "%s: %s", p.Name, problem)
+		d.caution(subjectPeer, plain(health.EndpointNameFix), "%s: %s", p.Name, problem)
 	case err != nil:
 		d.warn(subjectDNS, plain(fixDNS),
 			"this host cannot look up the name of %s, and devices that share its resolver may not find their server: %v",
@@ -33,8 +33,8 @@ func (d *doctor) checkEndpointName(p *engine.Peer, s *status.Peer, found lookup)
 }
 
 // runningTunnel describes the addresses of the running gateway.
-func (d *doctor) runningTunnel() health.Tunnel {
-	t := health.Tunnel{Own: config.List(d.cfg.Address)}
+func (d *doctor) runningTunnel() health.TunnelAddresses {
+	t := health.TunnelAddresses{Own: config.List(d.cfg.Address)}
 	if d.cfg.TUN != nil {
 		t.Own = config.List(d.cfg.TUN.Address)
 	}

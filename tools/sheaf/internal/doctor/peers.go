@@ -369,4 +369,4 @@ func (d *doctor) fixForCause(endpoint string, why status.Cause) remedy {
 }
 
 // describePeerError formats an error for a finding that already names the peer.
-func describePeerError(err error) string { return display.OneLine(health.Text(err)) }
+func describePeerError(err error) string { return display.OneLine(health.PeerErrorText(err)) }

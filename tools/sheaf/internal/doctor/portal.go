@@ -28,7 +28,7 @@ func (d *doctor) fixForPortal(ctx context.Context, endpoint string, why status.C
 	fix := fixf("the DNS answers every name with %v, as a portal does: top up or unblock the SIM, or log in to the network's portal",
 		portal)
 	switch {
-	case !portal.IsValid(), cidr.IsPublic(portal) && health.Of(endpoint) == "":
+	case !portal.IsValid(), cidr.IsPublic(portal) && health.EndpointName(endpoint) == "":
 		return remedy{}
 	case cidr.IsPublic(portal): // A network that permits only the peer may answer in the same way.
 		return fixf("%s; if that is the peer's own address, %s", fix, d.fixForCause(endpoint, why))
@@ -45,7 +45,7 @@ func (d *doctor) findPortal(ctx context.Context, endpoint string) netip.Addr {
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	known, _ := d.host.lookUp(ctx, "ip", cmp.Or(health.Of(endpoint), realName)) // A failure is no sign of a portal.
+	known, _ := d.host.lookUp(ctx, "ip", cmp.Or(health.EndpointName(endpoint), realName)) // A failure is no sign of a portal.
 	if len(known) == 0 {
 		return netip.Addr{}
 	}

@@ -153,7 +153,7 @@ func (d *doctor) reportTrial(to netip.AddrPort, t *status.Trial) {
 		say = d.fail
 	}
 	for _, peer := range t.Denied {
-		words, line := health.PermitFix(to.String(), peer, d.isSite(peer))
+		words, line := health.ReachFix(to.String(), peer, d.isSite(peer))
 		say(subjectServer, fixf("%s: %s", words, line), "%v is outside the reach list of peer %s", to, peer)
 	}
 }

@@ -14,27 +14,27 @@ const (
 	minClosed = 3
 )
 
-// A tally counts the connections that pass beside the tunnel to one peer.
-type tally struct {
-	groups []group
+// A bypassTally counts the connections that pass beside the tunnel to one peer.
+type bypassTally struct {
+	groups []bypassGroup
 	more   bool
 }
 
-type group struct {
+type bypassGroup struct {
 	Bypassing
 	hasOpen bool
 }
 
 // add counts a connection. It makes b the description of the connection's group, unless that has one.
-func (t *tally) add(c hostconns.Conn, b Bypassing) {
-	i := slices.IndexFunc(t.groups, func(g group) bool { return g.Adopt == b.Adopt && g.Cause == b.Cause })
+func (t *bypassTally) add(c hostconns.Conn, b Bypassing) {
+	i := slices.IndexFunc(t.groups, func(g bypassGroup) bool { return g.Adopt == b.Adopt && g.Cause == b.Cause })
 	if i < 0 && len(t.groups) == maxServers {
 		t.more = true
 		return
 	}
 	if i < 0 {
 		i = len(t.groups)
-		t.groups = append(t.groups, group{Bypassing: b})
+		t.groups = append(t.groups, bypassGroup{Bypassing: b})
 	}
 	g := &t.groups[i]
 	g.Connections++
@@ -44,7 +44,7 @@ func (t *tally) add(c hostconns.Conn, b Bypassing) {
 }
 
 // report adds the groups to the evidence, beginning with the largest.
-func (t *tally) report(e *Bypass) {
+func (t *bypassTally) report(e *Bypass) {
 	for _, g := range t.groups {
 		if g.hasOpen || g.Connections >= minClosed {
 			e.Found = append(e.Found, g.Bypassing)

@@ -1,9 +1,3 @@
-// Package hubname decides whether the name of a peer's endpoint resolves into the tunnel. The gateway and
-// doctor both use it.
-//
-// That happens if a broker shares the name, and somebody overrides it in DNS or in /etc/hosts to move the
-// devices. The gateway keeps working with the address in its state file, and is cut off once that is lost.
-
 package health
 
 import (
@@ -15,8 +9,8 @@ import (
 	"sheaf/internal/base/cidr"
 )
 
-// Of returns the name in an endpoint, or "" if it has none.
-func Of(endpoint string) string {
+// EndpointName returns the name in an endpoint, or "" if it has none.
+func EndpointName(endpoint string) string {
 	host, _, _ := net.SplitHostPort(endpoint)
 	if _, err := netip.ParseAddr(host); err == nil {
 		return ""
@@ -24,8 +18,8 @@ func Of(endpoint string) string {
 	return host
 }
 
-// A Tunnel holds what a running gateway knows about its addresses.
-type Tunnel struct {
+// TunnelAddresses holds what a running gateway knows about its addresses.
+type TunnelAddresses struct {
 	// Own holds the gateway's tunnel addresses, with their prefix lengths.
 	Own []netip.Prefix
 	// Route returns the longest of the peers' prefixes that contains an address, or the zero value.
@@ -34,13 +28,13 @@ type Tunnel struct {
 	Remotes []netip.Addr
 }
 
-// Fix says what to do about a problem.
-const HubnameFix = `let this host resolve the name to the peer's address outside the tunnel, and see that /etc/hosts does not override it; ` +
+// EndpointNameFix says what to do about a name that resolves into the tunnel.
+const EndpointNameFix = `let this host resolve the name to the peer's address outside the tunnel, and see that /etc/hosts does not override it; ` +
 	`to move devices that use the name into the tunnel, run "sheaf set adopt+=HOST:PORT" on the hub instead`
 
 // Problem describes what is wrong with the addresses of a name, or returns "". It has evidence only while a
 // peer is connected, because a peer's subnets may also contain its outer address.
-func (t Tunnel) Problem(name string, answers []netip.Addr) string {
+func (t TunnelAddresses) Problem(name string, answers []netip.Addr) string {
 	works := slices.ContainsFunc(answers, func(a netip.Addr) bool { return slices.Contains(t.Remotes, a.Unmap()) })
 	if works || len(t.Remotes) == 0 {
 		return ""
@@ -55,7 +49,7 @@ func (t Tunnel) Problem(name string, answers []netip.Addr) string {
 	return ""
 }
 
-func (t Tunnel) leadsInto(a netip.Addr) bool {
+func (t TunnelAddresses) leadsInto(a netip.Addr) bool {
 	if a.IsLoopback() { // Clients find the [[forward]] tables there.
 		return !slices.ContainsFunc(t.Remotes, netip.Addr.IsLoopback)
 	}

@@ -1,12 +1,11 @@
-// Package permit says how to let a peer reach a server at this gateway's end. Doctor and the verdicts share it.
-
 package health
 
 import "sheaf/internal/base/advice"
 
-// Fix returns a sentence, and the command for this host that completes it. The server is an entry for reach, and
-// isSite is true if this gateway is the peer's hub. The command never applies to other peers.
-func PermitFix(server, peer string, isSite bool) (fix advice.Text, command advice.Command) {
+// ReachFix says how to let a peer reach a server at this gateway's end. It returns a sentence, and the command for this
+// host that completes it. The server is an entry for reach, and isSite is true if this gateway is the peer's hub.
+// The command never applies to other peers.
+func ReachFix(server, peer string, isSite bool) (fix advice.Text, command advice.Command) {
 	if isSite {
 		return advice.Plain("if this site should use that server, run"),
 			advice.Here("sudo sheaf set --site", peer, "reach+="+server)

@@ -17,7 +17,7 @@ var outer, inner = netip.MustParseAddr("192.0.2.2"), netip.MustParseAddr("10.99.
 
 // A site has one connected hub, and a name server that gives every name the same address.
 type site struct {
-	*Watcher
+	*NameWatcher
 	mu       sync.Mutex
 	names    map[string]string
 	answer   netip.Addr
@@ -28,11 +28,11 @@ type site struct {
 
 func startSite(t *testing.T, names map[string]string) *site {
 	s := &site{names: names, answer: outer, problems: map[string]string{}}
-	s.Watcher = New(Config{
-		Look: func() (map[string]string, Tunnel) {
+	s.NameWatcher = NewNameWatcher(NameWatcherConfig{
+		Look: func() (map[string]string, TunnelAddresses) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			return s.names, Tunnel{Remotes: []netip.Addr{outer}, Route: func(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, 32) }}
+			return s.names, TunnelAddresses{Remotes: []netip.Addr{outer}, Route: func(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, 32) }}
 		},
 		Lookup: func(context.Context, string, string) ([]netip.Addr, error) {
 			s.lookups.Add(1)
@@ -66,7 +66,7 @@ func TestWarningComesAndGoes(t *testing.T) {
 		s.repeat(time.Minute, s.Poll)
 		want(false, 0)
 		s.answer = inner
-		s.repeat(2*interval, s.Poll)
+		s.repeat(2*lookupInterval, s.Poll)
 		want(true, 1)
 		s.answer = outer
 		s.repeat(time.Minute, s.Refresh)

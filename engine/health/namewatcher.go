@@ -1,9 +1,3 @@
-// Package namewatch resolves the names of the peers' endpoints while the tunnel is up, to warn of one that
-// leads into the tunnel. The tunnel itself resolves a name only when it cannot connect.
-//
-// A look-up may cross a paid link. The watcher therefore makes one when it first sees a name, a few a day, and
-// a limited number for people who ask for the status.
-
 package health
 
 import (
@@ -18,8 +12,8 @@ import (
 
 const (
 	// maxNames limits the peers that are watched. Further ones are ignored.
-	maxNames = 16
-	interval = 6 * time.Hour
+	maxNames       = 16
+	lookupInterval = 6 * time.Hour
 	// A request causes a look-up if the last one is minAge old, within a budget of requestBurst and then one
 	// every requestInterval. It waits for requestWait, which is enough for an answer from the LAN.
 	minAge          = 2 * time.Second
@@ -29,43 +23,44 @@ const (
 	lookupTimeout   = time.Minute
 )
 
-// Config connects a Watcher to its gateway.
-type Config struct {
+// NameWatcherConfig connects a NameWatcher to its gateway.
+type NameWatcherConfig struct {
 	// Look returns the names of the endpoints by peer, and the present state of the tunnel.
-	Look   func() (map[string]string, Tunnel)
+	Look   func() (map[string]string, TunnelAddresses)
 	Lookup func(ctx context.Context, network, host string) ([]netip.Addr, error)
 	// Report is called with a peer's problem, or "", whenever that changes.
 	Report func(peer, problem string)
 	Log    *slog.Logger
 }
 
-// A Watcher watches the names. Its methods do nothing on a nil receiver, and are safe for concurrent use.
-type Watcher struct {
-	cfg      Config
+// A NameWatcher watches the names of the peers' endpoints. Its methods do nothing on a nil receiver,
+// and are safe for concurrent use.
+type NameWatcher struct {
+	cfg      NameWatcherConfig
 	requests chan chan struct{} // Run closes each channel when it has served the request.
 
 	// These fields belong to Run.
-	entries map[string]*entry
+	entries map[string]*watchedName
 	budget  *rate.Limiter
 }
 
-type entry struct {
+type watchedName struct {
 	name    string
 	answers []netip.Addr
 	asked   time.Time
 	problem string
 }
 
-// New returns a watcher that starts to work with Run.
-func New(cfg Config) *Watcher {
-	return &Watcher{
-		cfg: cfg, requests: make(chan chan struct{}), entries: map[string]*entry{},
+// NewNameWatcher returns a watcher that starts to work with Run.
+func NewNameWatcher(cfg NameWatcherConfig) *NameWatcher {
+	return &NameWatcher{
+		cfg: cfg, requests: make(chan chan struct{}), entries: map[string]*watchedName{},
 		budget: rate.NewLimiter(rate.Every(requestInterval), requestBurst),
 	}
 }
 
 // Run serves Poll and Refresh until ctx ends.
-func (w *Watcher) Run(ctx context.Context) {
+func (w *NameWatcher) Run(ctx context.Context) {
 	for w != nil {
 		select {
 		case done := <-w.requests:
@@ -80,10 +75,10 @@ func (w *Watcher) Run(ctx context.Context) {
 }
 
 // Poll starts the look-ups that are due. It must be called every few seconds, and does not block.
-func (w *Watcher) Poll() { w.send(nil) }
+func (w *NameWatcher) Poll() { w.send(nil) }
 
 // Refresh looks the names up for somebody who is about to read the status.
-func (w *Watcher) Refresh() {
+func (w *NameWatcher) Refresh() {
 	done := make(chan struct{})
 	if w.send(done) {
 		select {
@@ -94,7 +89,7 @@ func (w *Watcher) Refresh() {
 }
 
 // send reports false if Run is busy.
-func (w *Watcher) send(done chan struct{}) bool {
+func (w *NameWatcher) send(done chan struct{}) bool {
 	if w == nil {
 		return false
 	}
@@ -106,7 +101,7 @@ func (w *Watcher) send(done chan struct{}) bool {
 	}
 }
 
-func (w *Watcher) update(ctx context.Context, requested bool) {
+func (w *NameWatcher) update(ctx context.Context, requested bool) {
 	names, tunnel := w.cfg.Look()
 	w.follow(names)
 	if len(tunnel.Remotes) > 0 { // Otherwise the tunnel makes its own look-ups, and reports their result.
@@ -120,13 +115,13 @@ func (w *Watcher) update(ctx context.Context, requested bool) {
 		e.problem = problem
 		w.cfg.Report(peer, problem)
 		if problem != "" {
-			w.cfg.Log.Warn("a peer's name resolves into the tunnel", "peer", peer, "why", problem, "fix", HubnameFix)
+			w.cfg.Log.Warn("a peer's name resolves into the tunnel", "peer", peer, "why", problem, "fix", EndpointNameFix)
 		}
 	}
 }
 
 // follow adapts the entries to the configured names.
-func (w *Watcher) follow(names map[string]string) {
+func (w *NameWatcher) follow(names map[string]string) {
 	for peer, e := range w.entries {
 		if names[peer] != e.name {
 			delete(w.entries, peer)
@@ -135,19 +130,19 @@ func (w *Watcher) follow(names map[string]string) {
 	}
 	for peer, name := range names {
 		if w.entries[peer] == nil && len(w.entries) < maxNames {
-			w.entries[peer] = &entry{name: name}
+			w.entries[peer] = &watchedName{name: name}
 		}
 	}
 }
 
 // resolve makes the look-ups that are due. A failure leaves a name without addresses until the next one.
-func (w *Watcher) resolve(ctx context.Context, requested bool) {
+func (w *NameWatcher) resolve(ctx context.Context, requested bool) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	var lookups sync.WaitGroup
 	for _, e := range w.entries {
 		age := time.Since(e.asked)
-		if age >= interval || (requested && age >= minAge && w.budget.Allow()) {
+		if age >= lookupInterval || (requested && age >= minAge && w.budget.Allow()) {
 			e.asked = time.Now()
 			lookups.Go(func() { e.answers, _ = w.cfg.Lookup(ctx, "ip", e.name) })
 		}

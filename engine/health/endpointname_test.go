@@ -35,7 +35,7 @@ func TestProblem(t *testing.T) {
 		"without a connection":        {"10.2.0.0/24", "", "10.2.0.1", false},
 	} {
 		route, _ := netip.ParsePrefix(test.route)
-		tunnel := Tunnel{Own: []netip.Prefix{netip.MustParsePrefix("10.99.0.2/24")}, Remotes: addresses(test.remotes), Route: func(a netip.Addr) netip.Prefix {
+		tunnel := TunnelAddresses{Own: []netip.Prefix{netip.MustParsePrefix("10.99.0.2/24")}, Remotes: addresses(test.remotes), Route: func(a netip.Addr) netip.Prefix {
 			if route.Contains(a) {
 				return route
 			}

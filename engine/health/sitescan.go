@@ -14,9 +14,9 @@ import (
 // pushPort is the port of XMPP over TLS, on which every Apple device also keeps a connection to its vendor.
 const pushPort = 5223
 
-// A Site finds the connections that its host makes or forwards to remote brokers outside the tunnel.
-type Site struct {
-	*Host
+// A SiteScan finds the connections that its host makes or forwards to remote brokers outside the tunnel.
+type SiteScan struct {
+	*ScannedHost
 	// Hubs holds the addresses and ports of the tunnel's own connections.
 	Hubs []netip.AddrPort
 	// LANs holds the networks that the host reaches without its default routers.
@@ -32,13 +32,13 @@ type Site struct {
 	Adopted []status.Steering
 	Subnets []netip.Prefix
 
-	tally tally
+	tally bypassTally
 	// unheard is a server to which a local program has a socket that has received nothing since the gateway started.
 	unheard netip.AddrPort
 }
 
 // Find examines a connection.
-func (s *Site) Find(c hostconns.Conn) {
+func (s *SiteScan) Find(c hostconns.Conn) {
 	client := c.Client.Addr()
 	adopted := slices.IndexFunc(s.Adopted, func(a status.Steering) bool { return a.Server == c.Server })
 	if !s.leavesOutside(c) || (adopted < 0 && !s.isRemote(c)) {
@@ -73,7 +73,7 @@ func (s *Site) Find(c hostconns.Conn) {
 }
 
 // leavesOutside reports whether a connection leaves this host, and neither uses the tunnel's routes nor is the tunnel.
-func (s *Site) leavesOutside(c hostconns.Conn) bool {
+func (s *SiteScan) leavesOutside(c hostconns.Conn) bool {
 	staysInside := func(a netip.Addr) bool { return s.IsOwn(a) || s.IsTunnelled(a) }
 	return !staysInside(c.Server.Addr()) &&
 		!staysInside(c.Target.Addr()) &&
@@ -82,7 +82,7 @@ func (s *Site) leavesOutside(c hostconns.Conn) bool {
 }
 
 // isRemote reports whether a connection crosses the link that the tunnel uses.
-func (s *Site) isRemote(c hostconns.Conn) bool {
+func (s *SiteScan) isRemote(c hostconns.Conn) bool {
 	client, server := c.Client.Addr(), c.Target.Addr()
 	if s.isHub(server) {
 		return true
@@ -100,12 +100,12 @@ func (s *Site) isRemote(c hostconns.Conn) bool {
 		slices.ContainsFunc(s.Hubs, func(hub netip.AddrPort) bool { return !cidr.IsPublic(hub.Addr()) })
 }
 
-func (s *Site) isHub(a netip.Addr) bool {
+func (s *SiteScan) isHub(a netip.Addr) bool {
 	return slices.ContainsFunc(s.Hubs, func(hub netip.AddrPort) bool { return hub.Addr() == a })
 }
 
 // lanOf returns the smallest of the LANs that contains an address, or the zero value.
-func (s *Site) lanOf(a netip.Addr) (lan netip.Prefix) {
+func (s *SiteScan) lanOf(a netip.Addr) (lan netip.Prefix) {
 	for _, p := range s.LANs {
 		if p.Contains(a) && p.Bits() > lan.Bits() {
 			lan = p
@@ -119,7 +119,7 @@ func contains(prefixes []netip.Prefix, a netip.Addr) bool {
 }
 
 // Evidence returns the result of a scan.
-func (s *Site) Evidence(gaps Gaps, obstacle Obstacle) *Bypass {
+func (s *SiteScan) Evidence(gaps ScanGaps, obstacle Obstacle) *Bypass {
 	e := &Bypass{Obstacle: obstacle}
 	s.tally.report(e)
 	for _, a := range s.Adopted {

@@ -13,22 +13,22 @@ import (
 	"sheaf/internal/base/cidr"
 )
 
-// A Hub finds the connections that reach its host from its sites outside the tunnel.
-type Hub struct {
-	*Host
+// A HubScan finds the connections that reach its host from its sites outside the tunnel.
+type HubScan struct {
+	*ScannedHost
 	// Endpoint is the name or address at which the sites find the hub, or "". Port is that of its own listener.
 	Endpoint string
 	Port     uint16
 	// OwnerOf returns the site in whose subnets a client is, or nil. It also reports whether the tunnel may have
 	// carried the client's connection to the server.
-	OwnerOf func(client netip.Addr, server netip.AddrPort) (m *Member, isTunnelled bool)
+	OwnerOf func(client netip.Addr, server netip.AddrPort) (m *ConnectedSite, isTunnelled bool)
 
 	// byAddress and byNetwork index the sites by their outer addresses, and by the /64 of those that are IPv6.
-	byAddress, byNetwork map[netip.Addr][]*Member
+	byAddress, byNetwork map[netip.Addr][]*ConnectedSite
 }
 
-// A Member is a site that is connected to a Hub.
-type Member struct {
+// A ConnectedSite is a site that is connected to a HubScan.
+type ConnectedSite struct {
 	Name     string
 	Outer    netip.Addr // Outer is the address from which its gateway has connected.
 	Obstacle Obstacle
@@ -43,7 +43,7 @@ type Member struct {
 	// abandoned may belong to a quiet device.
 	Recovered time.Duration
 
-	tally    tally
+	tally    bypassTally
 	hasQuiet bool
 }
 
@@ -51,12 +51,12 @@ type Member struct {
 const maxSharing = 16
 
 // Add adds a site.
-func (h *Hub) Add(m *Member) {
+func (h *HubScan) Add(m *ConnectedSite) {
 	if h.byAddress == nil {
-		h.byAddress = map[netip.Addr][]*Member{}
-		h.byNetwork = map[netip.Addr][]*Member{}
+		h.byAddress = map[netip.Addr][]*ConnectedSite{}
+		h.byNetwork = map[netip.Addr][]*ConnectedSite{}
 	}
-	add := func(index map[netip.Addr][]*Member, key netip.Addr) {
+	add := func(index map[netip.Addr][]*ConnectedSite, key netip.Addr) {
 		if len(index[key]) < maxSharing {
 			index[key] = append(index[key], m)
 		}
@@ -71,7 +71,7 @@ func (h *Hub) Add(m *Member) {
 func network(a netip.Addr) netip.Addr { return netip.PrefixFrom(a, 64).Masked().Addr() }
 
 // Find examines a connection.
-func (h *Hub) Find(c hostconns.Conn) {
+func (h *HubScan) Find(c hostconns.Conn) {
 	if !h.IsOwn(c.Server.Addr()) || h.IsOwn(c.Client.Addr()) || c.Server.Port() == h.Port {
 		return
 	}
@@ -102,14 +102,14 @@ func (h *Hub) Find(c hostconns.Conn) {
 func isSilentSince(c hostconns.Conn, ago time.Duration) bool { return ago >= 0 && c.Idle >= ago }
 
 // sitesOf returns the sites that a client may belong to.
-func (h *Hub) sitesOf(c hostconns.Conn) []*Member {
+func (h *HubScan) sitesOf(c hostconns.Conn) []*ConnectedSite {
 	client := c.Client.Addr()
 	m, isTunnelled := h.OwnerOf(client, c.Server)
 	switch {
 	case isTunnelled:
 		return nil
 	case m != nil:
-		return []*Member{m}
+		return []*ConnectedSite{m}
 	case len(h.byAddress[client]) > 0:
 		return h.byAddress[client]
 	case client.Is6() && network(client) != network(c.Server.Addr()):
@@ -120,7 +120,7 @@ func (h *Hub) sitesOf(c hostconns.Conn) []*Member {
 
 // publicName returns the server of a connection as its client knows it. A client on the Internet reaches a
 // private address only through a NAT in front of the hub.
-func (h *Hub) publicName(c hostconns.Conn) string {
+func (h *HubScan) publicName(c hostconns.Conn) string {
 	if h.Endpoint == "" || cidr.IsPublic(c.Server.Addr()) || !cidr.IsPublic(c.Client.Addr()) {
 		return c.Server.String()
 	}
@@ -128,7 +128,7 @@ func (h *Hub) publicName(c hostconns.Conn) string {
 }
 
 // Evidence returns the result of a scan for a site.
-func (h *Hub) Evidence(m *Member, gaps Gaps) *Bypass {
+func (h *HubScan) Evidence(m *ConnectedSite, gaps ScanGaps) *Bypass {
 	e := &Bypass{Site: m.Name, Obstacle: m.Obstacle, HasNoLAN: m.HasNoLAN, HasQuiet: m.hasQuiet}
 	m.tally.report(e)
 	switch {
