@@ -1,10 +1,13 @@
-// Package observe groups the packages that gather evidence about the traffic, and change none of it.
-// The packages in health draw the conclusions.
+// Package observe gathers evidence about a gateway's traffic for the status report: totals over time, the busiest
+// clients, whether they reach their servers, signs of misconfiguration, and when a peer was last heard.
+// Package health draws the conclusions.
 //
-//	monitor    counts totals and clients, and records whether clients reach their servers
+// Nothing here affects how packets are carried. Every type is bounded in size, usable at its zero
+// value and safe for concurrent use. Times of type time.Duration count from the gateway's start.
+//
+// The subfolders follow single connections:
+//
 //	conntrack  tracks the TCP connections in packet mode, and the flows that this end has opened
 //	logins     follows what brokers answer to logins
 //	reply      reads a server's answer to one login, for logins and for adoption
-//	advice     estimates what other settings would save
-//	probe      makes test connections to a server
 package observe

@@ -1,9 +1,3 @@
-// Package monitor observes a gateway's traffic for the status report: totals over time, the busiest
-// clients, whether they reach their servers, signs of misconfiguration, and when a peer was last heard.
-//
-// Nothing here affects how packets are carried. Every type is bounded in size, usable at its zero
-// value and safe for concurrent use. Times of type time.Duration count from the gateway's start.
-
 package observe
 
 import (
