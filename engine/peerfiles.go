@@ -206,5 +206,5 @@ func inspectPeerDir(cfg *Config) (*peerdir.Dir, error) {
 	if key, err := tunnel.LoadKey(cfg.Key); err == nil {
 		own = key.Fingerprint()
 	}
-	return routes.OpenDir(config.Normalize(cfg), own)
+	return routes.OpenPeerDir(config.Normalize(cfg), own)
 }

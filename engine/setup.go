@@ -64,7 +64,7 @@ func (g *Gateway) setUp(cfg *Config, log *slog.Logger, port Port, network networ
 	if g.env, err = newEnv(current.inEffect(), key, log, network); err != nil {
 		return err
 	}
-	roster, err := routes.New(g.cfg, key.Fingerprint(), log)
+	roster, err := routes.NewRoster(g.cfg, key.Fingerprint(), log)
 	if err != nil {
 		return err
 	}

@@ -1,13 +1,3 @@
-// Package hubs moves sites between hubs. At a site, [Failover] selects one hub of each group and
-// makes the routes follow it. At a hub, a [Drainer] sends the sites away during a drain or a failure.
-//
-// A hub that has failed cannot close its connections to the broker. In split mode, the site therefore reports these
-// connections to its next hub, which resets them at the broker before it forwards a new CONNECT. That is not possible
-// if the site's gateway has crashed too.
-//
-// A hub that has lost its WAN keeps announcing an idle site. It stops when it fails to deliver a packet, or when the
-// site's next keepalive is overdue.
-
 package routes
 
 import (
@@ -46,17 +36,17 @@ type Failover struct {
 	mu     sync.Mutex
 	groups map[string]*hubGroup
 	// bypasses is used only with fallback = "plain".
-	bypasses map[*peers.Peer]*hubsBypass
+	bypasses map[*peers.Peer]*bypassState
 }
 
-// bypass tracks when a peer's traffic may leave without the tunnel.
-type hubsBypass struct {
+// A bypassState tracks when a peer's traffic may leave without the tunnel.
+type bypassState struct {
 	holdDown
 	timer *time.Timer
 }
 
-// Config connects a [Failover] to the gateway.
-type Config struct {
+// FailoverConfig connects a [Failover] to the gateway.
+type FailoverConfig struct {
 	// TUN may be nil.
 	TUN *config.TUN
 	// Site is the gateway's own fingerprint, which decides its order of preference among hubs.
@@ -70,7 +60,7 @@ type Config struct {
 }
 
 // NewFailover returns a Failover that knows no groups yet.
-func NewFailover(c Config) *Failover {
+func NewFailover(c FailoverConfig) *Failover {
 	return &Failover{
 		tun:      c.TUN,
 		site:     c.Site,
@@ -80,7 +70,7 @@ func NewFailover(c Config) *Failover {
 		log:      c.Log,
 		onChange: c.OnChange,
 		groups:   map[string]*hubGroup{},
-		bypasses: map[*peers.Peer]*hubsBypass{},
+		bypasses: map[*peers.Peer]*bypassState{},
 	}
 }
 
@@ -128,7 +118,7 @@ func (f *Failover) follow(p *peers.Peer) (changed bool) {
 	fault := p.Fault()
 	b := f.bypasses[p]
 	if b == nil {
-		b = new(hubsBypass)
+		b = new(bypassState)
 		f.bypasses[p] = b
 	}
 	tunnelled, deadline := b.update(now, fault == nil)

@@ -1,9 +1,3 @@
-// Package roster applies the configured peers to a running gateway, at start-up, at each reload and
-// whenever a peer file changes.
-//
-// A [Roster] first adds and removes keys, so that no later error can undo a revocation. It then starts lanes,
-// and installs new routes before it deletes old ones, so that no packet escapes by the default route.
-
 package routes
 
 import (
@@ -46,9 +40,9 @@ type Roster struct {
 	unrouted map[string]error
 }
 
-// New reads the peer files. Nothing is applied until Start is called.
-func New(cfg *config.Config, own tunnel.Fingerprint, log *slog.Logger) (*Roster, error) {
-	dir, err := OpenDir(cfg, own)
+// NewRoster reads the peer files. Nothing is applied until Start is called.
+func NewRoster(cfg *config.Config, own tunnel.Fingerprint, log *slog.Logger) (*Roster, error) {
+	dir, err := OpenPeerDir(cfg, own)
 	if err != nil {
 		return nil, err
 	}
@@ -249,8 +243,8 @@ func (r *Roster) ReplaceKey(p *config.Peer, key tunnel.Fingerprint) error {
 	return errors.Join(cmp.Or(err, configedit.ErrChanged), undo(), r.syncLocked(p.Name))
 }
 
-// OpenDir reads the peer directory of the gateway whose key has the fingerprint own.
-func OpenDir(cfg *config.Config, own tunnel.Fingerprint) (*peerdir.Dir, error) {
+// OpenPeerDir reads the peer directory of the gateway whose key has the fingerprint own.
+func OpenPeerDir(cfg *config.Config, own tunnel.Fingerprint) (*peerdir.Dir, error) {
 	index, err := config.NewPeerIndex(cfg, own)
 	if err != nil {
 		return nil, err

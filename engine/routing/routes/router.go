@@ -1,5 +1,3 @@
-// Package routes decides which peer an address belongs to. A [Router] answers that for each packet,
-// and an [Editor] changes the routes in the peer registry and in the kernel together.
 package routes
 
 import (

@@ -58,7 +58,7 @@ func (f *Failover) Configure(tables []config.Peer) {
 			}
 		}
 	}
-	maps.DeleteFunc(f.bypasses, func(p *peers.Peer, _ *hubsBypass) bool { return f.peers.ByName(p.Name) != p })
+	maps.DeleteFunc(f.bypasses, func(p *peers.Peer, _ *bypassState) bool { return f.peers.ByName(p.Name) != p })
 	maps.DeleteFunc(f.groups, func(name string, _ *hubGroup) bool { return members[name] == nil })
 	for name, hubs := range members {
 		slices.SortFunc(hubs, func(a, b *peers.Peer) int {

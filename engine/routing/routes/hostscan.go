@@ -1,6 +1,3 @@
-// Package hostscan gives each peer its evidence on the connections that pass beside the tunnel.
-// It describes the gateway and its host to package bypass, which finds them.
-
 package routes
 
 import (
@@ -20,8 +17,8 @@ import (
 	"sheaf/internal/base/cidr"
 )
 
-// Gateway is what a scan needs to know about the gateway.
-type Gateway struct {
+// ScanConfig is what [ScanHost] needs to know about the gateway.
+type ScanConfig struct {
 	Config *config.Config // Config is the configuration in effect.
 	Router *Router
 	Peers  *peers.Set
@@ -29,12 +26,13 @@ type Gateway struct {
 	Listen   net.Addr
 	Uptime   time.Duration
 	IsBroker func(port uint16) bool
-	// Steering describes a site's adopted servers. Run overwrites it.
+	// Steering describes a site's adopted servers. ScanHost overwrites it.
 	Steering []status.Steering
 }
 
-// Run updates the peers' evidence. It reports false if no peer is connected, so that it has not read the host's tables.
-func Run(g Gateway) (hasScanned bool) {
+// ScanHost updates the peers' evidence on the connections that pass beside the tunnel. It reports false if no peer
+// is connected, so that it has not read the host's tables.
+func ScanHost(g ScanConfig) (hasScanned bool) {
 	cfg := g.Config
 	host := &health.ScannedHost{
 		IsOwn:    hostAddresses(),
@@ -90,7 +88,7 @@ func hostAddresses() func(netip.Addr) bool {
 	return func(a netip.Addr) bool { return a.IsLoopback() || own[a] }
 }
 
-func (g Gateway) asSite(host *health.ScannedHost) *health.SiteScan {
+func (g ScanConfig) asSite(host *health.ScannedHost) *health.SiteScan {
 	cfg := g.Config
 	// The steering follows the configuration a moment later, and a server that was given back has no subnets.
 	adopted := slices.DeleteFunc(g.Steering, func(s status.Steering) bool {
@@ -129,7 +127,7 @@ func reportAtSite(cfg *config.Config, site *health.SiteScan, hubs []*peers.Peer,
 	}
 }
 
-func (g Gateway) asHub(host *health.ScannedHost, members map[*peers.Peer]*health.ConnectedSite) *health.HubScan {
+func (g ScanConfig) asHub(host *health.ScannedHost, members map[*peers.Peer]*health.ConnectedSite) *health.HubScan {
 	hub := &health.HubScan{ScannedHost: host}
 	if table := g.Config.Enrol; table != nil {
 		hub.Endpoint, _, _ = net.SplitHostPort(table.Endpoint)
