@@ -13,7 +13,7 @@ import (
 	"sheaf/engine/aggregate"
 	"sheaf/engine/lane"
 	"sheaf/engine/lane/fairqueue"
-	gwstatus "sheaf/engine/status"
+	"sheaf/engine/status"
 	"sheaf/engine/version"
 	"sheaf/engine/wire"
 	"sheaf/internal/testbed/logtest"
@@ -97,7 +97,7 @@ func TestVersionsOfGateways(t *testing.T) {
 					}
 					run(i, helloOf(version, version))
 				}
-				status := func(i int) gwstatus.Peer { return sites[i].g.Status().Peers[0] }
+				peerStatus := func(i int) status.Peer { return sites[i].g.Status().Peers[0] }
 				told := func(i int) bool { return logs[i].Count("level=WARN") > 0 }
 				for deadline := time.Now().Add(hangGuard); !told(0) || !told(1); time.Sleep(20 * time.Millisecond) {
 					if time.Now().After(deadline) {
@@ -108,14 +108,14 @@ func TestVersionsOfGateways(t *testing.T) {
 					return opened[0].Load() > int32(tunnel.NumClasses) && opened[1].Load() > int32(tunnel.NumClasses)
 				})
 				for i := range sites {
-					want, cause := "versions 8 to 8 here, 7 to 7 there", gwstatus.CauseNewer
+					want, cause := "versions 8 to 8 here, 7 to 7 there", status.CauseNewer
 					if i == other {
-						want, cause = "versions 7 to 7 here, 8 to 8 there", gwstatus.CauseOlder
+						want, cause = "versions 7 to 7 here, 8 to 8 there", status.CauseOlder
 					}
 					if logs[i].Count("level=WARN") != 1 || logs[i].Count(want) != 1 || logs[i].Count("digest") > 0 {
 						t.Errorf("end %d logs\n%s", i, &logs[i])
 					}
-					s := status(i)
+					s := peerStatus(i)
 					if s.Up || !strings.Contains(s.Error, want) || s.Cause != cause {
 						t.Errorf("end %d: %+v", i, s)
 					}
@@ -127,7 +127,7 @@ func TestVersionsOfGateways(t *testing.T) {
 				run(other, helloOf(8, 8))
 				waitUp(t, sites[0], sites[1])
 				for i := range sites {
-					if s := status(i); !s.Up || s.Cause != "" {
+					if s := peerStatus(i); !s.Up || s.Cause != "" {
 						t.Errorf("after the upgrade, end %d: %+v", i, s)
 					}
 					if out := scraped(t, sites[i]); strings.Count(out, "_up{") != 3 || strings.Count(out, "} 1\n") != 3 {

@@ -13,4 +13,22 @@
 // A fast bulk lane also carries super-segments. They have their mark only between the queue and Config.DeliverWhole.
 //
 // All times of type time.Duration that name an instant are readings of Config.Clock.
+//
+// # Counters and status
+//
+// The running lane reports each frame to the frameCounter of its epoch, and each epoch to its healthState. A
+// [Snapshot] describes one lane, and a [Sum] adds up many. Apart from the healthState, none of these affects
+// what a lane does.
+//
+//	frames -> frameCounter -> Totals ------.
+//	               '--------> counters ----+--> statusSource -> Snapshot or Sum
+//	epochs -----------------> healthState -'
+//
+// # Subfolders
+//
+//	lanecore   decides what one end of a lane sends, and when
+//	fairqueue  holds the IP packets that wait for the encoder
+//	thin       sends some frames in datagrams, repairs their loss, and restores their order
+//	topics     counts the topics that a lane receives
+//	advice     estimates what other settings would save
 package lane

@@ -42,14 +42,14 @@ type epoch struct {
 	mu       sync.Mutex // mu guards the fields below. It is never held during I/O.
 	core     *lanecore.End
 	codec    *aggregate.Lane
-	kinds    KindSums
+	kinds    kindSums
 	observer *observer
 	echoes   echoes
 	split    splitState
 	wakeAt   time.Duration    // wakeAt is when the writer's timer fires.
 	memory   aggregate.Memory // memory is what the budget was last told.
 	spareAt  time.Duration    // spareAt is when the budget is next asked for spare memory.
-	tally    FrameCounter
+	tally    frameCounter
 }
 
 // newEpoch returns an epoch that runs a codec over a stream, and over datagrams unless they are nil.
@@ -62,7 +62,7 @@ func newEpoch(l *Lane, s Stream, d datagrams, cfg aggregate.Config) (*epoch, err
 		hasMarks:   l.Class == tunnel.ClassBulk,
 		echoes:     echoes{owed: l.Self.Announce, changed: make(chan struct{})},
 		hasHistory: cfg.Limits.History > 0,
-		tally:      l.counters.NewFrameCounter(s.Overhead()),
+		tally:      l.counters.newFrameCounter(s.Overhead()),
 		woken:      make(chan struct{}, 1),
 		expanding:  make(chan struct{}, 1),
 		maxTopics:  sentTopicsFor(cfg.Limits),

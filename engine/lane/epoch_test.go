@@ -101,7 +101,7 @@ func TestTotalsKeepMessages(t *testing.T) {
 	for range 2 {
 		stats := lane.Merger.Stats()
 		stats.Packets, stats.Messages = 3, map[aggregate.EventKey]*aggregate.EventStats{{Event: "plant/4"}: {Messages: 5}}
-		e := &epoch{lane: l, codec: lane, core: lanecore.New(lanecore.Config{Codec: lane}), tally: l.counters.NewFrameCounter(0)}
+		e := &epoch{lane: l, codec: lane, core: lanecore.New(lanecore.Config{Codec: lane}), tally: l.counters.newFrameCounter(0)}
 		e.tally.Received(0, lanecore.Frame{Packets: 7}, supersegment.Count{Packets: 7})
 		l.retire(e, nil)
 	}

@@ -14,9 +14,9 @@ import (
 	"sheaf/tunnel"
 )
 
-// Counters are those of a lane that can be read without waiting for its epoch. The zero value is ready
+// counters are those of a lane that can be read without waiting for its epoch. The zero value is ready
 // to use, and is safe for concurrent use.
-type Counters struct {
+type counters struct {
 	Topics topics.Counter // Topics counts the received messages.
 
 	waits     waits
@@ -24,11 +24,11 @@ type Counters struct {
 }
 
 // LastHeard returns when the last frame arrived, or 0 if none has.
-func (c *Counters) LastHeard() time.Duration { return time.Duration(c.lastHeard.Load()) }
+func (c *counters) LastHeard() time.Duration { return time.Duration(c.lastHeard.Load()) }
 
-// A FrameCounter counts the frames of one epoch. It is not safe for concurrent use.
-type FrameCounter struct {
-	lane     *Counters
+// A frameCounter counts the frames of one epoch. It is not safe for concurrent use.
+type frameCounter struct {
+	lane     *counters
 	overhead int
 	received Received
 	link     LinkUsage
@@ -37,13 +37,13 @@ type FrameCounter struct {
 	held, longestHeld time.Duration
 }
 
-// NewFrameCounter returns the counter of an epoch whose transport adds overhead bytes to a small frame.
-func (c *Counters) NewFrameCounter(overhead int) FrameCounter {
-	return FrameCounter{lane: c, overhead: overhead}
+// newFrameCounter returns the counter of an epoch whose transport adds overhead bytes to a small frame.
+func (c *counters) newFrameCounter(overhead int) frameCounter {
+	return frameCounter{lane: c, overhead: overhead}
 }
 
 // Sent counts a frame that was sent, and how long its packets have waited.
-func (t *FrameCounter) Sent(now time.Duration, f lanecore.Frame, arrivals []lanecore.Arrival) {
+func (t *frameCounter) Sent(now time.Duration, f lanecore.Frame, arrivals []lanecore.Arrival) {
 	t.count(tunnel.Sent, f)
 	if !f.Datagram {
 		t.link.Streamed++
@@ -55,7 +55,7 @@ func (t *FrameCounter) Sent(now time.Duration, f lanecore.Frame, arrivals []lane
 }
 
 // Held counts writes on split connections that have each waited so long for a frame.
-func (t *FrameCounter) Held(wait time.Duration, writes int) {
+func (t *frameCounter) Held(wait time.Duration, writes int) {
 	t.lane.waits.add(wait, writes)
 	t.waits += uint64(writes)
 	t.held += wait * time.Duration(writes)
@@ -63,7 +63,7 @@ func (t *FrameCounter) Held(wait time.Duration, writes int) {
 }
 
 // Received counts a frame that was decoded into the given packets of the hosts.
-func (t *FrameCounter) Received(now time.Duration, f lanecore.Frame, packets supersegment.Count) {
+func (t *frameCounter) Received(now time.Duration, f lanecore.Frame, packets supersegment.Count) {
 	t.count(tunnel.Received, f)
 	t.received.Frames++
 	t.received.BytesFrames += uint64(f.Size)
@@ -73,7 +73,7 @@ func (t *FrameCounter) Received(now time.Duration, f lanecore.Frame, packets sup
 }
 
 // count counts a frame's bytes by their purpose.
-func (t *FrameCounter) count(d tunnel.Direction, f lanecore.Frame) {
+func (t *frameCounter) count(d tunnel.Direction, f lanecore.Frame) {
 	if f.Packets > 0 {
 		t.link.Bytes[d].Frames += uint64(f.Size)
 		return
@@ -86,7 +86,7 @@ func (t *FrameCounter) count(d tunnel.Direction, f lanecore.Frame) {
 }
 
 // Totals returns a copy of the tally, together with the counters of the epoch's encoder and datagrams.
-func (t *FrameCounter) Totals(sent *aggregate.Stats, datagrams thin.Stats) *Totals {
+func (t *frameCounter) Totals(sent *aggregate.Stats, datagrams thin.Stats) *Totals {
 	all := &Totals{Received: t.received, Link: t.link, Waits: t.waits}
 	all.Sent.Waited = t.held
 	all.Sent.Longest = t.longestHeld

@@ -13,9 +13,9 @@ import (
 )
 
 func TestTallyDividesBytesByPurpose(t *testing.T) {
-	var lane Counters
+	var lane counters
 	overhead := tunnel.QUIC.Overhead()
-	tally := lane.NewFrameCounter(overhead)
+	tally := lane.newFrameCounter(overhead)
 	tally.Sent(0, lanecore.Frame{Size: 100, Packets: 2}, nil)
 	tally.Sent(0, lanecore.Frame{Size: 6}, nil)
 	tally.Received(time.Second, lanecore.Frame{Size: 30, Packets: 3, Datagram: true}, supersegment.Count{Packets: 3, Bytes: 300})
@@ -34,7 +34,7 @@ func TestTallyDividesBytesByPurpose(t *testing.T) {
 }
 
 func TestTallyAddsTheWaitsOfSplitMode(t *testing.T) {
-	tally := new(Counters).NewFrameCounter(0)
+	tally := new(counters).newFrameCounter(0)
 	tally.Held(3*time.Second, 2)
 	tally.Sent(time.Second, lanecore.Frame{Packets: 3}, []lanecore.Arrival{{Packets: 2}})
 	var sum Sum
@@ -46,7 +46,7 @@ func TestTallyAddsTheWaitsOfSplitMode(t *testing.T) {
 }
 
 func TestTallyCountsTheEvidenceOfLoss(t *testing.T) {
-	tally := new(Counters).NewFrameCounter(0)
+	tally := new(counters).newFrameCounter(0)
 	tally.Sent(0, lanecore.Frame{Packets: 1}, nil)
 	tally.Sent(0, lanecore.Frame{Packets: 1, Datagram: true}, nil)
 	tally.Received(0, lanecore.Frame{Packets: 1}, supersegment.Count{Packets: 1})

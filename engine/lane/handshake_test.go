@@ -165,7 +165,7 @@ func TestVersionMismatch(t *testing.T) {
 }
 
 func TestMissingHelloIsAMismatchOnlyIfItPersists(t *testing.T) {
-	for closed, warnings := range map[int]int{Flaps - 1: 0, Flaps: 1} {
+	for closed, warnings := range map[int]int{unstableFlaps - 1: 0, unstableFlaps: 1} {
 		synctest.Test(t, func(t *testing.T) {
 			var log logtest.Buffer
 			b := newBenchWith(t, func(i int, l *Lane) {

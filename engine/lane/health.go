@@ -14,22 +14,22 @@ import (
 )
 
 const (
-	// Flaps is how many short epochs in a row, with one run of the peer, make a lane unstable.
-	Flaps = 3
+	// unstableFlaps is how many short epochs in a row, with one run of the peer, make a lane unstable.
+	unstableFlaps = 3
 	// maxCloses is how many short epochs in a row the peer may close without a reason, as a hub does over TCP while it
 	// shrinks a site's tables. Further ones count as failures, because a proxy on the path can close them too.
 	maxCloses = 6
 	// maxEnds is how many ended epochs a lane remembers.
 	maxEnds = 8
-	// up is the value of Health.downSince while the lane can carry packets.
+	// up is the value of healthState.downSince while the lane can carry packets.
 	up = -1
 )
 
 var errNoEpoch = errors.New("not connected yet")
 
-// Health tracks whether a lane works. A connection alone does not show that: the peer may
+// healthState tracks whether a lane works. A connection alone does not show that: the peer may
 // be incompatible or silent, or every epoch may stall. The zero value has had no epoch.
-type Health struct {
+type healthState struct {
 	downSince atomic.Int64 // downSince is read for every packet, so it needs no lock.
 	epochs    atomic.Uint64
 
@@ -49,7 +49,7 @@ type Health struct {
 }
 
 // Begin records the start of an epoch, which counts as healthy once it has lasted for steady.
-func (h *Health) Begin(now, steady time.Duration) {
+func (h *healthState) Begin(now, steady time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.running = true
@@ -61,11 +61,11 @@ func (h *Health) Begin(now, steady time.Duration) {
 }
 
 // Epochs returns how many epochs have begun.
-func (h *Health) Epochs() uint64 { return h.epochs.Load() }
+func (h *healthState) Epochs() uint64 { return h.epochs.Load() }
 
 // SetSilent records whether the peer of the running epoch has stopped responding. It
 // reports whether the peer has just come back.
-func (h *Health) SetSilent(now time.Duration, silent bool) (recovered bool) {
+func (h *healthState) SetSilent(now time.Duration, silent bool) (recovered bool) {
 	if silent {
 		h.downSince.CompareAndSwap(up, int64(now))
 		return false
@@ -74,14 +74,14 @@ func (h *Health) SetSilent(now time.Duration, silent bool) (recovered bool) {
 }
 
 // PeerRestarted discounts the earlier epochs, whose ends say nothing about the lane.
-func (h *Health) PeerRestarted() {
+func (h *healthState) PeerRestarted() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.forgetShortEpochs()
 }
 
 // forgetShortEpochs begins the counts again. The caller holds mu.
-func (h *Health) forgetShortEpochs() {
+func (h *healthState) forgetShortEpochs() {
 	h.short = 0
 	h.shortAtOffer = 0
 	h.closes = 0
@@ -90,7 +90,7 @@ func (h *Health) forgetShortEpochs() {
 // PeerOffered records the heartbeat that the peer offers in the running epoch, or zero if it offers no split mode.
 // A peer can change its offer only by ending an epoch, and TCP carries no reason for that end. A changed offer
 // therefore discounts the epochs that have ended since the previous offer.
-func (h *Health) PeerOffered(heartbeat time.Duration) {
+func (h *healthState) PeerOffered(heartbeat time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if heartbeat != h.heartbeat {
@@ -102,7 +102,7 @@ func (h *Health) PeerOffered(heartbeat time.Duration) {
 
 // End records why an epoch or handshake ended, and returns how many have failed in a row. An epoch that either
 // gateway has closed on purpose, as it does for new settings, has not failed.
-func (h *Health) End(now time.Duration, cause error) (repeats int) {
+func (h *healthState) End(now time.Duration, cause error) (repeats int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.running || !followsShutdown(cause, h.ended) {
@@ -137,10 +137,10 @@ func followsShutdown(cause, previous error) bool {
 }
 
 // IsDown reports whether the lane has no epoch, or a silent peer.
-func (h *Health) IsDown() bool { return h.downSince.Load() != up }
+func (h *healthState) IsDown() bool { return h.downSince.Load() != up }
 
 // Downtime returns how long the lane has had no epoch, or a silent peer.
-func (h *Health) Downtime(now time.Duration) time.Duration {
+func (h *healthState) Downtime(now time.Duration) time.Duration {
 	if since := h.downSince.Load(); since != up {
 		return now - time.Duration(since)
 	}
@@ -148,27 +148,27 @@ func (h *Health) Downtime(now time.Duration) time.Duration {
 }
 
 // Fault returns what is wrong with the lane's epochs, or nil.
-func (h *Health) Fault(now time.Duration) error {
+func (h *healthState) Fault(now time.Duration) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	switch {
 	case !h.running:
 		return cmp.Or(h.ended, errNoEpoch)
-	case h.short >= Flaps && now-h.began < h.steady:
+	case h.short >= unstableFlaps && now-h.began < h.steady:
 		return fmt.Errorf("%d epochs in a row lasted less than %v: %w", h.short, h.steady.Round(time.Second), h.ended)
 	}
 	return nil
 }
 
 // LastError returns why the last epoch or handshake ended, or nil.
-func (h *Health) LastError() error {
+func (h *healthState) LastError() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.ended
 }
 
 // history returns how the last epochs ended. The caller must not modify the result.
-func (h *Health) history() []status.EpochEnd {
+func (h *healthState) history() []status.EpochEnd {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.ends

@@ -5,16 +5,16 @@ import (
 	"sheaf/engine/lane/topics"
 )
 
-// KindSums caches the sums of an encoder's topics by message type. A lane can have thousands of topics, and most
+// kindSums caches the sums of an encoder's topics by message type. A lane can have thousands of topics, and most
 // reports need none of them. The zero value is ready. It is not safe for concurrent use.
-type KindSums struct {
+type kindSums struct {
 	frames uint64 // frames dates the sums, which change only with a frame.
 	sums   map[aggregate.EventKey]*aggregate.EventStats
 }
 
 // WithoutTopics returns a shallow copy of s that has the sums in place of the topics. Each call must pass the same
 // counters. The maps of the result must not be modified.
-func (k *KindSums) WithoutTopics(s *aggregate.Stats) aggregate.Stats {
+func (k *kindSums) WithoutTopics(s *aggregate.Stats) aggregate.Stats {
 	if k.frames != s.Frames {
 		k.frames = s.Frames
 		k.sums = sumByKind(s)

@@ -41,8 +41,8 @@ type Lane struct {
 	isSilent atomic.Bool // isSilent is set if the peer was silent when the path was last observed.
 	staged   [][]byte    // staged belongs to the Batch that holds the lane.
 
-	health   Health
-	counters Counters
+	health   healthState
+	counters counters
 	reply    atomic.Pointer[reply]
 	grace    atomic.Int64 // grace is the stall time of the path as last observed.
 	// offersTLS is set once the lane's Hello accepts decrypted TLS.
@@ -52,7 +52,7 @@ type Lane struct {
 
 	mu      sync.Mutex // mu is taken after epoch.mu.
 	totals  Totals     // totals covers the epochs that have ended.
-	kinds   KindSums   // kinds sums the topics of totals.
+	kinds   kindSums   // kinds sums the topics of totals.
 	current *epoch     // current is nil between epochs.
 	stream  Stream     // stream is that of the current epoch or of its handshake, or nil.
 }
@@ -361,10 +361,10 @@ func (l *Lane) logEnd(cause error, repeats int) {
 		if l.Mismatch.record(cause) {
 			level = slog.LevelWarn
 		}
-	case repeats == Flaps:
+	case repeats == unstableFlaps:
 		level = slog.LevelWarn
 		message = "lane is unstable"
-	case repeats > Flaps, isRoutineEnd(cause):
+	case repeats > unstableFlaps, isRoutineEnd(cause):
 		level = slog.LevelDebug
 	}
 

@@ -11,7 +11,7 @@ import (
 // incompatible. A missing Hello does so only if it persists, because a restart or a reset on the path
 // looks the same.
 func isMismatch(why error, repeats int) bool {
-	staysSilent := errors.Is(why, ErrNoHello) && repeats >= Flaps
+	staysSilent := errors.Is(why, ErrNoHello) && repeats >= unstableFlaps
 	return errors.Is(why, wire.ErrHello) || staysSilent
 }
 

@@ -69,7 +69,7 @@ func (e *epoch) missOffer() {
 type countedStreams struct {
 	*split.Peer
 	onSend func(time.Duration, []byte, supersegment.Count)
-	tally  *FrameCounter
+	tally  *frameCounter
 }
 
 func (s countedStreams) Flushed(now time.Duration, frame uint64, size int, answers bool) bool {

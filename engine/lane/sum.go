@@ -15,8 +15,8 @@ type Sum struct {
 	messages        map[status.MessageKind]uint64
 }
 
-// Add adds the counters of a lane.
-func (s *Sum) Add(l Source) {
+// add adds the counters of a lane.
+func (s *Sum) add(l statusSource) {
 	if s.messages == nil {
 		s.messages = map[status.MessageKind]uint64{}
 	}

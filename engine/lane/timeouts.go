@@ -13,14 +13,14 @@ const (
 	minHelloTimeout = 10 * time.Second
 	minPingTimeout  = 5 * time.Second
 	minSteadyTime   = 10 * time.Second
-	// MaxPingTimeout is the longest that [Lane.Ping] waits.
-	MaxPingTimeout = 2 * time.Minute
+	// maxPingTimeout is the longest that [Lane.Ping] waits.
+	maxPingTimeout = 2 * time.Minute
 )
 
 func helloTimeout(p tunnel.Path) time.Duration { return lanecore.StallTime(minHelloTimeout, p) }
 
 func pingTimeout(p tunnel.Path) time.Duration {
-	return min(lanecore.StallTime(minPingTimeout, p), MaxPingTimeout)
+	return min(lanecore.StallTime(minPingTimeout, p), maxPingTimeout)
 }
 
 // steadyTime is how long an epoch must last to count as healthy. An epoch that only
