@@ -11,16 +11,16 @@ import (
 // A halfOpenTable holds the lost connections whose hosts have not answered the resetter. Its addresses are
 // those that the hosts at this end use. The peer's lock guards it, and the zero value is empty.
 type halfOpenTable struct {
-	keys map[conncore.Path]map[stream.Key]bool
+	keys map[conncore.ServerPath]map[stream.Key]bool
 	// size is the number of keys. Past maxLost, further ones are only reset in the background.
 	size int
 	// resets has the paths whose connections are being reset. Each channel is closed afterwards.
-	resets map[conncore.Path]chan struct{}
+	resets map[conncore.ServerPath]chan struct{}
 }
 
 // inboundPath returns the path of a connection whose server is at this end.
-func inboundPath(key stream.Key) conncore.Path {
-	return conncore.Path{Client: key.Remote.Addr(), Server: key.Local}
+func inboundPath(key stream.Key) conncore.ServerPath {
+	return conncore.ServerPath{Client: key.Remote.Addr(), Server: key.Local}
 }
 
 func (t *halfOpenTable) add(key stream.Key) {
@@ -29,7 +29,7 @@ func (t *halfOpenTable) add(key stream.Key) {
 		return
 	}
 	if t.keys == nil {
-		t.keys = make(map[conncore.Path]map[stream.Key]bool)
+		t.keys = make(map[conncore.ServerPath]map[stream.Key]bool)
 	}
 	if t.keys[path] == nil {
 		t.keys[path] = make(map[stream.Key]bool)
@@ -58,7 +58,7 @@ func (t *halfOpenTable) clear() {
 
 // beginReset removes and returns a path's connections. If there are any, the caller must reset them and
 // call endReset. The channel is that of the path's reset, which an earlier caller may have begun, or nil.
-func (t *halfOpenTable) beginReset(path conncore.Path) (keys []stream.Key, done <-chan struct{}) {
+func (t *halfOpenTable) beginReset(path conncore.ServerPath) (keys []stream.Key, done <-chan struct{}) {
 	if t.resets[path] != nil || t.keys[path] == nil {
 		return nil, t.resets[path]
 	}
@@ -66,13 +66,13 @@ func (t *halfOpenTable) beginReset(path conncore.Path) (keys []stream.Key, done 
 	delete(t.keys, path)
 	t.size -= len(keys)
 	if t.resets == nil {
-		t.resets = make(map[conncore.Path]chan struct{})
+		t.resets = make(map[conncore.ServerPath]chan struct{})
 	}
 	t.resets[path] = make(chan struct{})
 	return keys, t.resets[path]
 }
 
-func (t *halfOpenTable) endReset(path conncore.Path) {
+func (t *halfOpenTable) endReset(path conncore.ServerPath) {
 	close(t.resets[path])
 	delete(t.resets, path)
 }

@@ -102,7 +102,7 @@ func (l *lostConns) startReset(from, host netip.AddrPort) {
 // to the old hub until the routes have converged. The new connection's handshake proves that the routes have converged.
 func (l *lostConns) resetPredecessors(client netip.Addr, server netip.AddrPort) {
 	x := l.proxy
-	path := conncore.Path{Client: client, Server: server}
+	path := conncore.ServerPath{Client: client, Server: server}
 	l.mu.Lock()
 	keys, done := l.halfOpen.beginReset(path)
 	l.mu.Unlock()

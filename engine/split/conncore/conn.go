@@ -56,7 +56,7 @@ type Conn struct {
 	side   keepalive.Host
 	mqtt   Pinger
 	beats  *Repeater
-	place  Place
+	place  place
 	host   host
 	server server
 	// opening follows the hosts' first bytes as they enter the stream or leave it.
@@ -102,7 +102,7 @@ func New(now time.Duration, link *Link, s *stream.Stream, side keepalive.Host, w
 		c.orderReceived()
 		wake()
 	}
-	c.place = link.Clients.NewPlace(s, side, s.Notify)
+	c.place = link.Clients.newPlace(s, side, s.Notify)
 	return c
 }
 
@@ -463,6 +463,6 @@ func (c *Conn) enter(now time.Duration, next phase) {
 	if next == aborted {
 		c.actions.Aborted = true
 		c.leaveOrder()
-		c.place.Report(now, Status{State: Ended})
+		c.place.Report(now, placeStatus{State: placeEnded})
 	}
 }

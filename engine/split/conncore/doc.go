@@ -40,8 +40,39 @@
 //
 // What an event does is in conn.go, and the deadlines, including those for a reset, are in step.go.
 // The packages beside this one make the other decisions: stream for delivery and credit, hold for the windows,
-// keepalive for MQTT's pings, beat for those of other protocols, connorder for a client's successive connections,
-// retained for the order of different clients' retained messages, and servers for trust.
+// keepalive for MQTT's pings, beat for those of other protocols, and retained for the order of different clients'
+// retained messages.
+//
+// # A client's successive connections
+//
+// A [ClientTable] keeps a client's new connection from overtaking its previous one. Otherwise a broker would take
+// the session over, drop the messages that were still to come, and publish a will that a DISCONNECT had cancelled.
+//
+//  1. At the client's end, the new connection's first bytes wait until the old one has written all of
+//     its bytes to its stream. From then on, package stream keeps the two in order.
+//  2. At the server's end, they wait until the server has finished with the old connection.
+//
+// An MQTT client is known by its identifier. Other connections, including those whose TLS hides it,
+// follow the last one that the same address has closed. A site may decrypt only some of a device's connections, so an
+// identifier without a predecessor also follows the last closed connection of its address that may have hidden it.
+//
+// Each connection has a place in the table, to which it reports its status. A report wakes the connections that wait
+// for it (place.go).
+//
+// # Trust in servers
+//
+// A [ServerTable] records what the clients' gateway knows about the servers behind one peer.
+//
+// A client's SYN normally waits until the peer has connected to the server, which is called asking. A refused or
+// unanswered attempt then looks the same as without sheaf, so the device can try its next address or a backup broker.
+// That wait costs a round trip and two packets. While the link works, a server that accepted its last connection is
+// therefore trusted to accept the next, and its clients need not wait.
+//
+//	          accepts              is expected to accept
+//	unknown -----------> trusted <-----------------------> expected
+//	   ^                    |             accepts              |
+//	   '--------------------+----------------------------------'
+//	            fails a connection, or drops one
 //
 // # Limitations
 //

@@ -34,8 +34,8 @@ type Link struct {
 	IsListener bool
 
 	// The connections keep these fields up to date.
-	Clients         ConnorderTable
-	Servers         ServersTable
+	Clients         ClientTable
+	Servers         ServerTable
 	HeartbeatDemand keepalive.HeartbeatDemand
 	Tally           estimate.Tally
 	Counts          Counts

@@ -1,17 +1,3 @@
-// Package connorder keeps a client's new connection from overtaking its previous one. Otherwise a broker would take
-// the session over, drop the messages that were still to come, and publish a will that a DISCONNECT had cancelled.
-//
-//  1. At the client's end, the new connection's first bytes wait until the old one has written all of
-//     its bytes to its stream. From then on, package stream keeps the two in order.
-//  2. At the server's end, they wait until the server has finished with the old connection.
-//
-// An MQTT client is known by its identifier. Other connections, including those whose TLS hides it,
-// follow the last one that the same address has closed. A site may decrypt only some of a device's connections, so an
-// identifier without a predecessor also follows the last closed connection of its address that may have hidden it.
-//
-// Each connection has a [Place], to which it reports its [Status]. A report wakes the connections that wait for
-// it. The package has no goroutine, clock or I/O.
-
 package conncore
 
 import (
@@ -35,28 +21,28 @@ const (
 	MaxLeadOfAddress = 128 << 10
 )
 
-// A State says what a successor can expect of a connection.
-type State uint8
+// A placeState says what a successor can expect of a connection.
+type placeState uint8
 
 const (
-	// AwaitsHost means that the connection's bytes move only if a host takes them. A successor waits while they do.
-	AwaitsHost State = iota
-	// AwaitsNetwork means that the link or a dial holds the connection up, as it would a successor.
-	AwaitsNetwork
-	// Clear means that the connection has nothing that a successor could overtake.
-	Clear
-	// Ended is like Clear, but final.
-	Ended
+	// placeAwaitsHost means that the connection's bytes move only if a host takes them. A successor waits while they do.
+	placeAwaitsHost placeState = iota
+	// placeAwaitsNetwork means that the link or a dial holds the connection up, as it would a successor.
+	placeAwaitsNetwork
+	// placeClear means that the connection has nothing that a successor could overtake.
+	placeClear
+	// placeEnded is like placeClear, but final.
+	placeEnded
 )
 
-// A Status is what a connection reports about itself.
-type Status struct {
-	State    State
+// A placeStatus is what a connection reports about itself.
+type placeStatus struct {
+	State    placeState
 	Progress int64 // Progress grows while the connection's bytes move.
 }
 
-// A client is known at its server by its MQTT identifier, or else by its address.
-type client struct {
+// A clientKey identifies a client at its server by its MQTT identifier, or else by its address.
+type clientKey struct {
 	server netip.AddrPort
 	id     string
 	addr   netip.Addr
@@ -64,27 +50,27 @@ type client struct {
 	hadID bool
 }
 
-// A Table has the connection that each client's next one must follow. A stream has at most two entries,
+// A ClientTable has the connection that each client's next one must follow. A stream has at most two entries,
 // so the streams' budget bounds the table. The zero value is empty.
-type ConnorderTable struct{ last map[client]*Place }
+type ClientTable struct{ last map[clientKey]*place }
 
 // Len returns the number of entries.
-func (t *ConnorderTable) Len() int { return len(t.last) }
+func (t *ClientTable) Len() int { return len(t.last) }
 
 // UploadPause reports whether a connection that an address has closed still has bytes at the client's end.
 // If so, it also returns for how long its callers have seen none of them move.
-func (t *ConnorderTable) UploadPause(
+func (t *ClientTable) UploadPause(
 	now time.Duration, from netip.Addr, server netip.AddrPort,
 ) (pause time.Duration, hasUpload bool) {
 	pause = stream.Never
 	for _, hadID := range [...]bool{false, true} {
-		p := t.last[client{server: server, addr: from, hadID: hadID}]
+		p := t.last[clientKey{server: server, addr: from, hadID: hadID}]
 		if p == nil {
 			continue
 		}
 		lead := p.leadProgress()
 		progress := lead + p.stream.Acknowledged()
-		holdsBytes := lead > 0 || p.stream.Unsent() > 0 || p.status.State == AwaitsNetwork
+		holdsBytes := lead > 0 || p.stream.Unsent() > 0 || p.status.State == placeAwaitsNetwork
 		if !holdsBytes || progress == 0 { // An attempt that has never got through is no upload.
 			continue
 		}
@@ -97,67 +83,67 @@ func (t *ConnorderTable) UploadPause(
 	return pause, pause != stream.Never
 }
 
-// A stage is how far a Place has come in its Table.
-type stage uint8
+// A placeStage is how far a place has come in its ClientTable.
+type placeStage uint8
 
 const (
-	unidentified stage = iota
+	unidentified placeStage = iota
 	identified
 	closed // The client has closed the connection.
 	removed
 )
 
-// A Place is a connection's position among those of its client. It must not be copied once in use.
-type Place struct {
-	table  *ConnorderTable
+// A place is a connection's position among those of its client. It must not be copied once in use.
+type place struct {
+	table  *ClientTable
 	stream *stream.Stream
 	side   keepalive.Host
 	wake   func()
 
-	stage      stage
-	client     client
+	stage      placeStage
+	client     clientKey
 	isMQTT     bool
 	superseded bool
-	status     Status
-	successors []*Place // successors has the places that wait for this one.
+	status     placeStatus
+	successors []*place // successors has the places that wait for this one.
 
 	hasFollowed bool          // hasFollowed is set if the connection has had a predecessor.
-	predecessor *Place        // predecessor is nil once the connection no longer waits.
-	leader      *Place        // leader replaces it at the client's end, once the streams keep the order.
+	predecessor *place        // predecessor is nil once the connection no longer waits.
+	leader      *place        // leader replaces it at the client's end, once the streams keep the order.
 	leadEnd     int64         // The wait ends once the predecessor has written this many bytes.
 	movedAt     time.Duration // movedAt is when the wait began, or the predecessor's status last changed.
 
-	// uploaded is the last reading of [Table.UploadPause], and uploadedAt is when that reading has changed.
+	// uploaded is the last reading of [ClientTable.UploadPause], and uploadedAt is when that reading has changed.
 	uploaded   int64
 	uploadedAt time.Duration
 }
 
-// NewPlace returns the place of a connection whose host at this end is side. The function wake asks that
+// newPlace returns the place of a connection whose host at this end is side. The function wake asks that
 // connection to call Advance and Report soon. It must not call them itself.
-func (t *ConnorderTable) NewPlace(s *stream.Stream, side keepalive.Host, wake func()) Place {
+func (t *ClientTable) newPlace(s *stream.Stream, side keepalive.Host, wake func()) place {
 	if t.last == nil {
-		t.last = make(map[client]*Place)
+		t.last = make(map[clientKey]*place)
 	}
-	return Place{table: t, stream: s, side: side, wake: wake}
+	return place{table: t, stream: s, side: side, wake: wake}
 }
 
 // IsIdentified reports whether it is too late for Identify.
-func (p *Place) IsIdentified() bool { return p.stage != unidentified }
+func (p *place) IsIdentified() bool { return p.stage != unidentified }
 
 // HasID reports whether the client is known by its MQTT identifier.
-func (p *Place) HasID() bool { return p.client.id != "" }
+func (p *place) HasID() bool { return p.client.id != "" }
 
 // IsSuperseded reports whether the same MQTT client has connected again.
-func (p *Place) IsSuperseded() bool { return p.superseded }
+func (p *place) IsSuperseded() bool { return p.superseded }
 
 // IsAwaited reports whether another connection waits for this one.
-func (p *Place) IsAwaited() bool { return len(p.successors) > 0 }
+func (p *place) IsAwaited() bool { return len(p.successors) > 0 }
 
 // Waits reports whether the connection's first bytes must still wait.
-func (p *Place) Waits() bool { return p.predecessor != nil }
+func (p *place) Waits() bool { return p.predecessor != nil }
 
 // leadProgress returns a number that changes while the peer acknowledges the bytes that the connection waits for.
-func (p *Place) leadProgress() int64 {
+func (p *place) leadProgress() int64 {
 	if !p.Waits() {
 		return p.stream.LeadProgress()
 	}
@@ -165,12 +151,12 @@ func (p *Place) leadProgress() int64 {
 }
 
 // Identify finds the predecessor, once the connection's first bytes have shown who the client is.
-func (p *Place) Identify(now time.Duration, id string, isMQTT bool) {
+func (p *place) Identify(now time.Duration, id string, isMQTT bool) {
 	p.stage = identified
 	p.client = p.addressKey(false)
 	p.isMQTT = isMQTT
 	if id != "" {
-		p.client = client{server: p.client.server, id: id}
+		p.client = clientKey{server: p.client.server, id: id}
 	}
 	old := p.table.last[p.client]
 	if p.isOlderThan(old) {
@@ -201,23 +187,23 @@ func (p *Place) Identify(now time.Duration, id string, isMQTT bool) {
 
 // addressKey returns the key of the last connection, with or without an identifier,
 // that the client's address has closed.
-func (p *Place) addressKey(hadID bool) client {
+func (p *place) addressKey(hadID bool) clientKey {
 	from := p.stream.Key().Local
 	server := p.stream.Key().Remote
 	if p.side == keepalive.Broker {
 		from, server = server, from
 	}
-	return client{server: server, addr: from.Addr(), hadID: hadID}
+	return clientKey{server: server, addr: from.Addr(), hadID: hadID}
 }
 
 // isOlderThan reports whether another connection, which may be nil, has overtaken this one at the client's end.
-func (p *Place) isOlderThan(other *Place) bool {
+func (p *place) isOlderThan(other *place) bool {
 	return other != nil && p.side == keepalive.Broker && other.stream.Compare(p.stream) > 0
 }
 
 // acrossTLS returns the last connection that the address has closed, such that one of the two shows an identifier and
 // the other may hide it. It returns nil if there is none.
-func (p *Place) acrossTLS() *Place {
+func (p *place) acrossTLS() *place {
 	other := p.table.last[p.addressKey(!p.HasID())]
 	if other == nil || other.isMQTT == p.isMQTT || p.isOlderThan(other) {
 		return nil
@@ -225,7 +211,7 @@ func (p *Place) acrossTLS() *Place {
 	return other
 }
 
-func (p *Place) follow(now time.Duration, old *Place) {
+func (p *place) follow(now time.Duration, old *place) {
 	p.predecessor = old
 	p.movedAt = now
 	p.hasFollowed = true
@@ -234,15 +220,15 @@ func (p *Place) follow(now time.Duration, old *Place) {
 }
 
 // unsubscribe stops the predecessor's reports.
-func (p *Place) unsubscribe() {
+func (p *place) unsubscribe() {
 	if old := p.predecessor; old != nil {
-		old.successors = slices.DeleteFunc(old.successors, func(s *Place) bool { return s == p })
+		old.successors = slices.DeleteFunc(old.successors, func(s *place) bool { return s == p })
 	}
 }
 
 // ClientClosed makes the connection the predecessor of the next one from the same address, unless
 // their identifiers show that they belong to different clients.
-func (p *Place) ClientClosed() {
+func (p *place) ClientClosed() {
 	if p.stage != identified {
 		return
 	}
@@ -254,24 +240,24 @@ func (p *Place) ClientClosed() {
 
 // endsBefore reports whether an unrelated connection from the same address, which may be nil, has more bytes on their
 // way. An upload thereby keeps its place if its client also closes a short connection, such as an abandoned attempt.
-func (p *Place) endsBefore(other *Place) bool {
+func (p *place) endsBefore(other *place) bool {
 	isUnrelated := other != nil && p.side == keepalive.Client && !p.hasFollowed
 	return isUnrelated && p.stream.Unacknowledged() < other.stream.Unacknowledged()
 }
 
 // Report records the connection's status.
-func (p *Place) Report(now time.Duration, s Status) {
+func (p *place) Report(now time.Duration, s placeStatus) {
 	if s == p.status {
 		return
 	}
 	p.status = s
-	if s.State == Ended {
+	if s.State == placeEnded {
 		p.unsubscribe()
 	}
 	p.wakeSuccessors(now)
 }
 
-func (p *Place) wakeSuccessors(now time.Duration) {
+func (p *place) wakeSuccessors(now time.Duration) {
 	for _, s := range p.successors {
 		s.movedAt = now
 		s.wake()
@@ -279,7 +265,7 @@ func (p *Place) wakeSuccessors(now time.Duration) {
 }
 
 // Advance ends the wait if the predecessor can no longer be overtaken, or if there is no hope for its end.
-func (p *Place) Advance(now, rtt time.Duration) {
+func (p *place) Advance(now, rtt time.Duration) {
 	for now >= p.Deadline(rtt) {
 		old := p.predecessor
 		p.unsubscribe()
@@ -297,25 +283,25 @@ func (p *Place) Advance(now, rtt time.Duration) {
 }
 
 // Deadline returns when Advance must be called, which may be past or [stream.Never].
-func (p *Place) Deadline(rtt time.Duration) time.Duration {
+func (p *place) Deadline(rtt time.Duration) time.Duration {
 	switch old := p.predecessor; {
 	case old == nil:
 		return stream.Never
-	case old.status.State == Ended:
+	case old.status.State == placeEnded:
 		return 0
 	case old.Waits():
 		return stream.Never
-	case old.status.State == Clear, p.side == keepalive.Client && old.stream.Written() >= p.leadEnd:
+	case old.status.State == placeClear, p.side == keepalive.Client && old.stream.Written() >= p.leadEnd:
 		return 0
-	case old.status.State == AwaitsNetwork:
+	case old.status.State == placeAwaitsNetwork:
 		return stream.Never
 	}
 	return p.movedAt + PredecessorTimeout + 2*rtt
 }
 
-// Remove takes a connection that has reported Ended out of the table. If it ended while it or its stream waited, the
+// Remove takes a connection that has reported placeEnded out of the table. If it ended while it or its stream waited, the
 // client's next one waits for its predecessor instead.
-func (p *Place) Remove() {
+func (p *place) Remove() {
 	p.stage = removed
 	p.predecessor, p.leader = p.predecessor.skipRemoved(), p.leader.skipRemoved()
 	earlier := cmp.Or(p.predecessor, p.leader)
@@ -332,7 +318,7 @@ func (p *Place) Remove() {
 
 // skipRemoved returns the place itself or the nearest earlier one that has not been removed,
 // or nil. The place may be nil.
-func (p *Place) skipRemoved() *Place {
+func (p *place) skipRemoved() *place {
 	for p != nil && p.stage == removed {
 		p = cmp.Or(p.predecessor, p.leader)
 	}
@@ -340,4 +326,4 @@ func (p *Place) skipRemoved() *Place {
 }
 
 // keys returns the keys under which the table may have the connection.
-func (p *Place) keys() []client { return []client{p.client, p.addressKey(p.HasID())} }
+func (p *place) keys() []clientKey { return []clientKey{p.client, p.addressKey(p.HasID())} }

@@ -15,13 +15,13 @@ const (
 	rtt      = 200 * time.Millisecond
 	patience = PredecessorTimeout + 2*rtt
 	// These are the addresses of two devices and two brokers.
-	device, otherDevice          = "10.1.0.7", "10.1.0.8"
-	connorderBroker, otherBroker = "10.2.0.10:1883", "10.2.0.11:1883"
+	device, otherDevice        = "10.1.0.7", "10.1.0.8"
+	brokerAddress, otherBroker = "10.2.0.10:1883", "10.2.0.11:1883"
 )
 
 // A gateway drives the places at one end. A place advances only when it is woken or its deadline is due.
-type connorderGateway struct {
-	ConnorderTable
+type placeGateway struct {
+	ClientTable
 	t         *testing.T
 	side      keepalive.Host
 	now       time.Duration
@@ -31,25 +31,25 @@ type connorderGateway struct {
 }
 
 type conn struct {
-	Place
+	place
 	woken bool
 	due   time.Duration
 }
 
-func newGateway(t *testing.T, side keepalive.Host) *connorderGateway {
-	g := &connorderGateway{t: t, side: side, now: time.Hour, site: stream.NewSession(nil, 0), hub: stream.NewSession(nil, 0)}
+func newPlaceGateway(t *testing.T, side keepalive.Host) *placeGateway {
+	g := &placeGateway{t: t, side: side, now: time.Hour, site: stream.NewSession(nil, 0), hub: stream.NewSession(nil, 0)}
 	g.site.Resume(g.now)
 	g.hub.Resume(g.now)
 	return g
 }
 
-func atBothEnds(t *testing.T, test func(g *connorderGateway)) {
-	t.Run("client's end", func(t *testing.T) { test(newGateway(t, keepalive.Client)) })
-	t.Run("server's end", func(t *testing.T) { test(newGateway(t, keepalive.Broker)) })
+func atBothEnds(t *testing.T, test func(g *placeGateway)) {
+	t.Run("client's end", func(t *testing.T) { test(newPlaceGateway(t, keepalive.Client)) })
+	t.Run("server's end", func(t *testing.T) { test(newPlaceGateway(t, keepalive.Broker)) })
 }
 
 // carry passes one frame in each direction. The hub reads all bytes, and the result is its new stream, if any.
-func (g *connorderGateway) carry() (accepted *stream.Stream) {
+func (g *placeGateway) carry() (accepted *stream.Stream) {
 	g.frames++
 	for _, ends := range [][2]*stream.Session{{g.site, g.hub}, {g.hub, g.site}} {
 		from, to := ends[0], ends[1]
@@ -70,7 +70,7 @@ func (g *connorderGateway) carry() (accepted *stream.Stream) {
 }
 
 // open returns a connection that has not been identified.
-func (g *connorderGateway) open(from, to string) *conn {
+func (g *placeGateway) open(from, to string) *conn {
 	key := stream.Key{Local: netip.AddrPortFrom(netip.MustParseAddr(from), uint16(1+len(g.conns))), Remote: netip.MustParseAddrPort(to)}
 	s, err := g.site.Open(g.now, key, stream.Delivery{})
 	if err != nil {
@@ -80,12 +80,12 @@ func (g *connorderGateway) open(from, to string) *conn {
 		s = g.carry()
 	}
 	c := &conn{due: stream.Never}
-	c.Place = g.NewPlace(s, g.side, func() { c.woken = true })
+	c.place = g.newPlace(s, g.side, func() { c.woken = true })
 	g.conns = append(g.conns, c)
 	return c
 }
 
-func (g *connorderGateway) identify(c *conn, id string, isMQTT bool) *conn {
+func (g *placeGateway) identify(c *conn, id string, isMQTT bool) *conn {
 	c.Identify(g.now, id, isMQTT)
 	c.woken = true
 	g.sleep(0)
@@ -93,23 +93,23 @@ func (g *connorderGateway) identify(c *conn, id string, isMQTT bool) *conn {
 }
 
 // connect opens a connection from the device to the broker. Without an identifier, it is not MQTT.
-func (g *connorderGateway) connect(id string) *conn {
-	return g.identify(g.open(device, connorderBroker), id, id != "")
+func (g *placeGateway) connect(id string) *conn {
+	return g.identify(g.open(device, brokerAddress), id, id != "")
 }
 
-func (g *connorderGateway) report(c *conn, s Status) {
+func (g *placeGateway) report(c *conn, s placeStatus) {
 	c.Report(g.now, s)
 	g.sleep(0)
 }
 
-func (g *connorderGateway) end(c *conn) {
-	g.report(c, Status{State: Ended})
+func (g *placeGateway) end(c *conn) {
+	g.report(c, placeStatus{State: placeEnded})
 	c.Remove()
 }
 
-func (g *connorderGateway) sleep(d time.Duration) {
+func (g *placeGateway) sleep(d time.Duration) {
 	g.now += d
-	isDue := func(c *conn) bool { return (c.woken || c.due <= g.now) && c.status.State != Ended }
+	isDue := func(c *conn) bool { return (c.woken || c.due <= g.now) && c.status.State != placeEnded }
 	for i := slices.IndexFunc(g.conns, isDue); i >= 0; i = slices.IndexFunc(g.conns, isDue) {
 		c := g.conns[i]
 		c.woken = false
@@ -118,10 +118,10 @@ func (g *connorderGateway) sleep(d time.Duration) {
 	}
 }
 
-func (g *connorderGateway) wantWaiting(when string, want ...*conn) {
+func (g *placeGateway) wantWaiting(when string, want ...*conn) {
 	g.t.Helper()
 	for i, c := range g.conns {
-		if c.status.State != Ended && c.Waits() != slices.Contains(want, c) {
+		if c.status.State != placeEnded && c.Waits() != slices.Contains(want, c) {
 			g.t.Errorf("%s: connection %d waits: %v", when, i, c.Waits())
 		}
 	}
@@ -134,23 +134,23 @@ func TestWhoIsTheSameClient(t *testing.T) {
 		from, to, id string
 		waits        bool
 	}{
-		"the same identifier":                {"a", false, device, connorderBroker, "a", true},
-		"it from another address":            {"a", false, otherDevice, connorderBroker, "a", true},
-		"it after a close":                   {"a", true, device, connorderBroker, "a", true},
+		"the same identifier":                {"a", false, device, brokerAddress, "a", true},
+		"it from another address":            {"a", false, otherDevice, brokerAddress, "a", true},
+		"it after a close":                   {"a", true, device, brokerAddress, "a", true},
 		"it at another server":               {"a", false, device, otherBroker, "a", false},
-		"another identifier":                 {"a", true, device, connorderBroker, "b", false},
-		"a hidden identifier after a close":  {"a", true, device, connorderBroker, "", true},
-		"a hidden one without a close":       {"a", false, device, connorderBroker, "", false},
-		"a hidden one from another address":  {"a", true, otherDevice, connorderBroker, "", false},
-		"an identifier after a hidden one":   {"", true, device, connorderBroker, "a", true},
-		"it beside an open hidden one":       {"", false, device, connorderBroker, "a", false},
-		"an address with an open connection": {"", false, device, connorderBroker, "", false},
-		"an address that has closed one":     {"", true, device, connorderBroker, "", true},
+		"another identifier":                 {"a", true, device, brokerAddress, "b", false},
+		"a hidden identifier after a close":  {"a", true, device, brokerAddress, "", true},
+		"a hidden one without a close":       {"a", false, device, brokerAddress, "", false},
+		"a hidden one from another address":  {"a", true, otherDevice, brokerAddress, "", false},
+		"an identifier after a hidden one":   {"", true, device, brokerAddress, "a", true},
+		"it beside an open hidden one":       {"", false, device, brokerAddress, "a", false},
+		"an address with an open connection": {"", false, device, brokerAddress, "", false},
+		"an address that has closed one":     {"", true, device, brokerAddress, "", true},
 		"that address at another server":     {"", true, device, otherBroker, "", false},
-		"another address":                    {"", true, otherDevice, connorderBroker, "", false},
+		"another address":                    {"", true, otherDevice, brokerAddress, "", false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			atBothEnds(t, func(g *connorderGateway) {
+			atBothEnds(t, func(g *placeGateway) {
 				old := g.connect(test.oldID)
 				if test.oldHasClosed {
 					old.ClientClosed()
@@ -170,9 +170,9 @@ func TestWhoIsTheSameClient(t *testing.T) {
 }
 
 func TestMQTTClientWithoutIdentifierWaitsOnlyAtTheServer(t *testing.T) {
-	atBothEnds(t, func(g *connorderGateway) {
+	atBothEnds(t, func(g *placeGateway) {
 		g.connect("").ClientClosed()
-		if next := g.identify(g.open(device, connorderBroker), "", true); next.Waits() != (g.side == keepalive.Broker) {
+		if next := g.identify(g.open(device, brokerAddress), "", true); next.Waits() != (g.side == keepalive.Broker) {
 			g.t.Errorf("it waits: %v", next.Waits())
 		}
 	})
@@ -180,9 +180,9 @@ func TestMQTTClientWithoutIdentifierWaitsOnlyAtTheServer(t *testing.T) {
 
 func TestMQTTClientsWithAndWithoutIdentifierAreUnrelated(t *testing.T) {
 	for _, ids := range [][2]string{{"a", ""}, {"", "a"}} {
-		atBothEnds(t, func(g *connorderGateway) {
+		atBothEnds(t, func(g *placeGateway) {
 			for _, id := range ids {
-				g.identify(g.open(device, connorderBroker), id, true).ClientClosed()
+				g.identify(g.open(device, brokerAddress), id, true).ClientClosed()
 			}
 			g.wantWaiting("after both have closed")
 		})
@@ -190,7 +190,7 @@ func TestMQTTClientsWithAndWithoutIdentifierAreUnrelated(t *testing.T) {
 }
 
 func TestAbandonedHandshakeDoesNotHideAnUpload(t *testing.T) {
-	g := newGateway(t, keepalive.Client)
+	g := newPlaceGateway(t, keepalive.Client)
 	upload, abandoned := g.connect("a"), g.connect("")
 	upload.stream.Write(g.now, make([]byte, 8<<10), stream.Delivery{})
 	upload.ClientClosed()
@@ -204,14 +204,14 @@ func TestAbandonedHandshakeDoesNotHideAnUpload(t *testing.T) {
 // The hub has given up an attempt whose bytes were waiting in its stream, behind the upload.
 func TestUploadOutlastsTheAttemptThatFollowedIt(t *testing.T) {
 	for _, id := range []string{"", "a"} {
-		g := newGateway(t, keepalive.Client)
+		g := newPlaceGateway(t, keepalive.Client)
 		upload := g.connect(id)
 		upload.ClientClosed()
-		g.report(upload, Status{State: Ended})
+		g.report(upload, placeStatus{State: placeEnded})
 		attempt := g.connect(id)
 		attempt.ClientClosed()
 		g.end(attempt)
-		g.open(device, connorderBroker).Identify(g.now, id, id != "")
+		g.open(device, brokerAddress).Identify(g.now, id, id != "")
 		if !upload.IsAwaited() {
 			t.Errorf("%q: the next connection does not follow the upload", id)
 		}
@@ -220,10 +220,10 @@ func TestUploadOutlastsTheAttemptThatFollowedIt(t *testing.T) {
 
 func TestUploadPause(t *testing.T) {
 	for _, id := range []string{"", "a"} {
-		g := newGateway(t, keepalive.Client)
+		g := newPlaceGateway(t, keepalive.Client)
 		c := g.connect(id)
 		want := func(when string, want time.Duration) {
-			pause, hasUpload := g.UploadPause(g.now, netip.MustParseAddr(device), netip.MustParseAddrPort(connorderBroker))
+			pause, hasUpload := g.UploadPause(g.now, netip.MustParseAddr(device), netip.MustParseAddrPort(brokerAddress))
 			if pause != want || hasUpload != (want != stream.Never) {
 				t.Errorf("%q, %s: got %v and %v", id, when, pause, hasUpload)
 			}
@@ -250,10 +250,10 @@ func TestUploadPause(t *testing.T) {
 func TestHiddenAndVisibleIdentifiersLeaveNoEntry(t *testing.T) {
 	for seed := range uint64(400) {
 		random := rand.New(rand.NewPCG(seed, 0))
-		g := newGateway(t, keepalive.Host(seed%2))
+		g := newPlaceGateway(t, keepalive.Host(seed%2))
 		for range 6 {
 			id, from := []string{"", "a", "b"}[random.IntN(3)], []string{device, otherDevice}[random.IntN(2)]
-			g.identify(g.open(from, connorderBroker), id, id != "")
+			g.identify(g.open(from, brokerAddress), id, id != "")
 			g.conns[random.IntN(len(g.conns))].ClientClosed()
 		}
 		for _, i := range random.Perm(len(g.conns)) {
@@ -266,8 +266,8 @@ func TestHiddenAndVisibleIdentifiersLeaveNoEntry(t *testing.T) {
 }
 
 func TestConnectionWithoutBytesHoldsNobodyUp(t *testing.T) {
-	atBothEnds(t, func(g *connorderGateway) {
-		silent := g.open(device, connorderBroker)
+	atBothEnds(t, func(g *placeGateway) {
+		silent := g.open(device, brokerAddress)
 		silent.ClientClosed()
 		g.connect("")
 		g.wantWaiting("after a close without bytes")
@@ -279,8 +279,8 @@ func TestConnectionWithoutBytesHoldsNobodyUp(t *testing.T) {
 
 // The server's end can identify two connections in the wrong order. The older one must not wait for the newer.
 func TestOlderConnectionDoesNotTakeOver(t *testing.T) {
-	g := newGateway(t, keepalive.Broker)
-	older, newer := g.open(device, connorderBroker), g.connect("a")
+	g := newPlaceGateway(t, keepalive.Broker)
+	older, newer := g.open(device, brokerAddress), g.connect("a")
 	g.identify(older, "a", true)
 	g.wantWaiting("after both are identified")
 	third := g.connect("a")
@@ -290,19 +290,19 @@ func TestOlderConnectionDoesNotTakeOver(t *testing.T) {
 }
 
 func TestWaitLastsWhileThePredecessorMoves(t *testing.T) {
-	atBothEnds(t, func(g *connorderGateway) {
+	atBothEnds(t, func(g *placeGateway) {
 		old, next := g.connect("a"), g.connect("a")
 		for progress := range int64(3) {
 			g.sleep(patience - 1)
 			g.wantWaiting("just before the timeout", next)
-			g.report(old, Status{Progress: progress + 1})
+			g.report(old, placeStatus{Progress: progress + 1})
 		}
-		g.report(old, Status{State: AwaitsNetwork})
+		g.report(old, placeStatus{State: placeAwaitsNetwork})
 		g.sleep(time.Hour)
 		g.wantWaiting("during an outage", next)
-		g.report(old, Status{Progress: 9})
+		g.report(old, placeStatus{Progress: 9})
 		g.sleep(patience - 1)
-		g.report(old, Status{Progress: 9})
+		g.report(old, placeStatus{Progress: 9})
 		g.wantWaiting("after the outage", next)
 		g.sleep(1)
 		g.wantWaiting("at the timeout")
@@ -313,7 +313,7 @@ func TestWaitLastsWhileThePredecessorMoves(t *testing.T) {
 }
 
 func TestTimeoutBeginsWhenThePredecessorStopsWaiting(t *testing.T) {
-	atBothEnds(t, func(g *connorderGateway) {
+	atBothEnds(t, func(g *placeGateway) {
 		g.connect("a")
 		g.connect("a")
 		third := g.connect("a")
@@ -326,8 +326,8 @@ func TestTimeoutBeginsWhenThePredecessorStopsWaiting(t *testing.T) {
 }
 
 func TestPredecessorLearnsWhetherItIsAwaited(t *testing.T) {
-	g := newGateway(t, keepalive.Client)
-	old, next := g.connect("a"), g.open(device, connorderBroker)
+	g := newPlaceGateway(t, keepalive.Client)
+	old, next := g.connect("a"), g.open(device, brokerAddress)
 	next.Identify(g.now, "a", true)
 	if !old.woken {
 		t.Error("the predecessor was not woken")
@@ -340,11 +340,11 @@ func TestPredecessorLearnsWhetherItIsAwaited(t *testing.T) {
 
 // The wait ends when the predecessor has written its bytes, so the streams must keep the order from there on.
 func TestSuccessorsBytesLeaveLast(t *testing.T) {
-	g := newGateway(t, keepalive.Client)
+	g := newPlaceGateway(t, keepalive.Client)
 	old, next := g.connect("a"), g.connect("a")
 	g.carry()
 	old.stream.Write(g.now, make([]byte, 8<<10), stream.Delivery{})
-	g.report(old, Status{State: Clear})
+	g.report(old, placeStatus{State: placeClear})
 	next.stream.Write(g.now, []byte("x"), stream.Delivery{})
 	for next.stream.Unsent() > 0 {
 		g.site.Next(nil, g.now, g.frames+1, true)
@@ -357,7 +357,7 @@ func TestSuccessorsBytesLeaveLast(t *testing.T) {
 
 // An unrelated upload from the same address must not hold a connection up for as long as it lasts.
 func TestWaitForAnAddressEndsAfterItsLead(t *testing.T) {
-	g := newGateway(t, keepalive.Client)
+	g := newPlaceGateway(t, keepalive.Client)
 	old := g.connect("")
 	reader := g.carry()
 	reader.Connect(g.now, stream.Delivery{})
@@ -368,7 +368,7 @@ func TestWaitForAnAddressEndsAfterItsLead(t *testing.T) {
 			data, _ := reader.Peek()
 			reader.Consume(g.now, len(data))
 		}
-		g.report(old, Status{Progress: old.stream.Written()})
+		g.report(old, placeStatus{Progress: old.stream.Written()})
 	}
 	write(100)
 	old.ClientClosed()
@@ -383,14 +383,14 @@ func TestWaitForAnAddressEndsAfterItsLead(t *testing.T) {
 func TestNoConnectionOvertakesAnEarlierOne(t *testing.T) {
 	for seed := range uint64(400) {
 		random := rand.New(rand.NewPCG(seed, 0))
-		g := newGateway(t, keepalive.Host(seed%2))
+		g := newPlaceGateway(t, keepalive.Host(seed%2))
 		for step := 0; step < 40 && !t.Failed(); step++ {
 			if len(g.conns) == 0 || random.IntN(3) == 0 {
-				g.report(g.connect([]string{"a", "b"}[random.IntN(2)]), Status{State: AwaitsNetwork})
+				g.report(g.connect([]string{"a", "b"}[random.IntN(2)]), placeStatus{State: placeAwaitsNetwork})
 			} else if c := g.conns[random.IntN(len(g.conns))]; c.stage == identified && random.IntN(3) == 0 {
 				c.ClientClosed()
-			} else if c.status.State != Ended {
-				g.report(c, Status{State: []State{Clear, Ended, Ended}[random.IntN(3)]})
+			} else if c.status.State != placeEnded {
+				g.report(c, placeStatus{State: []placeState{placeClear, placeEnded, placeEnded}[random.IntN(3)]})
 			} else if c.stage != removed {
 				c.Remove()
 			}
@@ -400,7 +400,7 @@ func TestNoConnectionOvertakesAnEarlierOne(t *testing.T) {
 				if isBusy[c.client.id] {
 					waiting = append(waiting, c)
 				}
-				isBusy[c.client.id] = isBusy[c.client.id] || c.status.State == AwaitsNetwork
+				isBusy[c.client.id] = isBusy[c.client.id] || c.status.State == placeAwaitsNetwork
 			}
 			g.wantWaiting("after a random event", waiting...)
 		}

@@ -288,7 +288,7 @@ func (c *Conn) stepOrder(now time.Duration) {
 		c.actions.WakeWriter = true
 	}
 	c.stepBy(c.place.Deadline(c.link.RTT))
-	status := Status{Progress: c.Progress()}
+	status := placeStatus{Progress: c.Progress()}
 	if c.side == keepalive.Client {
 		status.State = c.orderAtClient(now)
 	} else {
@@ -300,30 +300,30 @@ func (c *Conn) stepOrder(now time.Duration) {
 	}
 }
 
-// orderAtClient is Clear once the stream has everything that the client has sent.
-func (c *Conn) orderAtClient(now time.Duration) State {
+// orderAtClient is placeClear once the stream has everything that the client has sent.
+func (c *Conn) orderAtClient(now time.Duration) placeState {
 	isQuiet := !c.in.isBlocked() && (c.in.unblockedAt == 0 || now >= c.in.unblockedAt+quietTime)
 	switch {
 	case c.in.state == inputEnded, c.in.state == inputOpen && isQuiet:
-		return Clear
+		return placeClear
 	case c.stream.Unacknowledged() > 0:
-		return AwaitsNetwork
+		return placeAwaitsNetwork
 	}
-	return AwaitsHost
+	return placeAwaitsHost
 }
 
-// orderAtServer is Clear once a successor can no longer overtake anything at the server. A broker shows by its
+// orderAtServer is placeClear once a successor can no longer overtake anything at the server. A broker shows by its
 // own close that it has read a closed connection. Other servers need not close.
-func (c *Conn) orderAtServer(now time.Duration) State {
+func (c *Conn) orderAtServer(now time.Duration) placeState {
 	owesReaction := c.place.HasID() && (!c.mqtt.Local() || c.stream.PeerClosed())
 	isLost := c.place.IsAwaited() && c.host.isUnheard(now) // Otherwise the reading may be old.
 	switch {
 	case c.in.state == inputEnded, c.phase == expired, isLost, c.HostHasAll() && !owesReaction:
-		return Clear
+		return placeClear
 	case c.stream.Outcome() == stream.Pending:
-		return AwaitsNetwork
+		return placeAwaitsNetwork
 	}
-	return AwaitsHost
+	return placeAwaitsHost
 }
 
 // stepHost plans the next reading of the host's connection.

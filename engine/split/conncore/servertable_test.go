@@ -11,7 +11,7 @@ var trustedServer = netip.MustParseAddrPort("10.2.0.10:1883")
 // Clients that keep connecting must not renew the trust in a server that answers none of them.
 func TestTrustEndsWithTheOldestUnansweredStream(t *testing.T) {
 	const start, replyTime = time.Hour, 3 * time.Second
-	var s ServersTable
+	var s ServerTable
 	want := func(when string, now time.Duration, trusts bool) {
 		t.Helper()
 		if s.Trusts(now, trustedServer, replyTime) != trusts {
@@ -37,7 +37,7 @@ func TestTrustEndsWithTheOldestUnansweredStream(t *testing.T) {
 }
 
 func TestAskingStreamsAreBounded(t *testing.T) {
-	var s ServersTable
+	var s ServerTable
 	for i := range MaxAsking {
 		if !s.MayAsk(trustedServer) {
 			t.Fatalf("only %d streams may ask", i)
@@ -60,5 +60,20 @@ func TestAskingStreamsAreBounded(t *testing.T) {
 	}
 	if len(s.asking) != 0 {
 		t.Errorf("the table keeps %v", s.asking)
+	}
+}
+
+func TestTrustedServersAreBounded(t *testing.T) {
+	var s ServerTable
+	for port := range uint16(maxTrusted) {
+		s.Trust(netip.AddrPortFrom(trustedServer.Addr(), port))
+	}
+	s.Trust(netip.AddrPortFrom(trustedServer.Addr(), 0))
+	if len(s.trusted) != maxTrusted {
+		t.Errorf("%d trusted servers at the bound", len(s.trusted))
+	}
+	s.Trust(trustedServer)
+	if _, ok := s.trusted[trustedServer]; !ok || len(s.trusted) > maxTrusted {
+		t.Errorf("%d trusted servers past the bound, the newest among them: %v", len(s.trusted), ok)
 	}
 }

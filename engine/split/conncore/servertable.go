@@ -17,14 +17,14 @@ const (
 	never time.Duration = math.MaxInt64
 )
 
-// A Path leads from a client's address to a server. A firewall or a route may treat each client differently.
-type Path struct {
+// A ServerPath leads from a client's address to a server. A firewall or a route may treat each client differently.
+type ServerPath struct {
 	Client netip.Addr
 	Server netip.AddrPort
 }
 
-// A Table holds the servers behind one peer. The zero value trusts none.
-type ServersTable struct {
+// A ServerTable holds the servers behind one peer. The zero value trusts none.
+type ServerTable struct {
 	// trusted has the servers that accepted their last connection and have ended none unprompted. The
 	// value is when the oldest stream since then was opened, or never.
 	trusted map[netip.AddrPort]time.Duration
@@ -33,7 +33,7 @@ type ServersTable struct {
 }
 
 // Trust records that a server has accepted a connection.
-func (t *ServersTable) Trust(server netip.AddrPort) {
+func (t *ServerTable) Trust(server netip.AddrPort) {
 	_, known := t.trusted[server]
 	if t.trusted == nil || (!known && len(t.trusted) >= maxTrusted) {
 		t.trusted = make(map[netip.AddrPort]time.Duration)
@@ -42,29 +42,29 @@ func (t *ServersTable) Trust(server netip.AddrPort) {
 }
 
 // Distrust records that a server has failed or dropped a connection.
-func (t *ServersTable) Distrust(server netip.AddrPort) { delete(t.trusted, server) }
+func (t *ServerTable) Distrust(server netip.AddrPort) { delete(t.trusted, server) }
 
 // DistrustAll forgets all trusted servers.
-func (t *ServersTable) DistrustAll() { clear(t.trusted) }
+func (t *ServerTable) DistrustAll() { clear(t.trusted) }
 
 // Expect records that a stream has been opened without waiting for its outcome.
-func (t *ServersTable) Expect(now time.Duration, server netip.AddrPort) {
+func (t *ServerTable) Expect(now time.Duration, server netip.AddrPort) {
 	if since, ok := t.trusted[server]; ok {
 		t.trusted[server] = min(since, now)
 	}
 }
 
 // Trusts reports whether a server is trusted, and has not left a stream unanswered for replyTime.
-func (t *ServersTable) Trusts(now time.Duration, server netip.AddrPort, replyTime time.Duration) bool {
+func (t *ServerTable) Trusts(now time.Duration, server netip.AddrPort, replyTime time.Duration) bool {
 	since, ok := t.trusted[server]
 	return ok && now-replyTime < since
 }
 
 // MayAsk reports whether another stream may wait for its outcome.
-func (t *ServersTable) MayAsk(server netip.AddrPort) bool { return t.asking[server] < MaxAsking }
+func (t *ServerTable) MayAsk(server netip.AddrPort) bool { return t.asking[server] < MaxAsking }
 
 // BeginAsking counts a stream that waits for its outcome.
-func (t *ServersTable) BeginAsking(server netip.AddrPort) {
+func (t *ServerTable) BeginAsking(server netip.AddrPort) {
 	if t.asking == nil {
 		t.asking = make(map[netip.AddrPort]int)
 	}
@@ -72,7 +72,7 @@ func (t *ServersTable) BeginAsking(server netip.AddrPort) {
 }
 
 // EndAsking undoes BeginAsking.
-func (t *ServersTable) EndAsking(server netip.AddrPort) {
+func (t *ServerTable) EndAsking(server netip.AddrPort) {
 	t.asking[server]--
 	if t.asking[server] == 0 {
 		delete(t.asking, server)
