@@ -31,13 +31,20 @@
 // burst therefore waits for the window. The gateway infers a device's timeout from what the device does next, so it
 // misses a device that gives up without repeating its message.
 //
-// For AMQP, STOMP and MQTT over WebSocket, the gateway reads the negotiated keepalive, and ends every wait before the
-// other host would time out.
+// The messages of AMQP, STOMP and MQTT over WebSocket count as requests, whose frames ask for an acknowledgement, unless
+// package oneway finds that nothing answers them. That changes no wait. An urgent message stays a request, and so does
+// one whose late repair could exceed the keepalive. Inside WebSocket, the messages of AMQP and STOMP have unknown topics,
+// and wait for a burst.
 //
-// The messages of those protocols count as requests, whose frames ask for an acknowledgement, unless package oneway
-// finds that nothing answers them. That changes no wait. An urgent message stays a request, and so does one whose late
-// repair could exceed the keepalive. Inside WebSocket, the messages of AMQP and STOMP have unknown topics, and wait for
-// a burst.
+// # Keepalives
+//
+// A host sends no keepalives while it sends messages. If a gateway held those messages for too long, the other host
+// would therefore end the connection. A [Handshake] reads from a connection's first bytes how long each host may be
+// silent, and every wait ends before that limit. It knows AMQP 0-9-1, AMQP 1.0 and STOMP, also inside WebSocket, and
+// MQTT inside WebSocket. MQTT over TCP needs no limit, because the broker's gateway pings in the client's place.
+//
+// A connection has no known limit if it begins with a PROXY header, if WebSocket compresses its handshake, or if
+// that handshake exceeds maxHandshakeBytes or maxHandshakeWrites.
 //
 // # Urgent topics
 //

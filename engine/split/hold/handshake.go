@@ -1,16 +1,3 @@
-// Package idletime reads from a connection's handshake how long each host may be silent.
-//
-// A host sends no keepalives while it sends messages. If a gateway held those messages for too long, the other host
-// would therefore end the connection. The package knows AMQP 0-9-1, AMQP 1.0 and STOMP,
-// also inside WebSocket, and MQTT inside WebSocket.
-// MQTT over TCP needs no limit, because the broker's gateway pings in the client's place.
-// The package has no goroutine, clock or I/O.
-//
-// # Limitations
-//
-// A connection has no known limit if it begins with a PROXY header, if WebSocket compresses its handshake, or if
-// that handshake exceeds maxBytes or maxWrites.
-
 package hold
 
 import (
@@ -21,20 +8,20 @@ import (
 )
 
 const (
-	// maxBytes is how many bytes of each direction are kept.
-	maxBytes = 16 << 10
-	// maxWrites bounds the work, because the handshake is parsed again after each write.
-	maxWrites = 256
+	// maxHandshakeBytes is how many bytes of each direction are kept.
+	maxHandshakeBytes = 16 << 10
+	// maxHandshakeWrites bounds the work, because the handshake is parsed again after each write.
+	maxHandshakeWrites = 256
 )
 
-// A Limit says how long one host may be silent. The zero value means that no limit is known.
-type Limit struct {
+// A SilenceLimit says how long one host may be silent. The zero value means that no limit is known.
+type SilenceLimit struct {
 	Interval time.Duration // Interval is the usual time between the keepalives of an idle host.
 	Timeout  time.Duration // Timeout is the shortest silence after which the other host may end the connection.
 }
 
-// limits has the Limit of each host.
-type limits struct{ client, server Limit }
+// silenceLimits has the SilenceLimit of each host.
+type silenceLimits struct{ client, server SilenceLimit }
 
 // A Handshake follows the first bytes of a connection for one of its hosts. The zero value is ready for use.
 type Handshake struct {
@@ -43,13 +30,13 @@ type Handshake struct {
 	isClient       bool // isClient is set if the host has spoken first, as the clients of all these protocols do.
 	isOver         bool
 	isRead         bool
-	limit          Limit
+	limit          SilenceLimit
 }
 
 // Limit returns the host's limit. It is zero until the handshake is complete.
-func (h *Handshake) Limit() Limit { return h.limit }
+func (h *Handshake) Limit() SilenceLimit { return h.limit }
 
-// IsRead reports whether the handshake was understood to its end. A zero Limit then means that the host has none.
+// IsRead reports whether the handshake was understood to its end. A zero limit then means that the host has none.
 func (h *Handshake) IsRead() bool { return h.isRead }
 
 // Sent takes the host's next bytes, which are borrowed for the call.
@@ -70,9 +57,9 @@ func (h *Handshake) add(b []byte, isSent bool) {
 	if isSent == h.isClient {
 		kept = &h.client
 	}
-	*kept = append(*kept, b[:min(len(b), maxBytes-len(*kept))]...)
-	both, err := parse(h.client, h.server)
-	if errors.Is(err, parsers.ErrCut) && h.writes < maxWrites && len(*kept) < maxBytes {
+	*kept = append(*kept, b[:min(len(b), maxHandshakeBytes-len(*kept))]...)
+	both, err := parseHandshake(h.client, h.server)
+	if errors.Is(err, parsers.ErrCut) && h.writes < maxHandshakeWrites && len(*kept) < maxHandshakeBytes {
 		return
 	}
 	limit := both.server

@@ -16,13 +16,13 @@ import (
 	"sheaf/parsers/websocket"
 )
 
-// errUnknown means that a connection has none of the protocols here.
-var errUnknown = errors.New("unknown protocol")
+// errUnknownProtocol means that a connection has none of the protocols here.
+var errUnknownProtocol = errors.New("unknown protocol")
 
 // protocols lists the clients' first bytes, on TCP or inside WebSocket. The first match applies.
 var protocols = []struct {
 	prefix []byte
-	parse  func(client, server []byte) (limits, error)
+	parse  func(client, server []byte) (silenceLimits, error)
 }{
 	{[]byte("AMQP\x00\x01"), parseAMQP10},
 	{[]byte("AMQP\x03\x01"), parseAMQP10}, // SASL comes first.
@@ -31,20 +31,20 @@ var protocols = []struct {
 	{[]byte("STOMP"), parseSTOMP},
 }
 
-// parse returns the limits that the hosts' first bytes set. The error is [parsers.ErrCut] if it needs more bytes.
-func parse(client, server []byte) (limits, error) {
+// parseHandshake returns the limits that the hosts' first bytes set. The error is [parsers.ErrCut] if it needs more bytes.
+func parseHandshake(client, server []byte) (silenceLimits, error) {
 	upgrade := []byte("GET ")
 	switch {
 	case bytes.HasPrefix(client, upgrade):
 		return parseWebSocket(client, server)
 	case bytes.HasPrefix(upgrade, client):
-		return limits{}, parsers.ErrCut
+		return silenceLimits{}, parsers.ErrCut
 	}
 	return parseProtocol(client, server)
 }
 
 // parseWebSocket reads the handshake of the protocol inside WebSocket.
-func parseWebSocket(clientFrames, serverFrames []byte) (limits, error) {
+func parseWebSocket(clientFrames, serverFrames []byte) (silenceLimits, error) {
 	const mqttConnect = 0x10
 	client, clientErr := unmask(clientFrames)
 	server, serverErr := unmask(serverFrames)
@@ -56,26 +56,26 @@ func parseWebSocket(clientFrames, serverFrames []byte) (limits, error) {
 	both, err := parseInner(client, server)
 	mayContinue := errors.Is(clientErr, parsers.ErrCut) && errors.Is(serverErr, parsers.ErrCut)
 	if errors.Is(err, parsers.ErrCut) && !mayContinue {
-		return limits{}, errUnknown
+		return silenceLimits{}, errUnknownProtocol
 	}
 	return both, err
 }
 
-func parseProtocol(client, server []byte) (limits, error) {
+func parseProtocol(client, server []byte) (silenceLimits, error) {
 	for _, p := range protocols {
 		if bytes.HasPrefix(client, p.prefix) {
 			return p.parse(client, server)
 		}
 		if bytes.HasPrefix(p.prefix, client) {
-			return limits{}, parsers.ErrCut
+			return silenceLimits{}, parsers.ErrCut
 		}
 	}
-	return limits{}, errUnknown
+	return silenceLimits{}, errUnknownProtocol
 }
 
 // parseMQTT reads the keepalive of MQTT. The broker may replace the client's value, and waits for half as long
 // again (MQTT 5.0 sections 3.1.2.10 and 3.2.2.3.14).
-func parseMQTT(client, server []byte) (limits, error) {
+func parseMQTT(client, server []byte) (silenceLimits, error) {
 	const propertyServerKeepAlive = 0x13
 	var (
 		keepalive time.Duration
@@ -84,7 +84,7 @@ func parseMQTT(client, server []byte) (limits, error) {
 	for _, b := range [][]byte{client, server} {
 		m, packet, err := firstMQTTPacket(b, version)
 		if err != nil {
-			return limits{}, err
+			return silenceLimits{}, err
 		}
 		version = m.Version
 		for _, f := range m.Fields {
@@ -94,7 +94,7 @@ func parseMQTT(client, server []byte) (limits, error) {
 			}
 		}
 	}
-	return limits{client: Limit{Interval: keepalive, Timeout: keepalive * 3 / 2}}, nil
+	return silenceLimits{client: SilenceLimit{Interval: keepalive, Timeout: keepalive * 3 / 2}}, nil
 }
 
 // firstMQTTPacket returns the first packet in b that is not an AUTH, and the bytes from its start.
@@ -124,16 +124,16 @@ func unmask(frames []byte) (payload []byte, err error) {
 
 // parseAMQP reads the heartbeat period of AMQP 0-9-1, which the client decides. Hosts usually send two heartbeats in
 // a period. The specification and RabbitMQ tolerate two periods of silence, but pika and other clients only about one.
-func parseAMQP(client, _ []byte) (limits, error) {
+func parseAMQP(client, _ []byte) (silenceLimits, error) {
 	for {
 		frame, n, err := amqp.Parse(client)
 		if err != nil {
-			return limits{}, err
+			return silenceLimits{}, err
 		}
 		if frame.Name == amqp.ConnectionTuneOK {
 			field, _ := frame.Field("heartbeat")
 			period := duration(field.Bytes(client), time.Second)
-			return limits{client: Limit{Interval: period / 2, Timeout: period * 3 / 2}, server: strict(period)}, nil
+			return silenceLimits{client: SilenceLimit{Interval: period / 2, Timeout: period * 3 / 2}, server: strict(period)}, nil
 		}
 		client = client[n:]
 	}
@@ -141,10 +141,10 @@ func parseAMQP(client, _ []byte) (limits, error) {
 
 // parseAMQP10 reads the idle timeout that each host of AMQP 1.0 sets for the other (section 2.4.5). A host should
 // announce only half of its real timeout, but many announce all of it.
-func parseAMQP10(client, server []byte) (limits, error) {
+func parseAMQP10(client, server []byte) (silenceLimits, error) {
 	forServer, clientErr := idleTimeout(client)
 	forClient, serverErr := idleTimeout(server)
-	return limits{client: strict(forClient), server: strict(forServer)}, cmp.Or(clientErr, serverErr)
+	return silenceLimits{client: strict(forClient), server: strict(forServer)}, cmp.Or(clientErr, serverErr)
 }
 
 func idleTimeout(b []byte) (time.Duration, error) {
@@ -162,16 +162,16 @@ func idleTimeout(b []byte) (time.Duration, error) {
 }
 
 // parseSTOMP reads the heart-beat headers (STOMP 1.2, "Heart-beating"). ActiveMQ adds no margin to their intervals.
-func parseSTOMP(client, server []byte) (limits, error) {
+func parseSTOMP(client, server []byte) (silenceLimits, error) {
 	clientSends, clientWants, clientErr := heartBeat(client)
 	serverSends, serverWants, serverErr := heartBeat(server)
-	agree := func(sends, wants time.Duration) Limit {
+	agree := func(sends, wants time.Duration) SilenceLimit {
 		if sends == 0 || wants == 0 {
-			return Limit{}
+			return SilenceLimit{}
 		}
 		return strict(max(sends, wants))
 	}
-	return limits{client: agree(clientSends, serverWants), server: agree(serverSends, clientWants)},
+	return silenceLimits{client: agree(clientSends, serverWants), server: agree(serverSends, clientWants)},
 		cmp.Or(clientErr, serverErr)
 }
 
@@ -191,7 +191,9 @@ func heartBeat(b []byte) (sends, wants time.Duration, err error) {
 }
 
 // strict returns the limit of a host that gets no margin beyond the negotiated period.
-func strict(period time.Duration) Limit { return Limit{Interval: period / 2, Timeout: period} }
+func strict(period time.Duration) SilenceLimit {
+	return SilenceLimit{Interval: period / 2, Timeout: period}
+}
 
 // duration reads a number of up to 32 bits in network byte order.
 func duration(b []byte, unit time.Duration) time.Duration {
