@@ -85,13 +85,13 @@ func (c *conn) classify(b []byte) {
 	if c.kind() != 0 {
 		return
 	}
-	c.head = append(c.head, b[:min(len(b), dialogue.MinLength-len(c.head))]...)
+	c.head = append(c.head, b[:min(len(b), dialogue.MinGreetingLength-len(c.head))]...)
 
 	kind := TrafficTLS
 	switch {
 	case !dialogue.MayBeTLS(c.head):
 		kind = TrafficUnencrypted
-	case len(c.head) < dialogue.MinLength:
+	case len(c.head) < dialogue.MinGreetingLength:
 		return
 	}
 	c.kindSeen.Store(uint32(kind))

@@ -78,7 +78,7 @@ type conn struct {
 	accepted atomic.Pointer[hosttcp.Stream]
 	// carrying is the leg that has been chosen, or that has been given more than a greeting. It is nil without one.
 	carrying atomic.Pointer[leg]
-	// holdsBytes is set while the race holds bytes that no leg has been given. A greeting.Hello does not count.
+	// holdsBytes is set while the race holds bytes that no leg has been given. A dialogue.GreetingHello does not count.
 	holdsBytes atomic.Bool
 
 	// The server's lock guards the fields below.
@@ -222,7 +222,7 @@ func (c *conn) run() {
 			c.feedTunnel(now)
 		}
 		// The client's later connections read this flag, so that they do not overtake the held bytes.
-		c.holdsBytes.Store(len(c.held) > 0 && !c.race.tunnel.hasBytes && c.race.greeting != dialogue.Hello)
+		c.holdsBytes.Store(len(c.held) > 0 && !c.race.tunnel.hasBytes && c.race.greeting != dialogue.GreetingHello)
 
 		// The state of the tunnel and of earlier connections changes without an event, so the wait is bounded.
 		timer.Reset(min(deadline-now, pollInterval))
@@ -236,7 +236,7 @@ func (c *conn) run() {
 // await runs the next event, or waits for the timer. It reports false if the gateway has reset the connection.
 func (c *conn) await(timer <-chan time.Time) bool {
 	input := c.input
-	if len(c.held) >= dialogue.MaxLength {
+	if len(c.held) >= dialogue.MaxGreetingLength {
 		input = nil
 	}
 	select {
@@ -372,7 +372,7 @@ func (c *conn) take(now time.Duration, l *leg) (b []byte, eof bool) {
 // dropTunnel discards the tunnel leg, if there is one.
 func (c *conn) dropTunnel() {
 	l := c.tunnel
-	if c.race.greeting != dialogue.Hello && c.race.tunnel.isOpen() { // A late hello does no harm.
+	if c.race.greeting != dialogue.GreetingHello && c.race.tunnel.isOpen() { // A late hello does no harm.
 		c.resetTunnelLeg(l)
 	}
 	c.tunnel = nil

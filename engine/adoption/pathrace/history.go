@@ -93,7 +93,7 @@ type history struct {
 	failedSince  time.Duration
 	serverDownAt time.Duration
 	answerTime   time.Duration
-	// expectsHello is set if the last client that the tunnel has served began with a greeting.Hello.
+	// expectsHello is set if the last client that the tunnel has served began with a dialogue.GreetingHello.
 	expectsHello bool
 
 	devices map[netip.Addr]*device
@@ -176,7 +176,7 @@ func (h *history) avoidsTunnel(now time.Duration, client netip.Addr) bool {
 // An answer describes a connection whose server has sent its first bytes.
 type answer struct {
 	client   ways.Client
-	greeting dialogue.Kind
+	greeting dialogue.Greeting
 	// began is when the client sent its SYN. took is the server's response time.
 	began, took time.Duration
 	// at is when the server's first bytes arrived. If the server speaks first, that can be
@@ -192,7 +192,7 @@ func (h *history) answeredInTunnel(a answer) {
 	h.ledger.ClearPathFailures()
 	h.serverDownAt = 0
 	h.answerTime = min(h.answerTime, a.took)
-	h.expectsHello = a.greeting == dialogue.Hello
+	h.expectsHello = a.greeting == dialogue.GreetingHello
 	if d := h.devices[a.client.Address]; d != nil {
 		d.directAt = 0
 		if a.began >= d.leftover.at { // The tunnel has carried later bytes.

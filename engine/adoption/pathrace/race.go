@@ -145,7 +145,7 @@ type race struct {
 
 	tunnel, direct attempt
 	client         clientState
-	greeting       dialogue.Kind
+	greeting       dialogue.Greeting
 	// isFragment is set while the client has sent some bytes, but too few to identify a greeting.
 	isFragment bool
 	// isSuperseded is set if the client has begun another connection after its FIN.
@@ -223,14 +223,16 @@ func (r *race) hasOnlyGreeted() bool { return r.greeting.IsRepeatable() && !r.is
 func (r *race) hasClientLeft() bool { return r.hasOnlyGreeted() && r.hasClientGivenUp() }
 
 func (r *race) hasClientGivenUp() bool {
-	hasClosedLate := r.client == clientClosed && r.greeting != dialogue.None && r.closedAt-r.greetedAt >= giveUpTime
-	hasLoggedInAgain := r.isSuperseded && (r.greeting == dialogue.Login || r.greeting == dialogue.Pipelined)
+	hasClosedLate := r.client == clientClosed && r.greeting != dialogue.GreetingNone && r.closedAt-r.greetedAt >= giveUpTime
+	hasLoggedInAgain := r.isSuperseded && (r.greeting == dialogue.GreetingLogin || r.greeting == dialogue.GreetingPipelined)
 	return hasClosedLate || hasLoggedInAgain || r.client == clientBroken
 }
 
 // needsAnswer reports whether the race must wait for the server's answer before it chooses the tunnel.
 // It need not wait if the server may never answer the client's bytes, or if the client has gone.
-func (r *race) needsAnswer() bool { return r.greeting != dialogue.Opaque && r.client != clientBroken }
+func (r *race) needsAnswer() bool {
+	return r.greeting != dialogue.GreetingOpaque && r.client != clientBroken
+}
 
 // isRepeatable reports whether another leg may be given the client's bytes.
 func (r *race) isRepeatable() bool { return !r.tunnel.hasBytes || r.hasOnlyGreeted() }
@@ -320,7 +322,7 @@ func (r *race) graceEnd(c conditions) time.Duration {
 }
 
 func (r *race) afterGrace() action {
-	isQuiet := (r.greeting == dialogue.None || r.isFragment) && r.direct.state != attemptAnswered
+	isQuiet := (r.greeting == dialogue.GreetingNone || r.isFragment) && r.direct.state != attemptAnswered
 	switch {
 	case isQuiet && r.tunnel.isOpen(): // The server waits for the client on both paths.
 		return useTunnel

@@ -68,7 +68,7 @@ func TestQuietConnectionsStayInTheTunnel(t *testing.T) {
 }
 
 func TestHeldBytesAreBounded(t *testing.T) {
-	for size, want := range map[int]string{dialogue.MaxLength - 1: "D", dialogue.MaxLength: "closed"} {
+	for size, want := range map[int]string{dialogue.MaxGreetingLength - 1: "D", dialogue.MaxGreetingLength: "closed"} {
 		runWorld(t, func(w *world) {
 			w.change(func() { w.tunnel = closes })
 			const header = "GET /"
@@ -494,7 +494,7 @@ func TestWaitForTheSitesCPUIsNoFailureOfTheTunnel(t *testing.T) {
 
 // A few bytes that begin like a greeting may be a whole message of another protocol.
 func TestFragmentOfAGreetingIsNotRepeated(t *testing.T) {
-	for length, want := range map[int]string{1: "reset", dialogue.MinLength - 1: "reset", dialogue.MinLength: "D"} {
+	for length, want := range map[int]string{1: "reset", dialogue.MinGreetingLength - 1: "reset", dialogue.MinGreetingLength: "D"} {
 		runWorld(t, func(w *world) {
 			w.change(func() { w.tunnel = ignores })
 			c := w.dial(1, hello[:length])

@@ -135,8 +135,8 @@ func (e *serverEnd) hold(b []byte) bool {
 			c.race.greetedAt = now
 		}
 		c.held = append(c.held, b...)
-		c.race.greeting = dialogue.Classify(c.held)
-		c.race.isFragment = len(c.held) < dialogue.MinLength
+		c.race.greeting = dialogue.GreetingOf(c.held)
+		c.race.isFragment = len(c.held) < dialogue.MinGreetingLength
 	})
 }
 

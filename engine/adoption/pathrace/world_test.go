@@ -389,7 +389,7 @@ func (w *world) serveBroker(c *pipeEnd, letter string, how behaviour) {
 		c.Close()
 		return
 	}
-	for b := make([]byte, 4*dialogue.MaxLength); ; {
+	for b := make([]byte, 4*dialogue.MaxGreetingLength); ; {
 		n, err := read(c, b)
 		w.mu.Lock()
 		thinkTime, isStalled := w.thinkTime, w.isStalled && letter == "T"
@@ -420,7 +420,7 @@ func (w *world) serveBroker(c *pipeEnd, letter string, how behaviour) {
 // splice is like the stack's.
 func splice(a, b netstack.Stream) {
 	copyOneWay := func(dst, src netstack.Stream) {
-		for buf := make([]byte, 2*dialogue.MaxLength); ; {
+		for buf := make([]byte, 2*dialogue.MaxGreetingLength); ; {
 			n, err := read(src, buf)
 			switch {
 			case err == nil:

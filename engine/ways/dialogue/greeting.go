@@ -1,5 +1,3 @@
-// Package greeting recognises what a client of a pub-sub protocol sends before the server's first bytes.
-
 package dialogue
 
 import (
@@ -13,69 +11,72 @@ import (
 	"sheaf/parsers/tls"
 )
 
-// MaxLength bounds the bytes that a caller has to keep. A client's bytes count as opaque once it has sent as many.
-const MaxLength = 16 << 10
+// MaxGreetingLength bounds the bytes that a caller has to keep.
+// A client's bytes count as opaque once it has sent as many.
+const MaxGreetingLength = 16 << 10
 
-// MinLength is how many bytes identify a greeting. Fewer may just as well be a whole message of another protocol.
-const MinLength = 6
+// MinGreetingLength is how many bytes identify a greeting.
+// Fewer may just as well be a whole message of another protocol.
+const MinGreetingLength = 6
 
-// A Kind classifies what a client has sent before the server's first bytes. An incomplete greeting has
+// A Greeting classifies what a client has sent before the server's first bytes. An incomplete greeting has
 // the same kind as the complete one.
-type Kind uint8
+type Greeting uint8
 
 // These are the kinds.
 const (
-	None Kind = iota
-	// Hello is a greeting that changes no state at the server, such as a ClientHello or AMQP's protocol header.
-	Hello
-	// Login is a greeting that opens a session, such as a CONNECT. It may be sent twice,
+	GreetingNone Greeting = iota
+	// GreetingHello is a greeting that changes no state at the server, such as a ClientHello or AMQP's protocol header.
+	GreetingHello
+	// GreetingLogin is a greeting that opens a session, such as a CONNECT. It may be sent twice,
 	// but the original must not arrive after the copy.
-	Login
-	// Pipelined is a Hello or a Login followed by further bytes. The server must answer, and nothing may be sent twice.
-	Pipelined
-	// Opaque is anything else. The server may never answer it.
-	Opaque
+	GreetingLogin
+	// GreetingPipelined is a GreetingHello or a GreetingLogin followed by further bytes.
+	// The server must answer, and nothing may be sent twice.
+	GreetingPipelined
+	// GreetingOpaque is anything else. The server may never answer it.
+	GreetingOpaque
 )
 
 // IsRepeatable reports whether a server may get the bytes twice.
-func (k Kind) IsRepeatable() bool { return k <= Login }
+func (g Greeting) IsRepeatable() bool { return g <= GreetingLogin }
 
-// A scanner returns the length of a protocol's greeting at the start of b. That is len(b) if the
+// A greetingScanner returns the length of a protocol's greeting at the start of b. That is len(b) if the
 // greeting is incomplete, and zero if b starts with something else.
-type scanner func(b []byte) int
+type greetingScanner func(b []byte) int
 
-var scanners = [...]struct {
-	scan scanner
-	kind Kind
+var greetingScanners = [...]struct {
+	scan greetingScanner
+	kind Greeting
 }{
-	{scanClientHello, Hello},
-	{scanAMQPHeader, Hello},
-	{scanWebSocketUpgrade, Hello},
-	{scanMQTTConnect, Login},
-	{scanSTOMPConnect, Login},
+	{scanClientHello, GreetingHello},
+	{scanAMQPHeader, GreetingHello},
+	{scanWebSocketUpgrade, GreetingHello},
+	{scanMQTTConnect, GreetingLogin},
+	{scanSTOMPConnect, GreetingLogin},
 }
 
-// Classify returns the kind of a client's first bytes, which are borrowed for the call.
-func Classify(b []byte) Kind {
+// GreetingOf returns the kind of a client's first bytes, which are borrowed for the call.
+func GreetingOf(b []byte) Greeting {
 	switch {
 	case len(b) == 0:
-		return None
-	case len(b) >= MaxLength:
-		return Opaque
+		return GreetingNone
+	case len(b) >= MaxGreetingLength:
+		return GreetingOpaque
 	}
-	for _, s := range scanners {
+	for _, s := range greetingScanners {
 		switch n := s.scan(b); {
 		case n == len(b):
 			return s.kind
 		case n > 0:
-			return Pipelined
+			return GreetingPipelined
 		}
 	}
-	return Opaque
+	return GreetingOpaque
 }
 
 // MayBeTLS reports whether a client's first bytes, which are borrowed for the call, begin like a ClientHello as far as
-// they go. [MinLength] bytes settle that.
+// they go. [MinGreetingLength] bytes settle that.
 func MayBeTLS(b []byte) bool {
 	// The record's type and major version come first, and the message's type follows the record's header (RFC 8446
 	// sections 5.1 and 4).

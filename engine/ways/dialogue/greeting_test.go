@@ -7,39 +7,39 @@ import (
 
 const (
 	hello         = "\x16\x03\x01\x00\x04\x01\x00\x00\x00"
-	greetingLogin = "\x10\x0c\x00\x04MQTT\x04\x02\x00\x3c\x00\x00"
+	connectPacket = "\x10\x0c\x00\x04MQTT\x04\x02\x00\x3c\x00\x00"
 	publish       = "\x30\x04\x00\x01tx"
 )
 
-var greetings = map[string]Kind{
-	hello:         Hello,
-	hello + hello: Hello,
-	greetingLogin: Login,
-	"\x10\x0e\x00\x06MQIsdp\x03\x02\x00\x3c\x00\x00":                   Login,
-	"\x10\x80\x01\x00\x04MQTT" + strings.Repeat("x", 122):              Login,
-	"AMQP\x00\x00\x09\x01":                                             Hello,
-	"GET /mqtt HTTP/1.1\r\nHost: broker\r\nUpgrade: websocket\r\n\r\n": Hello,
-	"GET / HTTP/1.1\nupgrade:WebSocket\nHost: broker\n\n":              Hello,
-	"CONNECT\naccept-version:1.2\n\n\x00\n":                            Login,
-	"STOMP\r\n\r\n\x00":                                                Login,
+var greetings = map[string]Greeting{
+	hello:         GreetingHello,
+	hello + hello: GreetingHello,
+	connectPacket: GreetingLogin,
+	"\x10\x0e\x00\x06MQIsdp\x03\x02\x00\x3c\x00\x00":                   GreetingLogin,
+	"\x10\x80\x01\x00\x04MQTT" + strings.Repeat("x", 122):              GreetingLogin,
+	"AMQP\x00\x00\x09\x01":                                             GreetingHello,
+	"GET /mqtt HTTP/1.1\r\nHost: broker\r\nUpgrade: websocket\r\n\r\n": GreetingHello,
+	"GET / HTTP/1.1\nupgrade:WebSocket\nHost: broker\n\n":              GreetingHello,
+	"CONNECT\naccept-version:1.2\n\n\x00\n":                            GreetingLogin,
+	"STOMP\r\n\r\n\x00":                                                GreetingLogin,
 }
 
 func TestGreetings(t *testing.T) {
 	const earlyData = "\x17\x03\x03\x00\x20"
 	for text, want := range greetings {
 		for n := 1; n <= len(text); n++ {
-			if got := Classify([]byte(text[:n])); got != want {
+			if got := GreetingOf([]byte(text[:n])); got != want {
 				t.Errorf("%q is %d, want %d", text[:n], got, want)
 			}
 		}
 		for _, more := range []string{publish, earlyData} {
-			if got := Classify([]byte(text + more)); got != Pipelined {
+			if got := GreetingOf([]byte(text + more)); got != GreetingPipelined {
 				t.Errorf("%q is %d, want it pipelined", text+more, got)
 			}
 		}
 	}
 	for _, text := range []string{publish, "*1\r\n$4\r\nPING\r\n", "POST / HTTP/1.1\r\n\r\n", "CONNECT {}\r\n", "\x10\x02hi", "\x10\xff\xff\xff\xff\x01", "\x16\x09\x09\x00\x04abcd", "\x16\x03\x01\x00\x0d\x00"} {
-		if got := Classify([]byte(text)); got != Opaque {
+		if got := GreetingOf([]byte(text)); got != GreetingOpaque {
 			t.Errorf("%q is %d, want it opaque", text, got)
 		}
 	}
@@ -56,7 +56,7 @@ func TestOnlyAWebSocketUpgradeIsRepeated(t *testing.T) {
 		"GET /update HTTP/1.0\r\n",
 		"GET /update\r\n",
 	} {
-		if got := Classify([]byte(request)); got != Opaque {
+		if got := GreetingOf([]byte(request)); got != GreetingOpaque {
 			t.Errorf("%q is %d, want it opaque", request, got)
 		}
 	}
@@ -69,7 +69,7 @@ func FuzzClassify(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, b []byte, cut uint16) {
 		start := b[:min(int(cut), len(b))]
-		if !Classify(start).IsRepeatable() && Classify(b).IsRepeatable() {
+		if !GreetingOf(start).IsRepeatable() && GreetingOf(b).IsRepeatable() {
 			t.Errorf("%q may be repeated, but its start %q may not", b, start)
 		}
 	})

@@ -14,7 +14,7 @@ const (
 // A login holds the plaintext of a connection until the server has decided. Its bytes are owned.
 type login struct {
 	request, response []byte
-	kind              Kind
+	kind              Greeting
 }
 
 // addRequest takes bytes of the client, which are borrowed for the call.
@@ -23,12 +23,12 @@ func (l *login) addRequest(b []byte) {
 		l.response = nil // The server's greeting is no reply.
 	}
 	l.request = appendUpTo(l.request, b, maxLogin)
-	l.kind = Classify(l.request)
+	l.kind = GreetingOf(l.request)
 	if l.protocol() == reply.NATS {
 		l.kind = classifyNATS(l.request)
 	}
-	if len(l.request) == maxLogin && l.kind != Opaque {
-		l.kind = Pipelined
+	if len(l.request) == maxLogin && l.kind != GreetingOpaque {
+		l.kind = GreetingPipelined
 	}
 }
 
@@ -54,11 +54,11 @@ func (l *login) protocol() reply.Protocol { return reply.ProtocolOf(l.request) }
 func (l *login) isAMQP() bool { return l.protocol() == reply.AMQP09 || l.protocol() == reply.AMQP10 }
 
 // mayBeRefused reports whether the request is in a protocol whose refusal can be read.
-func (l *login) mayBeRefused() bool { return l.kind != Opaque || l.protocol() == reply.NATS }
+func (l *login) mayBeRefused() bool { return l.kind != GreetingOpaque || l.protocol() == reply.NATS }
 
 // isUnanswered reports whether the request has a login that the server must answer, and no byte has come in reply.
 func (l *login) isUnanswered() bool {
-	return (l.kind == Login || l.kind == Pipelined) && len(l.response) == 0
+	return (l.kind == GreetingLogin || l.kind == GreetingPipelined) && len(l.response) == 0
 }
 
 // isWholeSession reports whether the client has sent a login and a message, and expects no

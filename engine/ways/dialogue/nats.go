@@ -6,7 +6,7 @@ import (
 
 // classifyNATS returns the kind of a NATS client's first bytes. Libraries send a PING after their CONNECT,
 // because nothing else makes the server confirm a login.
-func classifyNATS(request []byte) Kind {
+func classifyNATS(request []byte) Greeting {
 	var pings, publishes bool
 	for name, n := reply.NextNATSOperation(request); n > 0; name, n = reply.NextNATSOperation(request) {
 		pings = pings || name == "PING"
@@ -15,11 +15,11 @@ func classifyNATS(request []byte) Kind {
 	}
 	switch {
 	case publishes && pings:
-		return Pipelined
+		return GreetingPipelined
 	case publishes:
-		return Opaque
+		return GreetingOpaque
 	}
-	return Login
+	return GreetingLogin
 }
 
 // judgeNATSGreeting reads what a server has sent before the client's first bytes.

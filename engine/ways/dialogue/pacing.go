@@ -15,7 +15,7 @@ import (
 // hasOnlyLoggedIn reports whether the client has sent a whole login that the server must answer, and nothing else.
 func (d *dialogue) hasOnlyLoggedIn() bool {
 	isOpen := d.stage == asked || d.stage == presumed
-	return isOpen && d.login.kind == Login && isWholeLogin(d.login.request)
+	return isOpen && d.login.kind == GreetingLogin && isWholeLogin(d.login.request)
 }
 
 // isWholeLogin reports whether a request has all bytes of a login of MQTT or STOMP. No server answers only a part.

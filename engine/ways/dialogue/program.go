@@ -56,11 +56,11 @@ func (o *opening) add(b []byte) {
 // identify returns the program that begins its connections with b, or [ways.AnyProgram] if more bytes are needed.
 func identify(b []byte) ways.Program {
 	switch {
-	case len(b) < MinLength:
+	case len(b) < MinGreetingLength:
 		return ways.AnyProgram
 	case b[0] == tlsproxy.HandshakeRecord:
 		return identifyTLS(b)
-	case Classify(b[:MinLength]) == Opaque:
+	case GreetingOf(b[:MinGreetingLength]) == GreetingOpaque:
 		return ProgramWith("another protocol")
 	case reply.ProtocolOf(b) == reply.MQTT:
 		return identifyMQTT(b)

@@ -158,7 +158,7 @@ func (w *Watcher) Evidence() Evidence {
 func (w *Watcher) HasSpoken() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.dialogue.login.kind != None
+	return w.dialogue.login.kind != GreetingNone
 }
 
 // HasGivenUp reports whether the client has left after waiting for the server.
