@@ -1,7 +1,7 @@
 // Package adoptrelay is a hub's side of adoption. It turns the adopt key into addresses for each site, and
 // connects the sites' devices to those servers.
 //
-//	adopt key -- entry -- hostnames -- targets -- grants of a Site -- settings of that site
+//	adopt key -- entry -- nameTable -- targets -- grants of a Site -- settings of that site
 //	                                                 |
 //	device ~~ tunnel ~~ inbound filter -- stack -- socket of the hub -- server
 //
@@ -20,6 +20,19 @@
 // A grant ends [HandoverTime] after the site has been told to give its server back, or at once if the site is removed.
 //
 // The hub never dials a loopback address, whose listener and clients a broker may trust.
+//
+// # Host names
+//
+// The hub tracks the IPv4 and IPv6 addresses of the servers' names (nametable.go). Go's resolver does not report TTLs,
+// so the hub asks at a fixed interval.
+//
+// An address is removed only after it has been missing from successful answers for some minutes.
+// A failing DNS therefore changes nothing, and neither does a DNS server that answers with a different subset of a
+// name's addresses each time. The addresses are stored in a file, so they are also known if the DNS fails at start-up.
+//
+// The hub resolves a server's name for all its sites. An office's DNS may give the hub the broker's private address,
+// while the devices get the public one. The devices would then stay beside the tunnel, so set warns if it finds only
+// private addresses.
 //
 // # The test of the devices' addresses
 //

@@ -46,7 +46,7 @@ type Config struct {
 // A Hub serves the adopted servers of all sites. It is safe for concurrent use.
 type Hub struct {
 	cfg   Config
-	names *Table
+	names *nameTable
 	relay relay
 	// proofs is nil in the slim build.
 	proofs *clientcert.ProofStore
@@ -73,7 +73,7 @@ func New(cfg Config) *Hub {
 		h.proofs = clientcert.NewProofStore(cfg.Proofs, cfg.Log)
 	}
 	var err error
-	if h.names, err = Open(cfg.File, cfg.Network.Lookup); err != nil {
+	if h.names, err = openNameTable(cfg.File, cfg.Network.Lookup); err != nil {
 		cfg.Log.Warn("starting without the stored addresses of the adopted servers", "err", err)
 	}
 	return h
@@ -262,7 +262,7 @@ func (h *Hub) Run(ctx context.Context, listener Listener) {
 	for isDue := func(string) bool { return true }; ctx.Err() == nil; {
 		h.refresh(ctx, isDue, listener)
 		if lookups == nil && !h.isEmpty() {
-			lookups = time.After(Interval)
+			lookups = time.After(lookupInterval)
 		}
 		isDue = h.names.IsNew
 		if h.await(ctx, polls, lookups, &rechecks) {

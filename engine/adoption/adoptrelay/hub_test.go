@@ -294,7 +294,7 @@ func TestNamesAreFollowed(t *testing.T) {
 		}
 
 		r.change(func() { r.dns["mqtt.example.net"] = "192.0.2.4" })
-		time.Sleep(Interval)
+		time.Sleep(lookupInterval)
 		synctest.Wait()
 		r.wantSent("[{192.0.2.4:8883 false}]")
 		moved := netip.MustParseAddrPort("192.0.2.4:8883")

@@ -11,7 +11,7 @@ import (
 
 // Network is how the hub reaches the servers.
 type Network struct {
-	Lookup Lookup
+	Lookup LookupFunc
 	Dial   func(ctx context.Context, address string) (net.Conn, error)
 	// Source returns the hub's address for connections to a server, or zero if it has no route there.
 	Source func(server net.Addr) netip.Addr

@@ -8,7 +8,7 @@ import (
 
 func TestStoredAddressesOpen(t *testing.T) {
 	stored.Each(t, "adopted", func(t *testing.T, f stored.Files) {
-		table, err := Open(f.Path("sheaf.adopted"), nil)
+		table, err := openNameTable(f.Path("sheaf.adopted"), nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -20,19 +20,19 @@ const (
 	maxFile = 8 << 20
 )
 
-// A file stores the addresses of each name. It exists on disk only while there are addresses to store.
-type file struct {
+// A nameFile stores the addresses of each name. It exists on disk only while there are addresses to store.
+type nameFile struct {
 	path    string // path is empty if nothing is stored.
 	written map[string][]netip.Addr
 }
 
-// A record is the JSON form of a file.
-type record struct {
+// A nameRecord is the JSON form of a nameFile.
+type nameRecord struct {
 	Version int                     `json:"version"`
 	Names   map[string][]netip.Addr `json:"names"`
 }
 
-func (f *file) read() (map[string][]netip.Addr, error) {
+func (f *nameFile) read() (map[string][]netip.Addr, error) {
 	if f.path == "" {
 		return nil, nil
 	}
@@ -42,7 +42,7 @@ func (f *file) read() (map[string][]netip.Addr, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	var r record
+	var r nameRecord
 	if err := json.Unmarshal(text, &r); err != nil {
 		return nil, fmt.Errorf("%s: %w", f.path, err)
 	}
@@ -53,14 +53,14 @@ func (f *file) read() (map[string][]netip.Addr, error) {
 	return r.Names, nil
 }
 
-func (f *file) write(names map[string][]netip.Addr) (err error) {
+func (f *nameFile) write(names map[string][]netip.Addr) (err error) {
 	switch {
 	case f.path == "" || maps.EqualFunc(names, f.written, slices.Equal):
 		return nil
 	case len(names) == 0:
 		err = durable.Remove(f.path)
 	default:
-		text, _ := json.Marshal(record{fileVersion, names}) // These types cannot fail.
+		text, _ := json.Marshal(nameRecord{fileVersion, names}) // These types cannot fail.
 		err = configedit.WriteState(f.path, text)
 	}
 	if err == nil || (errors.Is(err, fs.ErrNotExist) && len(names) == 0) {

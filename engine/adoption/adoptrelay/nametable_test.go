@@ -39,7 +39,7 @@ func (d dns) lookup(ctx context.Context, network, _ string) (all []netip.Addr, _
 func TestAddressesFollowOnlyGoodAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		answers := dns{}
-		table, _ := Open("", answers.lookup)
+		table, _ := openNameTable("", answers.lookup)
 		for i, step := range []struct {
 			after        time.Duration
 			v4, v6, want string
@@ -51,9 +51,9 @@ func TestAddressesFollowOnlyGoodAnswers(t *testing.T) {
 			{time.Hour, "", "", "[192.0.2.1 2001:db8::1]", true},
 			{time.Hour, "127.0.1.1", "fe80::1", "[192.0.2.1 2001:db8::1]", true},
 			{time.Hour, "::ffff:192.0.2.1 127.0.0.1", "fails", "[192.0.2.1 2001:db8::1]", false},
-			{retention - 1, "192.0.2.2", "2001:db8::1", "[192.0.2.1 192.0.2.2 2001:db8::1]", false},
+			{addressRetention - 1, "192.0.2.2", "2001:db8::1", "[192.0.2.1 192.0.2.2 2001:db8::1]", false},
 			{1, "192.0.2.2", "", "[192.0.2.2 2001:db8::1]", false},
-			{retention, "192.0.2.2", "", "[192.0.2.2]", false},
+			{addressRetention, "192.0.2.2", "", "[192.0.2.2]", false},
 		} {
 			time.Sleep(step.after)
 			answers["ip4"], answers["ip6"] = step.v4, step.v6
@@ -68,15 +68,15 @@ func TestAddressesFollowOnlyGoodAnswers(t *testing.T) {
 func TestAddressesAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		answers := dns{}
-		table, _ := Open("", answers.lookup)
-		for i := range MaxAddresses + 1 {
+		table, _ := openNameTable("", answers.lookup)
+		for i := range maxNameAddresses + 1 {
 			answers["ip4"] = fmt.Sprint("192.0.2.", i+1)
 			table.Refresh(t.Context(), []string{host})
-			if got, _ := table.Addresses(host); len(got) != min(i+1, MaxAddresses) || got[0].String() != "192.0.2.1" {
+			if got, _ := table.Addresses(host); len(got) != min(i+1, maxNameAddresses) || got[0].String() != "192.0.2.1" {
 				t.Fatalf("after %d answers: %v", i+1, got)
 			}
 		}
-		time.Sleep(retention)
+		time.Sleep(addressRetention)
 		table.Refresh(t.Context(), []string{host})
 		if got, _ := table.Addresses(host); fmt.Sprint(got) != "["+answers["ip4"]+"]" {
 			t.Errorf("the new address has not replaced the expired ones: %v", got)
@@ -86,12 +86,12 @@ func TestAddressesAreBounded(t *testing.T) {
 
 func TestAddressesOutlastARestartWithoutDNS(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state", "names")
-	first, _ := Open(path, dns{"ip4": "192.0.2.1"}.lookup)
+	first, _ := openNameTable(path, dns{"ip4": "192.0.2.1"}.lookup)
 	first.Refresh(t.Context(), []string{host, "forgotten.example.net"})
 	if err := first.Keep([]string{host}); err != nil {
 		t.Fatal(err)
 	}
-	second, err := Open(path, dns{"ip4": "fails", "ip6": "fails"}.lookup)
+	second, err := openNameTable(path, dns{"ip4": "fails", "ip6": "fails"}.lookup)
 	if err != nil || second.IsNew(host) || !second.IsNew("forgotten.example.net") {
 		t.Fatal(err)
 	}
@@ -115,10 +115,10 @@ func FuzzStoredAddresses(f *testing.F) {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		table, err := Open(path, nil)
+		table, err := openNameTable(path, nil)
 		got, _ := table.Addresses(host)
 		for i, a := range got {
-			if err != nil || !a.IsGlobalUnicast() || i == MaxAddresses {
+			if err != nil || !a.IsGlobalUnicast() || i == maxNameAddresses {
 				t.Errorf("got %v, %v", got, err)
 			}
 		}

@@ -16,31 +16,31 @@ import (
 )
 
 const (
-	// Interval is how often the names should be looked up.
-	Interval = 30 * time.Second
-	// retention is how long an address stays after the last answer that had it. It lets the clients' caches expire.
-	retention = 5 * time.Minute
-	// MaxAddresses limits the addresses of a name. Further ones are ignored until others have expired.
-	MaxAddresses = 8
+	// lookupInterval is how often the names should be looked up.
+	lookupInterval = 30 * time.Second
+	// addressRetention is how long an address stays after the last answer that had it. It lets the clients' caches expire.
+	addressRetention = 5 * time.Minute
+	// maxNameAddresses limits the addresses of a name. Further ones are ignored until others have expired.
+	maxNameAddresses = 8
 
 	lookupTimeout   = 10 * time.Second
 	parallelLookups = 8
 )
 
-// A Lookup is like [net.Resolver.LookupNetIP].
-type Lookup func(ctx context.Context, network, host string) ([]netip.Addr, error)
+// A LookupFunc is like [net.Resolver.LookupNetIP].
+type LookupFunc func(ctx context.Context, network, host string) ([]netip.Addr, error)
 
-// A Table holds the addresses of some names. It is safe for concurrent use.
-type Table struct {
-	lookup Lookup
-	file   file
+// A nameTable holds the addresses of some names. It is safe for concurrent use.
+type nameTable struct {
+	lookup LookupFunc
+	file   nameFile
 
 	mu    sync.Mutex // mu guards names and file.
-	names map[string]*name
+	names map[string]*hostName
 }
 
-// A name is what is known about one host name.
-type name struct {
+// A hostName is what is known about one host name.
+type hostName struct {
 	// seen has the time of the last answer with each address.
 	seen map[netip.Addr]time.Time
 	// asked is set once a look-up has ended, and fault is why the last one found nothing.
@@ -48,20 +48,20 @@ type name struct {
 	fault error
 }
 
-// Open returns a table with the addresses that are stored at path, which may be empty. If the file cannot be read, Open
-// returns the error together with a usable, empty table.
-func Open(path string, lookup Lookup) (*Table, error) {
-	t := &Table{lookup: lookup, file: file{path: path}, names: map[string]*name{}}
+// openNameTable returns a table with the addresses that are stored at path, which may be empty.
+// If the file cannot be read, it returns the error together with a usable, empty table.
+func openNameTable(path string, lookup LookupFunc) (*nameTable, error) {
+	t := &nameTable{lookup: lookup, file: nameFile{path: path}, names: map[string]*hostName{}}
 	stored, err := t.file.read()
 	for host, addresses := range stored {
-		t.names[host] = &name{seen: map[netip.Addr]time.Time{}}
+		t.names[host] = &hostName{seen: map[netip.Addr]time.Time{}}
 		t.names[host].add(addresses, time.Now())
 	}
 	return t, err
 }
 
 // Addresses returns a name's addresses in ascending order, and why its last look-up failed.
-func (t *Table) Addresses(host string) ([]netip.Addr, error) {
+func (t *nameTable) Addresses(host string) ([]netip.Addr, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	n := t.names[host]
@@ -72,7 +72,7 @@ func (t *Table) Addresses(host string) ([]netip.Addr, error) {
 }
 
 // IsNew reports whether a name has no stored addresses and has not been looked up.
-func (t *Table) IsNew(host string) bool {
+func (t *nameTable) IsNew(host string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	n := t.names[host]
@@ -80,7 +80,7 @@ func (t *Table) IsNew(host string) bool {
 }
 
 // Refresh looks up names, until ctx ends.
-func (t *Table) Refresh(ctx context.Context, hosts []string) {
+func (t *nameTable) Refresh(ctx context.Context, hosts []string) {
 	slots := make(chan struct{}, parallelLookups)
 	var lookups sync.WaitGroup
 	defer lookups.Wait()
@@ -97,23 +97,23 @@ func (t *Table) Refresh(ctx context.Context, hosts []string) {
 	}
 }
 
-// An answer is the result of a look-up for one IP version.
-type answer struct {
+// A lookupAnswer is the result of a look-up for one IP version.
+type lookupAnswer struct {
 	addresses []netip.Addr
 	err       error
 }
 
 // isDefinite reports whether the answer lists all addresses of its IP version. That list may be empty.
-func (a answer) isDefinite() bool {
+func (a lookupAnswer) isDefinite() bool {
 	dns, ok := errors.AsType[*net.DNSError](a.err)
 	return a.err == nil || (ok && dns.IsNotFound) || errors.As(a.err, new(*net.AddrError))
 }
 
 // refresh asks for each IP version separately, because a joint look-up hides the failure of one.
-func (t *Table) refresh(ctx context.Context, host string) {
+func (t *nameTable) refresh(ctx context.Context, host string) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	var v4, v6 answer
+	var v4, v6 lookupAnswer
 	var other sync.WaitGroup
 	other.Go(func() { v6.addresses, v6.err = t.lookup(ctx, "ip6", host) })
 	v4.addresses, v4.err = t.lookup(ctx, "ip4", host)
@@ -122,12 +122,12 @@ func (t *Table) refresh(ctx context.Context, host string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.names[host] == nil {
-		t.names[host] = &name{seen: map[netip.Addr]time.Time{}}
+		t.names[host] = &hostName{seen: map[netip.Addr]time.Time{}}
 	}
 	t.names[host].update(v4, v6, time.Now())
 }
 
-func (n *name) update(v4, v6 answer, now time.Time) {
+func (n *hostName) update(v4, v6 lookupAnswer, now time.Time) {
 	found := slices.Concat(v4.addresses, v6.addresses)
 	n.asked = true
 	n.fault = cmp.Or(v4.err, v6.err)
@@ -142,29 +142,29 @@ func (n *name) update(v4, v6 answer, now time.Time) {
 	n.add(found, now)
 	maps.DeleteFunc(n.seen, func(a netip.Addr, seen time.Time) bool {
 		isRefuted := (a.Is4() && v4.isDefinite()) || (a.Is6() && v6.isDefinite())
-		return isRefuted && now.Sub(seen) >= retention
+		return isRefuted && now.Sub(seen) >= addressRetention
 	})
 	n.add(found, now) // There may be room now.
 }
 
-func (n *name) add(addresses []netip.Addr, now time.Time) {
+func (n *hostName) add(addresses []netip.Addr, now time.Time) {
 	for _, a := range addresses {
 		a = a.Unmap()
-		if _, known := n.seen[a]; known || (brokeraddr.IsRemote(a) && len(n.seen) < MaxAddresses) {
+		if _, known := n.seen[a]; known || (brokeraddr.IsRemote(a) && len(n.seen) < maxNameAddresses) {
 			n.seen[a] = now
 		}
 	}
 }
 
-func (n *name) addresses() []netip.Addr {
+func (n *hostName) addresses() []netip.Addr {
 	return slices.SortedFunc(maps.Keys(n.seen), netip.Addr.Compare)
 }
 
 // Keep forgets all names except hosts, and stores the addresses if they have changed.
-func (t *Table) Keep(hosts []string) error {
+func (t *nameTable) Keep(hosts []string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	kept := map[string]*name{}
+	kept := map[string]*hostName{}
 	stored := map[string][]netip.Addr{}
 	for _, host := range hosts {
 		n := t.names[host]
