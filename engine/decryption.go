@@ -29,7 +29,7 @@ func newDecryption(e *env) (*decryption, error) {
 		}
 	}
 
-	keys, err := keylog.Open(tables, e.log)
+	keys, err := keylog.OpenKeys(tables, e.log)
 	if err != nil {
 		return nil, err
 	}

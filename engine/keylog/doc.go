@@ -1,5 +1,7 @@
-// Package keylog stores TLS secrets from key logs in the SSLKEYLOGFILE format
-// (RFC 9850).
+// Package keylog collects the TLS session keys that let lanes decrypt connections
+// for compression. They come from key logs in the SSLKEYLOGFILE format (RFC 9850),
+// and from the servers whose TLS the gateway terminates. [Keys] knows which servers
+// are decrypted, and holds a gateway's keys.
 //
 // A [Store] indexes secrets by the ClientHello's random, and serves as the
 // gateway's seal.Source. It receives lines from a capture through [Store.Add],

@@ -1,6 +1,3 @@
-// Package tlskeys collects the TLS session keys that let lanes decrypt connections for compression.
-// The keys come from key log files, and from the servers whose TLS the gateway terminates.
-
 package keylog
 
 import (
@@ -29,9 +26,9 @@ type Keys struct {
 	logs    []*Follower
 }
 
-// Open starts following the key logs of the [[tls]] tables.
+// OpenKeys starts following the key logs of the [[tls]] tables.
 // A missing or unusable key log is only logged, because the broker may start after the gateway.
-func Open(tables []config.TLS, log *slog.Logger) (*Keys, error) {
+func OpenKeys(tables []config.TLS, log *slog.Logger) (*Keys, error) {
 	s := &Keys{served: make(map[netip.AddrPort]bool)}
 	s.adopted.Store(new([]netip.AddrPort))
 	for i := range tables {

@@ -28,7 +28,7 @@ func masterLine(n byte) (line string, random [seal.RandomLen]byte, master []byte
 }
 
 func TestSecretsWithoutTables(t *testing.T) {
-	s, err := Open(nil, slog.New(slog.DiscardHandler))
+	s, err := OpenKeys(nil, slog.New(slog.DiscardHandler))
 	if err != nil || s.HasServers() || s.Status() != nil || s.Close() != nil {
 		t.Errorf("Open without tables = %+v, %v, want no servers, no status and no error", s, err)
 	}
@@ -36,7 +36,7 @@ func TestSecretsWithoutTables(t *testing.T) {
 
 // The clients' gateway only lists the servers, because its peer has the keys.
 func TestSecretsOfThePeer(t *testing.T) {
-	s, err := Open([]config.TLS{{Servers: []string{"10.2.0.10:8883", "[fd00::1]:443"}}, {Servers: []string{"10.2.0.11:8883"}}}, slog.New(slog.DiscardHandler))
+	s, err := OpenKeys([]config.TLS{{Servers: []string{"10.2.0.10:8883", "[fd00::1]:443"}}, {Servers: []string{"10.2.0.11:8883"}}}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -70,7 +70,7 @@ func TestSecretsAreOneSource(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	s, err := Open([]config.TLS{
+	s, err := OpenKeys([]config.TLS{
 		{Servers: []string{"10.2.0.10:8883"}, KeyLog: filepath.Join(folder, "a")},
 		{Servers: []string{"10.2.0.11:8883"}, KeyLog: filepath.Join(folder, "b"), Empty: true},
 		{Servers: []string{"10.2.0.12:8883"}, Certificate: "server.pem"},
@@ -104,7 +104,7 @@ func TestKeyLogIsLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "keys")
 		var log logtest.Buffer
-		s, err := Open([]config.TLS{{Servers: []string{"10.2.0.10:8883"}, KeyLog: path}}, slog.New(slog.NewTextHandler(&log, nil)))
+		s, err := OpenKeys([]config.TLS{{Servers: []string{"10.2.0.10:8883"}, KeyLog: path}}, slog.New(slog.NewTextHandler(&log, nil)))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -144,7 +144,7 @@ func TestKeyLogIsLogged(t *testing.T) {
 func TestOnlyAGatewayWithoutKeyLogDecryptsWhatItsHubNames(t *testing.T) {
 	server := netip.MustParseAddrPort("192.0.2.2:8883")
 	for keyLog, want := range map[string]bool{"": true, filepath.Join(t.TempDir(), "log"): false} {
-		s, err := Open([]config.TLS{{Servers: []string{"10.2.0.10:8883"}, KeyLog: keyLog}}, slog.New(slog.DiscardHandler))
+		s, err := OpenKeys([]config.TLS{{Servers: []string{"10.2.0.10:8883"}, KeyLog: keyLog}}, slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -76,7 +76,7 @@ func (h siteHost) fit(g *Grant) error {
 			return errors.New("the tunnel needs IPv6, which is turned off on this host")
 		}
 	}
-	host := settings.Networks{Addresses: h.Addresses, LANs: h.LANs}
+	host := settings.HostNetworks{Addresses: h.Addresses, LANs: h.LANs}
 	for _, p := range slices.Concat(g.Routes, hostPrefixes(g.Addresses)) {
 		switch err := host.CheckRoute(p); {
 		case errors.Is(err, settings.ErrInsideLAN):

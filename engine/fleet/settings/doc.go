@@ -16,6 +16,9 @@
 //
 // # Routes
 //
+// [HostNetworks] judges whether a route into the tunnel fits beside the networks of a site's host. Enrolment asks it too,
+// so a route gets the same answer whichever command has added it.
+//
 // A site may decline a wide route, so a destination of reach+= inside one gets its own route too, while the site has
 // fewer than 32. The exceptions are a destination inside the routes of [enrol], and a single address inside a route no
 // wider than /24, or /64 for IPv6.

@@ -6,7 +6,7 @@ import (
 
 // A Host describes the machine of a site. Its networks are empty unless the gateway installs routes on it.
 type Host struct {
-	Networks
+	HostNetworks
 	// HasStack is false in the slim build, which connects to servers from its own address if it has a redirect port.
 	HasStack bool
 	// Containers lists the networks of the host's own containers.

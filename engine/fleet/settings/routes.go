@@ -65,7 +65,7 @@ func (m *merged) checkRoute(route netip.Prefix, others []config.Peer) error {
 
 // checkNetworks returns an error if a route does not fit the host's networks.
 func (m *merged) checkNetworks(route netip.Prefix) error {
-	host := m.host.Networks
+	host := m.host.HostNetworks
 	if m.TUN != nil { // The tunnel's own network may be a route.
 		host.Addresses = slices.DeleteFunc(slices.Clone(host.Addresses), func(a netip.Addr) bool {
 			return slices.ContainsFunc(m.TUN.Address, func(p config.Prefix) bool { return p.Addr() == a })

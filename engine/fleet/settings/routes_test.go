@@ -17,7 +17,7 @@ type movingSite struct {
 	*Site
 	t        *testing.T
 	dir      string
-	networks Networks
+	networks HostNetworks
 }
 
 func newMovingSite(t *testing.T, address string) *movingSite {
@@ -29,7 +29,7 @@ func newMovingSite(t *testing.T, address string) *movingSite {
 // attach gives the interface an address. The next address is the router.
 func (s *movingSite) attach(address string) {
 	p := netip.MustParsePrefix(address)
-	s.networks = Networks{Addresses: []netip.Addr{p.Addr()}, LANs: []netip.Prefix{p.Masked()}, Routers: []netip.Addr{p.Addr().Next()}}
+	s.networks = HostNetworks{Addresses: []netip.Addr{p.Addr()}, LANs: []netip.Prefix{p.Masked()}, Routers: []netip.Addr{p.Addr().Next()}}
 }
 
 func (s *movingSite) moveTo(address string) {
@@ -41,7 +41,7 @@ func (s *movingSite) moveTo(address string) {
 func (s *movingSite) restartAt(address string) {
 	s.attach(address)
 	local := siteConfig(fmt.Sprintf("state_file = %q", filepath.Join(s.dir, "state")), "")
-	s.Site = must(Open(local, func() Host { return Host{Networks: s.networks} }, slog.New(slog.DiscardHandler)))
+	s.Site = must(Open(local, func() Host { return Host{HostNetworks: s.networks} }, slog.New(slog.DiscardHandler)))
 	s.Start(new(hublessGateway))
 	s.step(time.Now())
 }

@@ -1,7 +1,3 @@
-// Package localnet opens the sockets over which a gateway talks to other programs, such as clients, servers and
-// browsers. They are the host's, unless another network has been injected.
-//
-// Unix sockets and vsock are not part of a network, and always belong to the host.
 package localnet
 
 import (

@@ -1,8 +1,3 @@
-// Package probe makes the TCP connections with which a gateway tests a server behind a peer.
-//
-// Split mode completes a client's handshake without asking the server, so a split connection proves
-// nothing about it. A probe is recognised by its source address and port, and stays in packet mode.
-
 package localnet
 
 import (
@@ -21,10 +16,10 @@ const (
 	// A probe must know its port before it connects. These ports lie below the ephemeral ones of
 	// Linux (32768) and of the gateway's own stack (16000), so no client takes one meanwhile.
 	// A router's redirect rule must leave them out, so doctor and an error of package hosttcp name them.
-	firstPort = 12000
-	ports     = 3000
-	// attempts is how many ports a probe tries if they are in use.
-	attempts = 8
+	firstOwnPort = 12000
+	ownPorts     = 3000
+	// portAttempts is how many ports a probe tries if they are in use.
+	portAttempts = 8
 )
 
 // A ConnectFunc opens a connection and closes it at once.
@@ -55,8 +50,8 @@ func (p *Prober) Run(
 // FromOwnPort calls connect with a source port that is reserved for the gateway's own connections, and
 // with others while that is in use. A firewall rule can thus tell them from those of local programs.
 func FromOwnPort(connect func(port uint16) error) (err error) {
-	for range attempts {
-		err = connect(firstPort + rand.N[uint16](ports))
+	for range portAttempts {
+		err = connect(firstOwnPort + rand.N[uint16](ownPorts))
 		if !errors.Is(err, system.EADDRINUSE) {
 			break
 		}
@@ -65,7 +60,7 @@ func FromOwnPort(connect func(port uint16) error) (err error) {
 }
 
 // IsOwnPort reports whether FromOwnPort may choose a port.
-func IsOwnPort(port uint16) bool { return firstPort <= port && port < firstPort+ports }
+func IsOwnPort(port uint16) bool { return firstOwnPort <= port && port < firstOwnPort+ownPorts }
 
 func (p *Prober) attempt(ctx context.Context, connect ConnectFunc, source, server netip.AddrPort) error {
 	if _, taken := p.running.LoadOrStore(source, nil); taken {

@@ -8,7 +8,7 @@ import (
 
 func TestRoutesBesideAModemAndALAN(t *testing.T) {
 	addr, prefix := netip.MustParseAddr, netip.MustParsePrefix
-	host := Networks{
+	host := HostNetworks{
 		Addresses: []netip.Addr{addr("10.143.22.7"), addr("172.16.0.1")},
 		LANs:      []netip.Prefix{prefix("10.0.0.0/8"), prefix("172.0.0.0/9"), prefix("172.20.0.0/16"), prefix("11.0.0.0/8")},
 		Routers:   []netip.Addr{addr("10.0.0.1")},
@@ -30,7 +30,7 @@ func TestRoutesBesideAModemAndALAN(t *testing.T) {
 		if got := fmt.Sprint(host.CheckRoute(route)); got != test.want || host.Hides(route) != test.hides {
 			t.Errorf("%v: got %s, and Hides is %v", route, got, host.Hides(route))
 		}
-		if err := new(Networks).CheckRoute(route); err != nil {
+		if err := new(HostNetworks).CheckRoute(route); err != nil {
 			t.Errorf("without networks: %v", err)
 		}
 	}

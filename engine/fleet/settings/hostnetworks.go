@@ -1,6 +1,3 @@
-// Package hostnet judges whether a route into the tunnel fits beside the networks of a site's host. Enrolment
-// and site settings both ask it, so a route gets the same answer whichever command has added it.
-
 package settings
 
 import (
@@ -10,8 +7,8 @@ import (
 	"slices"
 )
 
-// Networks describes a host. The zero value accepts every route.
-type Networks struct {
+// HostNetworks describes a host. The zero value accepts every route.
+type HostNetworks struct {
 	// Addresses lists the addresses of its interfaces.
 	Addresses []netip.Addr
 	// LANs lists the networks that it reaches directly, or through another than a default router.
@@ -31,7 +28,7 @@ func HasHosts(network netip.Prefix) bool { return network.Bits() > modemBits && 
 var ErrInsideLAN = errors.New("lies inside this host's network")
 
 // CheckRoute returns an error if a route would take an address, a router or a part of a LAN from the host.
-func (n Networks) CheckRoute(route netip.Prefix) error {
+func (n HostNetworks) CheckRoute(route netip.Prefix) error {
 	if i := slices.IndexFunc(n.Addresses, route.Contains); i >= 0 {
 		return fmt.Errorf("%v conflicts with this host's address %v", route, n.Addresses[i])
 	}
@@ -48,17 +45,17 @@ func (n Networks) CheckRoute(route netip.Prefix) error {
 }
 
 // HasRoute reports whether the host has a local route for exactly this prefix. The tunnel cannot add a second one.
-func (n Networks) HasRoute(p netip.Prefix) bool { return slices.Contains(n.LANs, p) }
+func (n HostNetworks) HasRoute(p netip.Prefix) bool { return slices.Contains(n.LANs, p) }
 
 // Hides reports whether any route for a prefix, even an unreachable one, wins against the host's own route to a
 // router or to a part of a LAN.
-func (n Networks) Hides(p netip.Prefix) bool {
+func (n HostNetworks) Hides(p netip.Prefix) bool {
 	_, inLAN := n.lanAround(p)
 	isRouter := p.IsSingleIP() && slices.Contains(n.Routers, p.Addr())
 	return (inLAN || isRouter) && !n.HasRoute(p)
 }
 
-func (n Networks) lanAround(p netip.Prefix) (netip.Prefix, bool) {
+func (n HostNetworks) lanAround(p netip.Prefix) (netip.Prefix, bool) {
 	for _, lan := range n.LANs {
 		if HasHosts(lan) && lan.Bits() < p.Bits() && lan.Contains(p.Addr()) {
 			return lan, true
