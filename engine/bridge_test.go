@@ -22,8 +22,8 @@ func startBridgeSite(t testing.TB, text, relay, broker string) *site {
 	must(t, os.WriteFile(path, []byte(text), 0o600))
 	cfg, err := LoadConfig(path)
 	must(t, err)
-	record := &bridge.Record{Port: netip.MustParseAddrPort(relay).Port(), Broker: broker, Relay: new(bridge.Relay)}
-	must(t, bridge.Write(cfg.BridgePath(), record))
+	record := &bridge.Record{Port: netip.MustParseAddrPort(relay).Port(), Broker: broker, Relay: new(bridge.RelayLimits)}
+	must(t, bridge.WriteRecord(cfg.BridgePath(), record))
 	return startConfig(t, cfg, slog.New(slog.DiscardHandler), func(*Gateway) {})
 }
 

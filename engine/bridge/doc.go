@@ -1,5 +1,5 @@
 // Package bridge serves the mosquitto that stores and forwards a site's messages. That broker opens up to two
-// connections to a port on the loopback address, which sheaf bridge has named in a stored record.
+// connections to a port on the loopback address, which sheaf bridge has named in a stored [Record].
 //
 //		             +-- bridge --> relay --> central broker
 //		mosquitto ---+
@@ -10,7 +10,9 @@
 //	 3. The judge compares those copies with the central broker's acknowledgements. It has no clock or I/O (judge.go).
 //
 // The kernel lets only the gateway's user and root answer on that port, also after the gateway has stopped
-// (reservation.go).
+// (reservation.go, with the subfolder portguard).
+//
+// The record's file lies beside the configuration, holds no secret, and exists only while a bridge is installed.
 //
 // A command is a message from the central broker to the site.
 //

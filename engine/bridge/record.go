@@ -1,6 +1,3 @@
-// Package bridgerecord reads and writes the file in which sheaf bridge tells a site's gateway about its bridge.
-// The file lies beside the configuration, holds no secret, and exists only while a bridge is installed.
-
 package bridge
 
 import (
@@ -21,10 +18,10 @@ const (
 	// FirstPort and LastPort bound the ports that sheaf bridge chooses from.
 	FirstPort = 18830
 	LastPort  = 18929
-	// MaxFileSize limits the file.
-	MaxFileSize = 1 << 20
-	// version is that of the file's format. A release that adds a field keeps it.
-	version = 1
+	// maxRecordSize limits the record's file.
+	maxRecordSize = 1 << 20
+	// recordVersion is that of the file's format. A release that adds a field keeps it.
+	recordVersion = 1
 )
 
 // A Record describes a bridge.
@@ -37,11 +34,11 @@ type Record struct {
 	// In holds the filters of the topics that come in. The bridge does not forward what arrives on them.
 	In []string `json:"in"`
 	// Relay is nil if mosquitto dials the central broker itself.
-	Relay *Relay `json:"relay,omitempty"`
+	Relay *RelayLimits `json:"relay,omitempty"`
 }
 
-// A Relay holds the limits of a bridge whose connection passes through the gateway. Zero means no limit.
-type Relay struct {
+// RelayLimits holds the limits of a bridge whose connection passes through the gateway. Zero means no limit.
+type RelayLimits struct {
 	// MaxInflight limits the messages that await the central broker's acknowledgement.
 	MaxInflight uint16 `json:"max_inflight"`
 	// MaxCommand is the size of the largest packet that the site's broker accepts.
@@ -67,27 +64,27 @@ func (r *Record) ReservedPort() uint16 {
 	return r.Port
 }
 
-// Read returns the record in a file, or nil if there is no such file.
-func Read(path string) (*Record, error) {
-	text, err := boundedfile.Read(path, MaxFileSize)
+// ReadRecord returns the record in a file, or nil if there is no such file.
+func ReadRecord(path string) (*Record, error) {
+	text, err := boundedfile.Read(path, maxRecordSize)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	} else if err != nil {
 		return nil, err
 	}
-	r, err := parse(text)
+	r, err := parseRecord(text)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	return r, nil
 }
 
-func parse(text []byte) (*Record, error) {
+func parseRecord(text []byte) (*Record, error) {
 	s := recordFile{Record: new(Record)}
 	if err := json.Unmarshal(text, &s); err != nil {
 		return nil, fmt.Errorf("the file is damaged: %w", err)
 	}
-	if s.Version != version {
+	if s.Version != recordVersion {
 		return nil, fmt.Errorf("this release of sheaf cannot read format %d", s.Version)
 	}
 	if _, _, err := net.SplitHostPort(s.Broker); err != nil || s.Port == 0 {
@@ -96,14 +93,14 @@ func parse(text []byte) (*Record, error) {
 	return s.Record, nil
 }
 
-// Write replaces the file with a record, or removes it if that is nil.
-func Write(path string, r *Record) error {
+// WriteRecord replaces the file with a record, or removes it if that is nil.
+func WriteRecord(path string, r *Record) error {
 	if r == nil {
 		if err := durable.Remove(path); !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 		return nil
 	}
-	text, _ := json.MarshalIndent(recordFile{version, r}, "", "\t") // This type cannot fail.
+	text, _ := json.MarshalIndent(recordFile{recordVersion, r}, "", "\t") // This type cannot fail.
 	return durable.Replace(path, append(text, '\n'), durable.Public)
 }

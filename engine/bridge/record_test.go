@@ -15,16 +15,16 @@ const format1 = `{"version": 1, "port": 18830, "broker": "h:1883", "client_id": 
 
 func TestRecord(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "sheaf.bridge")
-	want := &Record{18830, "h:1883", "plant-7", []string{"cmd/#"}, &Relay{5, 9000}}
+	want := &Record{18830, "h:1883", "plant-7", []string{"cmd/#"}, &RelayLimits{5, 9000}}
 	for _, r := range []*Record{nil, want, nil} {
-		if err := Write(path, r); err != nil {
+		if err := WriteRecord(path, r); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := Read(path); err != nil || !reflect.DeepEqual(got, r) {
+		if got, err := ReadRecord(path); err != nil || !reflect.DeepEqual(got, r) {
 			t.Errorf("got %+v and %v, want %+v", got, err, r)
 		}
 	}
-	longest := format1 + strings.Repeat(" ", MaxFileSize-len(format1))
+	longest := format1 + strings.Repeat(" ", maxRecordSize-len(format1))
 	for text, problem := range map[string]string{
 		format1: "<nil>", longest: "<nil>", longest + " ": "sheaf.bridge", format1[:20]: "damaged",
 		`{"version": 2}`: "cannot read format 2", `{"version": 1, "broker": "h:1"}`: "valid broker or port",
@@ -32,7 +32,7 @@ func TestRecord(t *testing.T) {
 		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := Read(path); !strings.Contains(fmt.Sprint(err), problem) || err == nil && !reflect.DeepEqual(got, want) {
+		if got, err := ReadRecord(path); !strings.Contains(fmt.Sprint(err), problem) || err == nil && !reflect.DeepEqual(got, want) {
 			t.Errorf("%.40s: got %+v and %v", text, got, err)
 		}
 	}
@@ -41,7 +41,7 @@ func TestRecord(t *testing.T) {
 func FuzzRecord(f *testing.F) {
 	f.Add(format1)
 	f.Fuzz(func(t *testing.T, text string) {
-		if r, err := parse([]byte(text)); err == nil && r.Address().Port() == 0 {
+		if r, err := parseRecord([]byte(text)); err == nil && r.Address().Port() == 0 {
 			t.Errorf("got %+v", r)
 		}
 	})

@@ -11,7 +11,7 @@ import (
 	"sheaf/internal/base/mqttpacket"
 )
 
-var noLimits Relay
+var noLimits RelayLimits
 
 func TestRelayLogin(t *testing.T) {
 	const (
@@ -47,7 +47,7 @@ func TestRelayLogin(t *testing.T) {
 
 func TestRelayLimitsMessagesInFlight(t *testing.T) {
 	for own, limit := range map[uint16]status.BridgeInflight{0: {Limit: 2, IsCentral: true}, 1: {Limit: 1}, 3: {Limit: 2, IsCentral: true}} {
-		withRig(t, Relay{MaxInflight: own}, func(g *rig) {
+		withRig(t, RelayLimits{MaxInflight: own}, func(g *rig) {
 			g.connect(strict)
 			all := []string{message(1, 9), message(2, 9), message(3, 9), message(4, 9)}
 			g.site.send(all...)
@@ -74,7 +74,7 @@ func TestBacklogHoldsUpNoCommand(t *testing.T) {
 		"QoS 0": {publish(qos0, 0, "t", list("")+strings.Repeat("x", size)), maxUnqueued / size},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withRig(t, Relay{MaxInflight: 1}, func(g *rig) {
+			withRig(t, RelayLimits{MaxInflight: 1}, func(g *rig) {
 				g.connect("")
 				g.site.send(message(1, 9), message(2, 9), strings.Repeat(c.waiting, c.fit))
 				g.centre.want(message(1, 9))
@@ -118,7 +118,7 @@ func TestRelayReducesEveryReasonCode(t *testing.T) {
 
 // Only an edited file uses QoS 2.
 func TestRelayFollowsQoS2(t *testing.T) {
-	withRig(t, Relay{MaxInflight: 1}, func(g *rig) {
+	withRig(t, RelayLimits{MaxInflight: 1}, func(g *rig) {
 		g.connect(strict)
 		exact := func(id int) string { return publish(qos2, id, "t", list("")) }
 		received, released, complete := packet(mqttpacket.PUBREC, 0, number(1)), packet(mqttpacket.PUBREL, 2, number(1)), packet(mqttpacket.PUBCOMP, 0, number(1))
@@ -135,7 +135,7 @@ func TestRelayFollowsQoS2(t *testing.T) {
 }
 
 func TestRelayDropsWhatWouldBlock(t *testing.T) {
-	withRig(t, Relay{MaxCommand: 10_000}, func(g *rig) {
+	withRig(t, RelayLimits{MaxCommand: 10_000}, func(g *rig) {
 		g.connect(strict)
 		g.site.send(message(1, 99), message(2, 99), message(3, 99), message(4, 98))
 		g.site.want(ack(1, codeImplementation), ack(2, codeImplementation), ack(3, codeImplementation))
@@ -156,7 +156,7 @@ func TestRelayDropsWhatWouldBlock(t *testing.T) {
 
 // In MQTT 3.1.1, the answer to a dropped command would say that it has arrived.
 func TestRelayConfirmsNoCommand(t *testing.T) {
-	withRig(t, Relay{MaxCommand: 100}, func(g *rig) {
+	withRig(t, RelayLimits{MaxCommand: 100}, func(g *rig) {
 		g.dial(connect311)
 		const connack = "\x20\x02\x00\x00"
 		g.centre.send(connack, message(1, 200))
@@ -207,7 +207,7 @@ func TestRelayAdaptsToTheCentralBrokersFeatures(t *testing.T) {
 }
 
 func TestExpiryRunsInTheBacklog(t *testing.T) {
-	withRig(t, Relay{MaxInflight: 1}, func(g *rig) {
+	withRig(t, RelayLimits{MaxInflight: 1}, func(g *rig) {
 		g.connect("")
 		expiring := func(id, seconds int) string {
 			return publish(qos1, id, "t", list("\x01\x01\x03"+text("a/b")+"\x02\x00\x00"+number(seconds))+"x")
@@ -448,7 +448,7 @@ func FuzzRelay(f *testing.F) {
 	// The centre stops in the middle of a packet, while another packet waits to be sent to the site.
 	f.Add("7\v\x00\x00\"\x00\x01\x00\x00\x01\xe0\x01\x81", " \x05\x01\x00\x02$\x00\xdcP1\xff\xff\x01c\x00")
 	f.Fuzz(func(t *testing.T, fromSite, fromCentre string) {
-		withRig(t, Relay{MaxCommand: 50}, func(g *rig) {
+		withRig(t, RelayLimits{MaxCommand: 50}, func(g *rig) {
 			for range 3 {
 				g.dial(connect5)
 				g.centre.send(fromCentre)

@@ -92,7 +92,7 @@ type rig struct {
 }
 
 // withRig runs a test in virtual time. The commands are below c/.
-func withRig(t *testing.T, limits Relay, test func(*rig)) {
+func withRig(t *testing.T, limits RelayLimits, test func(*rig)) {
 	synctest.Test(t, func(t *testing.T) {
 		record := &Record{In: []string{"c/#"}, Relay: &limits}
 		s := &Server{record: record, log: slog.New(slog.DiscardHandler)}

@@ -90,7 +90,7 @@ func (s *Server) Close() error {
 
 // refresh applies the stored record. It keeps serving the previous one if the file is unusable. The caller holds mu.
 func (s *Server) refresh() {
-	record, err := Read(s.path)
+	record, err := ReadRecord(s.path)
 	if err == nil && !s.isClosed && s.network.IsHost() {
 		s.reserved.move(record.ReservedPort())
 	}

@@ -36,8 +36,8 @@ func TestServerFollowsItsRecord(t *testing.T) {
 	if b := s.Status(); b != nil {
 		t.Fatalf("without a record, got %+v", b)
 	}
-	record := &Record{Port: uint16(squatter.Addr().(*net.TCPAddr).Port), Broker: centre.Addr().String(), Relay: new(Relay)}
-	must(t, Write(path, record))
+	record := &Record{Port: uint16(squatter.Addr().(*net.TCPAddr).Port), Broker: centre.Addr().String(), Relay: new(RelayLimits)}
+	must(t, WriteRecord(path, record))
 	if c := s.Poll(nil).Condition; c != status.BridgeSilent || !strings.Contains(s.Status().Fault, "listen") {
 		t.Errorf("with its port in use, got %+v", s.Status())
 	}
@@ -83,7 +83,7 @@ func TestServerFollowsItsRecord(t *testing.T) {
 	if b := s.Status(); !b.Relaying || !strings.Contains(b.Fault, "damaged") {
 		t.Errorf("with a damaged record, got %+v", b)
 	}
-	must(t, Write(path, nil))
+	must(t, WriteRecord(path, nil))
 	if c := s.Poll(nil).Condition; c != "" || s.Status() != nil {
 		t.Errorf("after the removal, got %+v", s.Status())
 	}
@@ -98,7 +98,7 @@ func TestServerGuardsCommandsOnlyWithItsFile(t *testing.T) {
 	must(t, os.WriteFile(obstacle, nil, 0o600))
 	for retainedPath, isGuardedLater := range map[string]bool{"": false, filepath.Join(obstacle, "sheaf.retained"): true} {
 		s := &Server{path: path, log: slog.New(slog.DiscardHandler), retained: openRetainedLog(retainedPath)}
-		s.record = &Record{Relay: new(Relay)}
+		s.record = &Record{Relay: new(RelayLimits)}
 		s.save()
 		if s.status().GuardsCommands {
 			t.Errorf("%q: the commands count as guarded", retainedPath)
@@ -116,7 +116,7 @@ func TestServerGuardsCommandsOnlyWithItsFile(t *testing.T) {
 
 func TestServerRepeatsALoginWithAPlainerWill(t *testing.T) {
 	centre := listen(t)
-	record := &Record{Broker: centre.Addr().String(), Relay: new(Relay)}
+	record := &Record{Broker: centre.Addr().String(), Relay: new(RelayLimits)}
 	s := &Server{log: slog.New(slog.DiscardHandler), memory: &memory{retained: openRetainedLog("")}}
 	site, conn := net.Pipe()
 	defer site.Close()

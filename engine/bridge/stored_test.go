@@ -7,6 +7,16 @@ import (
 	"sheaf/internal/testbed/stored"
 )
 
+func TestStoredRecordOpens(t *testing.T) {
+	stored.Each(t, "bridge", func(t *testing.T, f stored.Files) {
+		r, err := ReadRecord(f.Path("sheaf.bridge"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		stored.WantWhole(t, f.Text("sheaf.bridge"), recordFile{recordVersion, r})
+	})
+}
+
 func TestStoredRetainedLogOpens(t *testing.T) {
 	stored.Each(t, "retained", func(t *testing.T, f stored.Files) {
 		latest := openRetainedLog(f.Path("sheaf.retained")).latest()

@@ -214,7 +214,7 @@ func refuseOnly(path string, stdout io.Writer) error {
 
 // holdBridgePort keeps other users from answering the site's mosquitto, which may start before the gateway.
 func holdBridgePort(cfg *engine.Config, w io.Writer) {
-	record, err := bridge.Read(cfg.BridgePath())
+	record, err := bridge.ReadRecord(cfg.BridgePath())
 	if err == nil {
 		err = new(hostsetup.Host).HoldBridgePort(record)
 	}

@@ -53,8 +53,8 @@ func (h *Host) HoldBridgePort(record *bridge.Record) error {
 
 // WriteBridgeRecord replaces or removes the record in a file, and ends the reservation of a port that it no longer has.
 func (h *Host) WriteBridgeRecord(file string, record *bridge.Record) error {
-	former, _ := bridge.Read(file) // The port of a damaged record stays reserved until the host reboots.
-	if err := bridge.Write(file, record); err != nil {
+	former, _ := bridge.ReadRecord(file) // The port of a damaged record stays reserved until the host reboots.
+	if err := bridge.WriteRecord(file, record); err != nil {
 		return err
 	}
 	if port := former.ReservedPort(); h.Root == "" && port != 0 && port != record.ReservedPort() {

@@ -154,7 +154,7 @@ func (r Recipe) Record(s Setting) *bridge.Record {
 	case r.stallsAtLimit(s):
 		inflight = defaultInflight
 	}
-	record.Relay = &bridge.Relay{
+	record.Relay = &bridge.RelayLimits{
 		MaxInflight: uint16(min(inflight, math.MaxUint16)),
 		MaxCommand:  min(r.maxPacket(), cmp.Or(s.Own.number("max_packet_size"), MaxMaxSize)),
 	}

@@ -230,7 +230,7 @@ func (in *installer) tellGateway(ctx context.Context, r mosquitto.Recipe) (*brid
 	}
 	in.warn("the bridge does without the gateway's help, so a stall does not show on the hub: %v", err)
 	in.plan.Setting.GatewayPort = 0
-	if earlier, _ := bridge.Read(in.site.cfg.BridgePath()); earlier == nil {
+	if earlier, _ := bridge.ReadRecord(in.site.cfg.BridgePath()); earlier == nil {
 		return nil, nil
 	}
 	return nil, in.host.WriteBridgeRecord(in.site.cfg.BridgePath(), nil)

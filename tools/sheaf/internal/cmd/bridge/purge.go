@@ -19,7 +19,7 @@ func PlanRemoval(
 	if err != nil {
 		return nil, err
 	}
-	record, recordErr := bridge.Read(s.cfg.BridgePath())
+	record, recordErr := bridge.ReadRecord(s.cfg.BridgePath())
 	hasRecord := record != nil || recordErr != nil
 	if !hasRecord && (isClaimed || machine.IsRootless(config)) {
 		return nil, nil

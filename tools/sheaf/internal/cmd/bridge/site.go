@@ -300,7 +300,7 @@ func (s *site) servedBridge(ctx context.Context) (*status.Bridge, error) {
 
 // bridgeCheck returns the check for the bridge that is installed now.
 func (s *site) bridgeCheck(host *hostsetup.Host, plan *hostsetup.BridgePlan) doctor.BridgeCheck {
-	record, _ := bridge.Read(s.cfg.BridgePath()) // The command replaces one that it cannot read.
+	record, _ := bridge.ReadRecord(s.cfg.BridgePath()) // The command replaces one that it cannot read.
 	return doctor.BridgeCheck{
 		Host:    host,
 		Shell:   host.Shell(s.cfg.File()),
