@@ -1,24 +1,17 @@
-// Package adoption groups the packages that take a device's connections to an existing broker into the tunnel.
-// docs/development/architecture.md follows a connection through them.
+// Package adoption is the folder of the packages that take a device's connections to an existing broker into the tunnel.
+// It has no code of its own. docs/development/architecture.md follows a connection through these packages.
 //
 // At a site:
 //
 //	steer       makes the host send those connections to the gateway
 //	pathrace    chooses between the tunnel and the direct path
 //	packetleg   connects through the tunnel in packet mode
-//	keyless     terminates TLS with signatures from the hub
 //
 // At a hub:
 //
-//	adoptrelay  connects the devices to the broker
-//	tlsterm     terminates TLS, or signs for a site
-//	proofs      remembers which client certificates were proved through each site
+//	adoptrelay  finds the brokers' addresses, and connects the devices to them
 //	deserted    ends the connections of devices that have fallen back
-//	hostnames   follows the addresses of the brokers' names
 //
-// At both:
-//
-//	greeting    recognises a client's first bytes
-//	dialogue    finds out whether a device could use its connection
-//	ways        keeps each device on the cheapest way that works for it
+// Both ends also use two other folders: tlsterm terminates a broker's TLS, and ways keeps each device on the cheapest
+// way that works for it.
 package adoption

@@ -1,7 +1,10 @@
-// Package fleet groups the packages with which a hub adds, configures and removes its sites.
+// Package fleet is the folder of the packages with which a hub adds, configures and removes its sites.
+// It has no code of its own.
 //
-//	refusal   keeps the packets for a subnet without a peer from leaving unencrypted
-//	enrol     makes a site a peer in exchange for a token
-//	settings  takes the hub's settings to its sites
-//	peerdir   follows the directory of peer files
+//	enrol         makes a site a peer in exchange for a token
+//	peerdir       follows the directory of peer files
+//	settings      takes the hub's settings to its sites
+//	siteidentity  keeps the client certificates with which a hub connects to a broker for its sites
+//	replica       coordinates the gateways and commands that share a hub's files
+//	refusal       keeps the packets for a subnet without a peer from leaving unencrypted
 package fleet

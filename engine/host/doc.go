@@ -1,9 +1,10 @@
-// Package host groups the packages that deal with the machine on which the gateway runs.
+// Package host is the folder of the packages that deal with the machine on which the gateway runs.
+// It has no code of its own.
 //
-//	hostconns  lists the kernel's TCP connections
-//	hostnet    judges whether a route fits beside the host's networks
-//	localnet   opens the sockets to other programs, on the host's network or an injected one
-//	underlay   keeps the tunnel's sockets out of the tunnel's routes
-//	flash      places files on a router's flash memory
-//	tabledir   lists a directory with one file for each peer or VM port
+//	localnet    opens the sockets to other programs, on the host's network or an injected one
+//	underlay    keeps the tunnel's sockets out of the tunnel's routes
+//	hostconns   lists the connections that the kernel knows
+//	forwarding  names the kernel settings for forwarding, and restores the saved ones
+//	userspace   sets up a gateway that runs without a TUN interface or privileges
+//	vm          connects the host's virtual machines to the gateway
 package host

@@ -13,6 +13,19 @@
 // A connection to an adopted server uses only the stream. The site opens it as a [Leg], and the hub passes it to its
 // [Interceptor] as a [Request]. A client that a firewall rule has redirected is served in sockets.go.
 //
-// This package has the locks, goroutines and timers. The decisions are made without them, in
-// sheaf/engine/split/conncore and the packages beside it.
+// This package has the locks, goroutines and timers. Two subfolders end the hosts' connections:
+//
+//	hosttcp    ends a TCP connection in the gateway, for split mode and for adoption
+//	reflector  lets the host's kernel do that in the slim build, which has no TCP/IP stack
+//
+// The other subfolders make the decisions:
+//
+//	conncore   decides what a gateway does with one connection
+//	stream     carries a connection's bytes over a lane, in order and within its credit
+//	hold       decides how long the bytes may wait for a frame
+//	oneway     finds the messages that nothing answers
+//	keepalive  keeps MQTT's pings off the link
+//	beat       does the same for the keepalives of AMQP, STOMP, NATS and WebSocket
+//	retained   keeps different clients' retained messages on one topic in order
+//	estimate   says what the traffic would cost without sheaf
 package split

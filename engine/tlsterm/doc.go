@@ -2,6 +2,8 @@
 // session keys, so lanes can compress the messages inside. As a TLS client, it relays connections
 // to brokers that accept nothing else.
 //
+// The subfolder keyless lets a site terminate a broker's TLS, although only the hub has the broker's key.
+//
 // # Standing in for an adopted broker
 //
 // In split mode, the site terminates each device's TLS, and devices can resume their sessions there. A full handshake

@@ -1,6 +1,8 @@
 // Package ways keeps each device on the cheapest way to an adopted server that is seen to work for it.
 // It has no goroutine, clock or I/O. All times must be positive.
 //
+// The subfolder dialogue determines the outcome of each attempt: whether the device could use its connection.
+//
 // A [Ledger] chooses between a cheap way and a fallback. The hub has one for each site and server, which chooses
 // whether the TLS is decrypted. The site has one for each server, which chooses between the tunnel and the direct path.
 // Each has a circuit breaker for every [Client], which is one program at an address:
@@ -14,8 +16,8 @@
 //	                              the cheap way works
 //
 // The burden of proof lies on the cheap way, because a wrong guess may cost saving but never a login. An attempt
-// whose outcome is unclear therefore counts against the cheap way, and for the fallback. Package dialogue determines
-// the outcomes. The time in the state half-open is called a trial, and each trial that fails lengthens the next pause.
+// whose outcome is unclear therefore counts against the cheap way, and for the fallback. The time in the state
+// half-open is called a trial, and each trial that fails lengthens the next pause.
 //
 // A fault that is the client's own, such as a wrong password, is excused for a while once it has occurred
 // on the fallback too. A broken program would otherwise keep moving the healthy ones that look the same.
