@@ -32,8 +32,7 @@ func webSocketLogin(keepalive byte) login {
 }
 
 func amqpLogin(period byte) login {
-	const start = "AMQP\x00\x00\x09\x01\x01\x00\x00\x00\x00\x00\x0c\x00\x0a\x00\x1f\x07\xff\x00\x02\x00\x00"
-	return login{port: 5672, sent: start + string([]byte{0, period, 0xce})}
+	return login{port: 5672, sent: "AMQP\x00\x00\x09\x01" + tuneOK(string([]byte{0, period}))}
 }
 
 // start returns a client whose login has just left.
