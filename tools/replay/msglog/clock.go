@@ -13,31 +13,31 @@ import (
 	"sheaf/internal/base/lazyregexp"
 )
 
-// MaxSeconds is the latest time that a pcap file can hold.
-const MaxSeconds = 1<<32 - 1
+// maxSeconds is the latest time that a pcap file can hold.
+const maxSeconds = 1<<32 - 1
 
-// A Stamp is a logged time. Some have two readings, and only the whole log shows which is meant.
-type Stamp struct {
-	// Readings are in microseconds since 1970, or NoReading. An unambiguous time has two equal ones.
+// A timestamp is a logged time. Some have two readings, and only the whole log shows which is meant.
+type timestamp struct {
+	// Readings are in microseconds since 1970, or noReading. An unambiguous time has two equal ones.
 	Readings  [2]int64
-	Ambiguity Ambiguity
+	Ambiguity timeAmbiguity
 	// Unitless marks a number that was taken for seconds because nothing states its unit.
 	Unitless bool
 }
 
-// NoReading marks a reading that is impossible, such as month 13.
-const NoReading = -1
+// noReading marks a reading that is impossible, such as month 13.
+const noReading = -1
 
-// An Ambiguity says what the two readings of a Stamp are.
-type Ambiguity uint8
+// A timeAmbiguity says what the two readings of a timestamp are.
+type timeAmbiguity uint8
 
 const (
-	Unambiguous     Ambiguity = iota
-	DayOrMonthFirst           // The date is like 01/02/2026.
-	DaysOrSeconds             // The number may be a spreadsheet's date, in days since 1899-12-30.
+	unambiguous     timeAmbiguity = iota
+	dayOrMonthFirst               // The date is like 01/02/2026.
+	daysOrSeconds                 // The number may be a spreadsheet's date, in days since 1899-12-30.
 )
 
-func exactly(micros int64) Stamp { return Stamp{Readings: [2]int64{micros, micros}} }
+func exactly(micros int64) timestamp { return timestamp{Readings: [2]int64{micros, micros}} }
 
 // undatedYear is given to times without a year. It is a leap year, and clearly not the real one.
 const undatedYear = 1972
@@ -49,7 +49,7 @@ type clock struct {
 	previous time.Time
 }
 
-func (c *clock) stamp(f *fields) (Stamp, error) {
+func (c *clock) stamp(f *fields) (timestamp, error) {
 	v := f.values[roleTime]
 	date := strings.TrimSpace(f.values[roleDate].text)
 	text := strings.TrimSpace(v.text)
@@ -59,7 +59,7 @@ func (c *clock) stamp(f *fields) (Stamp, error) {
 		date = ""
 	}
 	if text == "" {
-		return Stamp{}, fmt.Errorf("no time: give the messages per second with --rate, or %s",
+		return timestamp{}, fmt.Errorf("no time: give the messages per second with --rate, or %s",
 			cmp.Or(f.untimed, "name the field that has the time with --fields time=NAME"))
 	}
 	if date != "" && onlyClock().MatchString(text) {
@@ -75,7 +75,7 @@ func (c *clock) stamp(f *fields) (Stamp, error) {
 
 var errTime = errors.New("expected a number since 1970, or a time such as 2026-01-31 09:00:00.250, before the year 2106")
 
-func (c *clock) parse(text string, unit time.Duration, spreadsheet bool) (s Stamp, err error) {
+func (c *clock) parse(text string, unit time.Duration, spreadsheet bool) (s timestamp, err error) {
 	const maxTime = 80
 	if len(text) > maxTime {
 		return s, errTime
@@ -88,11 +88,11 @@ func (c *clock) parse(text string, unit time.Duration, spreadsheet bool) (s Stam
 		s, err = c.fromCalendar(text)
 	}
 	for i, r := range s.Readings {
-		if r < 0 || r > MaxSeconds*1e6 {
-			s.Readings[i] = NoReading
+		if r < 0 || r > maxSeconds*1e6 {
+			s.Readings[i] = noReading
 		}
 	}
-	if err == nil && s.Readings == [2]int64{NoReading, NoReading} {
+	if err == nil && s.Readings == [2]int64{noReading, noReading} {
 		err = errTime
 	}
 	return s, err
@@ -133,7 +133,7 @@ var epochUnits = []struct {
 	{1e11, time.Millisecond, "milliseconds"},
 }
 
-func (c *clock) fromNumber(text string, n float64, unit time.Duration, spreadsheet bool) (Stamp, error) {
+func (c *clock) fromNumber(text string, n float64, unit time.Duration, spreadsheet bool) (timestamp, error) {
 	const (
 		// The three days begin the years 2000, 2100 and 1970 in a spreadsheet.
 		firstDay   = 36526
@@ -143,13 +143,13 @@ func (c *clock) fromNumber(text string, n float64, unit time.Duration, spreadshe
 	)
 	micros := func(n float64, unit time.Duration) int64 {
 		n *= float64(unit) / 1e3
-		if n >= 0 && n <= MaxSeconds*1e6 {
+		if n >= 0 && n <= maxSeconds*1e6 {
 			return int64(math.Round(n))
 		}
-		return NoReading
+		return noReading
 	}
 	if spreadsheet && roundedByExcel().MatchString(text) {
-		return Stamp{}, errors.New("a spreadsheet has rounded it; format the column as a number and save it again")
+		return timestamp{}, errors.New("a spreadsheet has rounded it; format the column as a number and save it again")
 	}
 	if strings.Contains(text, ",") && maybeGrouped().MatchString(text) {
 		c.notes.add("the comma in times such as 1,250 was read as a decimal comma")
@@ -166,8 +166,8 @@ func (c *clock) fromNumber(text string, n float64, unit time.Duration, spreadshe
 	s := exactly(micros(n, time.Second))
 	s.Unitless = true
 	if spreadsheet && n < firstEpoch {
-		s.Ambiguity = DaysOrSeconds
-		s.Readings[0] = NoReading
+		s.Ambiguity = daysOrSeconds
+		s.Readings[0] = noReading
 		if n >= firstDay && n < lastDay {
 			s.Readings[0] = micros(math.Round((n-unixDay)*86400e3), time.Millisecond)
 		}
@@ -191,13 +191,13 @@ var (
 
 // fromCalendar parses a time of day with an optional date before or around it. A time without
 // an offset is taken as UTC, because only the differences between times matter.
-func (c *clock) fromCalendar(text string) (Stamp, error) {
+func (c *clock) fromCalendar(text string) (timestamp, error) {
 	if !strings.Contains(text, ":") {
 		text = compactISO().ReplaceAllString(text, "$1-$2-$3 $4:$5:$6")
 	}
 	m := anyClock().FindStringSubmatch(text)
 	if m == nil {
-		return Stamp{}, errTime
+		return timestamp{}, errTime
 	}
 	number := func(i int) time.Duration { n, _ := strconv.Atoi(m[i]); return time.Duration(n) }
 	hour := number(1)
@@ -211,7 +211,7 @@ func (c *clock) fromCalendar(text string) (Stamp, error) {
 		period = time.Hour
 	}
 	if hour > 23 || minute > 59 || second > 60 || (m[5] != "" && hour > 12) {
-		return Stamp{}, errTime
+		return timestamp{}, errTime
 	}
 	if m[5] != "" {
 		hour %= 12
@@ -229,7 +229,7 @@ func (c *clock) fromCalendar(text string) (Stamp, error) {
 	date := strings.TrimSpace(strings.Replace(text, m[0], " ", 1))
 	switch {
 	case date != "" && period == time.Hour:
-		return Stamp{}, errTime
+		return timestamp{}, errTime
 	case date != "":
 		return c.onDate(date, sinceMidnight)
 	case period == time.Hour:
@@ -245,7 +245,7 @@ func (c *clock) fromCalendar(text string) (Stamp, error) {
 	return exactly(t.UnixMicro()), nil
 }
 
-func (c *clock) onDate(date string, sinceMidnight time.Duration) (Stamp, error) {
+func (c *clock) onDate(date string, sinceMidnight time.Duration) (timestamp, error) {
 	var n []int
 	month := 0
 	for _, token := range dateToken().FindAllString(strings.ToLower(date), -1) {
@@ -255,7 +255,7 @@ func (c *clock) onDate(date string, sinceMidnight time.Duration) (Stamp, error) 
 		} else if i := slices.Index(months, name); i >= 0 {
 			month = i + 1
 		} else if token != "t" && token != "at" && !slices.Contains(weekdays, name) {
-			return Stamp{}, errTime
+			return timestamp{}, errTime
 		}
 	}
 	on := func(year, month, day int) int64 {
@@ -264,7 +264,7 @@ func (c *clock) onDate(date string, sinceMidnight time.Duration) (Stamp, error) 
 		}
 		t := time.Date(year, time.Month(month), day, 0, 0, 0, 0, time.UTC)
 		if year > 9999 || int(t.Month()) != month || t.Day() != day {
-			return NoReading
+			return noReading
 		}
 		return t.Add(sinceMidnight).UnixMicro()
 	}
@@ -281,11 +281,11 @@ func (c *clock) onDate(date string, sinceMidnight time.Duration) (Stamp, error) 
 	case month != 0 && len(n) == 2:
 		return exactly(on(n[1], month, n[0])), nil
 	case month != 0 || len(n) != 3:
-		return Stamp{}, errTime
+		return timestamp{}, errTime
 	case n[0] > 31:
 		return exactly(on(n[0], n[1], n[2])), nil
 	case strings.Contains(date, "."):
 		return exactly(on(n[2], n[1], n[0])), nil
 	}
-	return Stamp{Readings: [2]int64{on(n[2], n[1], n[0]), on(n[2], n[0], n[1])}, Ambiguity: DayOrMonthFirst}, nil
+	return timestamp{Readings: [2]int64{on(n[2], n[1], n[0]), on(n[2], n[0], n[1])}, Ambiguity: dayOrMonthFirst}, nil
 }

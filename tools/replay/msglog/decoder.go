@@ -1,15 +1,3 @@
-// Package logformat recognises the format of a message log and parses its records.
-//
-//	bytes -> text -> JSON, table, nats, bodies or lines -> fields -> messageFilter -> Record
-//
-// The start of the text decides the format. Whatever the text does not state, such as the unit
-// of its times, is reported in a note. A ledger accounts for every record and field, and raises a doubt if
-// what was left out may decide a forecast. [Names] from the user settle it. A record has at most [MaxRecord] bytes.
-//
-// A record of a log without topics may itself be the message, as {"t":1,"value":21.5,"rpm":900} is. The whole record
-// therefore counts as the payload if it has an unknown field, or two fields that are named like a payload. A field
-// named payload, b64 or hex always counts as the payload.
-
 package msglog
 
 import (
@@ -27,10 +15,10 @@ import (
 )
 
 const (
-	// MaxRecord bounds a line, and a record that spans several lines.
-	MaxRecord = 16 << 20
-	// SampleSize is how much of a log decides its format.
-	LogformatSampleSize = 64 << 10
+	// maxRecord bounds a line, and a record that spans several lines.
+	maxRecord = 16 << 20
+	// SampleSize is how much of a log decides its format, and so how much of a file's start [IsLog] can use.
+	SampleSize = 64 << 10
 
 	maxNotes = 16
 )
@@ -41,10 +29,10 @@ const (
 	recordHex  = `record with mosquitto_sub -t '#' -R -F '{"t":%U,"qos":%q,"topic":"%t","hex":"%x"}'`
 )
 
-// A Record is a message as a log states it.
-type Record struct {
+// A logRecord is a message as a log states it.
+type logRecord struct {
 	Line          int
-	Stamp         Stamp // Stamp is zero if the Decoder ignores times.
+	Stamp         timestamp // Stamp is zero if the decoder ignores times.
 	Client, Topic string
 	Payload       []byte // Payload is owned by the caller.
 	QoS           uint8
@@ -59,8 +47,8 @@ type format interface {
 	next() (*fields, error)
 }
 
-// A Decoder reads the records of a log.
-type Decoder struct {
+// A decoder reads the records of a log.
+type decoder struct {
 	text      *text
 	messages  *messageFilter // messages is nil until the format is known.
 	clock     *clock         // clock is nil if times are ignored.
@@ -69,26 +57,26 @@ type Decoder struct {
 	lookalike string // lookalike says what else the lines of the file seem to be, or is empty.
 }
 
-// NewDecoder returns a Decoder. If timed is set, every record needs a valid time.
-func NewDecoder(r io.Reader, timed bool) *Decoder {
-	d := &Decoder{text: newText(r), ledger: ledger{byName: map[string]*fieldUse{}}}
+// newDecoder returns a decoder. If timed is set, every record needs a valid time.
+func newDecoder(r io.Reader, timed bool) *decoder {
+	d := &decoder{text: newText(r), ledger: ledger{byName: map[string]*fieldUse{}}}
 	if timed {
 		d.clock = &clock{notes: &d.text.notes}
 	}
 	return d
 }
 
-// SetNames must be called before Next, if at all.
-func (d *Decoder) SetNames(n Names) {
+// SetFields must be called before Next, if at all.
+func (d *decoder) SetFields(n Fields) {
 	d.text.names = n
 	d.ledger.names = n
 }
 
 // Account says how many records have been used and skipped so far, and what each field was taken for.
-func (d *Decoder) Account() []string { return d.ledger.account() }
+func (d *decoder) Account() []string { return d.ledger.account() }
 
 // Doubts returns the cause and the remedy for each ambiguity so far.
-func (d *Decoder) Doubts() []string {
+func (d *decoder) Doubts() []string {
 	isConfirmed := d.text.names.states(roleTopic) || d.text.names.states(rolePayload)
 	if other := cmp.Or(d.lookalike, d.ledger.lookalike()); other != "" && !isConfirmed {
 		return []string{
@@ -102,10 +90,10 @@ func (d *Decoder) Doubts() []string {
 }
 
 // Notes returns the sentences that say how the log has been interpreted so far.
-func (d *Decoder) Notes() []string { return slices.Concat([]string(d.text.notes), d.ledger.notes()) }
+func (d *decoder) Notes() []string { return slices.Concat([]string(d.text.notes), d.ledger.notes()) }
 
 // Next returns the next record, or io.EOF. It must not be called again after an error.
-func (d *Decoder) Next() (Record, error) {
+func (d *decoder) Next() (logRecord, error) {
 	if d.messages == nil {
 		return d.first()
 	}
@@ -113,11 +101,11 @@ func (d *Decoder) Next() (Record, error) {
 }
 
 // first chooses the format, and returns the first record.
-func (d *Decoder) first() (Record, error) {
+func (d *decoder) first() (logRecord, error) {
 	tooWide := wideHeader(d.text.sample())
 	format, _, err := detect(d.text, d.clock != nil)
 	if err != nil {
-		return Record{}, cmp.Or(tooWide, fmt.Errorf("line 1: %w", err))
+		return logRecord{}, cmp.Or(tooWide, fmt.Errorf("line 1: %w", err))
 	}
 	_, isLines := format.(*linesFormat)
 	if isLines {
@@ -132,7 +120,7 @@ func (d *Decoder) first() (Record, error) {
 	return r, err
 }
 
-func (d *Decoder) next() (r Record, err error) {
+func (d *decoder) next() (r logRecord, err error) {
 	f, line, err := d.messages.next()
 	if err == io.EOF {
 		return r, cmp.Or(d.ledger.finish(), err)
@@ -149,8 +137,8 @@ func (d *Decoder) next() (r Record, err error) {
 }
 
 // IsLog reports whether a file that begins with head is probably a log. That includes some unsupported
-// logs, for which a Decoder returns an error that explains the problem.
-func LogformatIsLog(head []byte) bool {
+// logs, for which a Reader returns only an error with the remedy.
+func IsLog(head []byte) bool {
 	t := newText(bytes.NewReader(head))
 	isWideTable := wideHeader(t.sample()) != nil && utf8.Valid(t.sample()[:maxColumns])
 	_, likely, _ := detect(t, true)

@@ -183,7 +183,7 @@ func (f *fields) add(c column, text string) {
 }
 
 // addPositional takes the next part of a line, which has the given role unless the user names another.
-func (f *fields) addPositional(names Names, r role, text string) {
+func (f *fields) addPositional(names Fields, r role, text string) {
 	f.isPositional = true
 	f.add(names.apply(column{name: strconv.Itoa(len(f.members) + 1), role: r}), text)
 }
@@ -221,7 +221,7 @@ func (f *fields) hasPayload() bool { return f.has(rolePayload) || f.has(roleBase
 func (f *fields) keyword(r role) string { return strings.ToLower(strings.TrimSpace(f.values[r].text)) }
 
 // record interprets the fields. The clock is nil if times are ignored.
-func (f *fields) record(t *text, c *clock) (r Record, err error) {
+func (f *fields) record(t *text, c *clock) (r logRecord, err error) {
 	r.Client = t.name(strings.TrimSpace(f.values[roleClient].text))
 	r.Topic = t.name(f.values[roleTopic].text)
 	if r.Topic == "" {

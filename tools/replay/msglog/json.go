@@ -151,7 +151,7 @@ func (j *jsonFormat) skipSpace() (byte, error) {
 func (j *jsonFormat) skipBlockComment() error {
 	comment, _, closed := bytes.Cut(j.sample(), []byte("*/"))
 	if !closed {
-		return fmt.Errorf("a comment is not closed within %d KiB", LogformatSampleSize>>10)
+		return fmt.Errorf("a comment is not closed within %d KiB", SampleSize>>10)
 	}
 	j.line += bytes.Count(comment, []byte("\n"))
 	j.lineHasValue = true
@@ -318,7 +318,7 @@ func (j *jsonFormat) value() (string, error) {
 			break
 		}
 		j.size++
-		if j.size > MaxRecord {
+		if j.size > maxRecord {
 			return "", errTooLong
 		}
 		b = append(b, c)

@@ -51,7 +51,7 @@ type fieldUse struct {
 
 // A ledger accounts for the records and the fields of a log, and finds what is ambiguous about them.
 type ledger struct {
-	names Names
+	names Fields
 
 	used, retained, skipped int
 	withoutTopic, whole     int // These count the used records that lack a topic, and those that became a payload.

@@ -25,14 +25,15 @@ var roleLabels = [roles]string{
 	roleSent:     "direction",
 }
 
-// Names holds what the user has said about the fields of a log. An empty name says that no field has the role.
-// A role without an entry is found by its usual names.
-type Names map[role]string
+// Fields says which fields of a log have the time, the topic, the payload and so on. An empty name says that no
+// field has the role. A role without an entry is found by its usual names, so the zero value finds all of them.
+type Fields map[role]string
 
-// ParseNames parses entries such as "time=ts".
-func ParseNames(entries []string) (Names, error) {
-	n := Names{}
-	for _, entry := range entries {
+// ParseFields parses a list such as "time=ts,topic=destination,payload=raw". "topic=" says that the log has no
+// topics, and "payload=" that each whole record is a payload.
+func ParseFields(list string) (Fields, error) {
+	n := Fields{}
+	for entry := range strings.SplitSeq(list, ",") {
 		if strings.TrimSpace(entry) == "" {
 			continue
 		}
@@ -55,7 +56,7 @@ func ParseNames(entries []string) (Names, error) {
 	return n, nil
 }
 
-// plainName matches the names that neither a shell nor ParseNames would change.
+// plainName matches the names that neither a shell nor ParseFields would change.
 var plainName = lazyregexp.New(`^[\w.@-]+$`)
 
 // fieldsFlag returns the flag that gives a role to one of the candidates, ready to be pasted into a shell.
@@ -77,7 +78,7 @@ func (r role) kind() role {
 }
 
 // states reports whether the user has decided about a role.
-func (n Names) states(r role) bool {
+func (n Fields) states(r role) bool {
 	for named := range n {
 		if named.kind() == r.kind() && (n[named] != "" || named == r || named == rolePayload) {
 			return true
@@ -87,13 +88,13 @@ func (n Names) states(r role) bool {
 }
 
 // denies reports whether the user has said that no field has a role.
-func (n Names) denies(r role) bool {
+func (n Fields) denies(r role) bool {
 	name, ok := n[r]
 	return ok && name == ""
 }
 
 // roleOf returns the role that the user has given to a field.
-func (n Names) roleOf(field string) role {
+func (n Fields) roleOf(field string) role {
 	for r, name := range n {
 		if name != "" && strings.EqualFold(name, field) {
 			return r
@@ -103,7 +104,7 @@ func (n Names) roleOf(field string) role {
 }
 
 // column finds the role of a field.
-func (n Names) column(field string) column {
+func (n Fields) column(field string) column {
 	c := parseColumn(field)
 	if n.roleOf(field) != roleNone {
 		c.name = field // It may be too long for parseColumn.
@@ -112,7 +113,7 @@ func (n Names) column(field string) column {
 }
 
 // apply replaces the usual role of a column with the user's.
-func (n Names) apply(c column) column {
+func (n Fields) apply(c column) column {
 	measuresAnother := c.role == roleLength && n.states(rolePayload) && n.roleOf("payload") == roleNone
 	if r := n.roleOf(c.name); r != roleNone || n.states(c.role) || measuresAnother {
 		c.role = r
@@ -122,7 +123,7 @@ func (n Names) apply(c column) column {
 }
 
 // missing returns the first role whose named field is absent, or roleNone.
-func (n Names) missing(isPresent func(role) bool) role {
+func (n Fields) missing(isPresent func(role) bool) role {
 	for r := range roles {
 		if n[r] != "" && !isPresent(r) {
 			return r
@@ -132,7 +133,7 @@ func (n Names) missing(isPresent func(role) bool) role {
 }
 
 // excludes reports whether a record lacks a time, a topic or a payload that the user has named.
-func (n Names) excludes(f *fields) bool {
+func (n Fields) excludes(f *fields) bool {
 	return len(n) > 0 && n.missing(func(r role) bool {
 		isOptional := r != roleTime && r != roleTopic && r.kind() != rolePayload
 		return isOptional || f.has(r)
@@ -140,12 +141,12 @@ func (n Names) excludes(f *fields) bool {
 }
 
 // needHeader reports whether a name is not just the position of a field in a line.
-func (n Names) needHeader() bool {
+func (n Fields) needHeader() bool {
 	return n.missing(func(r role) bool { return strings.Trim(n[r], "0123456789") == "" }) != roleNone
 }
 
 // appearIn reports whether JSON text has a named field as a key.
-func (n Names) appearIn(text []byte) bool {
+func (n Fields) appearIn(text []byte) bool {
 	for _, name := range n {
 		if name != "" && strings.Contains(strings.ToLower(string(text)), `"`+strings.ToLower(name)+`"`) {
 			return true
@@ -155,7 +156,7 @@ func (n Names) appearIn(text []byte) bool {
 }
 
 // missingError says that the log has the given fields, but not the one that was named for a role.
-func (n Names) missingError(r role, fields []string) error {
+func (n Fields) missingError(r role, fields []string) error {
 	if len(fields) == 0 {
 		return fmt.Errorf("--fields names %.80q as the %s, but the fields of this log have no names",
 			n[r], roleLabels[r])

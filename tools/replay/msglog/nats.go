@@ -111,7 +111,7 @@ func (n *natsFormat) body() (string, error) {
 		case isHeading(line):
 			n.heading = line
 			return b.String(), nil
-		case b.Len()+len(line) > MaxRecord:
+		case b.Len()+len(line) > maxRecord:
 			return "", errTooLong
 		case !strings.HasSuffix(b.String(), "\n\n") || !natsLog().MatchString(line):
 			b.WriteString(line + "\n")

@@ -94,10 +94,10 @@ func TestBounds(t *testing.T) {
 		log   func(n int) string
 		want  string
 	}{
-		{MaxRecord, func(n int) string { return "a " + strings.Repeat("x", n-2) + "\r\n" }, "line 1: longer than 16 MiB"},
-		{MaxRecord, func(n int) string { return "topic,payload\na,\"\n" + strings.Repeat("x", n-5) + `"` }, "line 2: longer than 16 MiB"},
-		{MaxRecord, func(n int) string { return `{"topic":"a","b64":"` + strings.Repeat("=", n-17) + `"}` }, "line 1: longer than 16 MiB"},
-		{MaxRecord, func(n int) string { return "[#1] Received on \"a\"\nx\n" + strings.Repeat("x", n-2) }, "line 1: longer than 16 MiB"},
+		{maxRecord, func(n int) string { return "a " + strings.Repeat("x", n-2) + "\r\n" }, "line 1: longer than 16 MiB"},
+		{maxRecord, func(n int) string { return "topic,payload\na,\"\n" + strings.Repeat("x", n-5) + `"` }, "line 2: longer than 16 MiB"},
+		{maxRecord, func(n int) string { return `{"topic":"a","b64":"` + strings.Repeat("=", n-17) + `"}` }, "line 1: longer than 16 MiB"},
+		{maxRecord, func(n int) string { return "[#1] Received on \"a\"\nx\n" + strings.Repeat("x", n-2) }, "line 1: longer than 16 MiB"},
 		{7, func(n int) string { return strings.Repeat("[", n) + feedLine + strings.Repeat("]", n) }, "line 1: the messages are nested more than 7 deep"},
 		{1024, func(n int) string { return "payload,topic\n1,a" + strings.Repeat(",", n-2) }, "line 2: more than 1024 columns"},
 		{maxTopic, func(n int) string { return strings.Repeat("x", n) + " 1" }, "line 1: the topic has 65536 bytes"},

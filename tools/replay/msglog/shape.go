@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	// shapeSample is how many records may be read to find out which fields the messages of a log have.
-	logformatShapeSample = 8
+	// shapeLookahead is how many records may be read to find out which fields the messages of a log have.
+	shapeLookahead = 8
 	// assumedTopic is the topic of the messages in a log that has none.
 	assumedTopic = "data"
 )
@@ -50,7 +50,7 @@ type messageFilter struct {
 // newMessageFilter reads the sample.
 func newMessageFilter(t *text, f format, l *ledger) *messageFilter {
 	m := &messageFilter{text: t, format: f, ledger: l}
-	for len(m.ahead) < logformatShapeSample && m.best < fullShape {
+	for len(m.ahead) < shapeLookahead && m.best < fullShape {
 		record, line, err := m.read()
 		if err != nil {
 			m.err = err

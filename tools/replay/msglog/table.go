@@ -31,22 +31,22 @@ type table struct {
 	needed     int // needed is the number of cells up to the last one that has a role.
 }
 
-// A header is a line that may name the columns of a table.
-type logformatHeader struct {
+// A tableHeader is a line that may name the columns of a table.
+type tableHeader struct {
 	*table
 	names []string
 	found fields // found has the roles of the names.
 }
 
 // headers returns each way to read one of the first lines as a header.
-func headers(t *text, lines []string) (all []*logformatHeader) {
+func headers(t *text, lines []string) (all []*tableHeader) {
 	for i, line := range lines[:min(len(lines), maxTitleRows+1)] {
 		for _, separator := range separators {
 			names, err := splitRow(line, string(separator), -1, func() (string, error) { return "", io.EOF })
 			if err != nil || len(names) < 2 || strings.Contains(line, `":`) { // That would be a JSON payload.
 				continue
 			}
-			h := &logformatHeader{
+			h := &tableHeader{
 				table: &table{text: t, separator: string(separator), headerLine: i + 1, header: line},
 				names: names,
 			}
@@ -110,7 +110,7 @@ func detectTable(t *text, lines []string) (*table, error) {
 
 // missingField returns the error for a text in which no header has all fields that the user has named.
 func missingField(t *text, lines []string) error {
-	closest := new(logformatHeader)
+	closest := new(tableHeader)
 	for _, h := range headers(t, lines) {
 		isFirst := h.headerLine == 1
 		if (isFirst || h.needed > 0) && len(h.names) > len(closest.names) {
@@ -249,7 +249,7 @@ func splitRow(line, separator string, rest int, more func() (string, error)) (ce
 					return nil, err
 				}
 				size += len(line) + 1
-				if size > MaxRecord {
+				if size > maxRecord {
 					return nil, errTooLong
 				}
 				cell.WriteByte('\n')

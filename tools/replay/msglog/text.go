@@ -15,7 +15,7 @@ import (
 	"sheaf/internal/base/usertext"
 )
 
-var errTooLong = fmt.Errorf("longer than %d MiB", MaxRecord>>20)
+var errTooLong = fmt.Errorf("longer than %d MiB", maxRecord>>20)
 
 // A text reads a log with line feeds, and counts its lines. It converts no code page, because a file does not name
 // its own.
@@ -24,7 +24,7 @@ type text struct {
 	line  int // line is the number of the line that the next byte belongs to.
 	start int // start is the first line of the current record.
 	notes notes
-	names Names
+	names Fields
 }
 
 func newText(r io.Reader) *text {
@@ -36,7 +36,7 @@ func newText(r io.Reader) *text {
 }
 
 func buffered(r io.Reader) *bufio.Reader {
-	return bufio.NewReaderSize(&stickyReader{r: r}, LogformatSampleSize)
+	return bufio.NewReaderSize(&stickyReader{r: r}, SampleSize)
 }
 
 // A stickyReader repeats its first error, which bufio.Reader.Peek would otherwise consume.
@@ -61,7 +61,7 @@ func (carriageReturns) Transform(dst, src []byte, atEOF bool) (int, int, error) 
 
 // sample returns the start of the text. It is borrowed until the next read.
 func (t *text) sample() []byte {
-	b, _ := t.in.Peek(LogformatSampleSize)
+	b, _ := t.in.Peek(SampleSize)
 	return b
 }
 
@@ -69,7 +69,7 @@ func (t *text) sample() []byte {
 func sampleLines(sample []byte) []string {
 	const most = 100
 	lines := strings.SplitN(string(sample), "\n", most+1)
-	if len(lines) > most || (len(lines) > 1 && len(sample) >= LogformatSampleSize/2) {
+	if len(lines) > most || (len(lines) > 1 && len(sample) >= SampleSize/2) {
 		lines = lines[:len(lines)-1]
 	}
 	for i := range lines {
@@ -97,7 +97,7 @@ func (t *text) readLine() (string, error) {
 		part, err := t.in.ReadSlice('\n')
 		whole.Write(part)
 		switch {
-		case whole.Len() > MaxRecord+len("\r\n"):
+		case whole.Len() > maxRecord+len("\r\n"):
 			return "", errTooLong
 		case errors.Is(err, bufio.ErrBufferFull):
 			continue
@@ -105,7 +105,7 @@ func (t *text) readLine() (string, error) {
 			return "", damaged(err)
 		}
 		t.line++
-		if line := trimLine(whole.String()); len(line) <= MaxRecord {
+		if line := trimLine(whole.String()); len(line) <= maxRecord {
 			return line, nil
 		}
 		return "", errTooLong

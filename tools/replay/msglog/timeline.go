@@ -20,7 +20,7 @@ const (
 // A timeline interprets the times of a log, and notices what makes them unreliable.
 // Times are in microseconds since 1970.
 type timeline struct {
-	reading    int // reading is the index of the logformat.Stamp reading that applies.
+	reading    int // reading is the index of the timestamp reading that applies.
 	assumption string
 	sorted     bool
 	unmarked   bool // unmarked is set if times are ignored and the log has no retain flags.
@@ -34,21 +34,21 @@ type timeline struct {
 	burstOver     bool
 }
 
-func (t *timeline) of(rec Record) int64 { return rec.Stamp.Readings[t.reading] }
+func (t *timeline) of(rec logRecord) int64 { return rec.Stamp.Readings[t.reading] }
 
 // chooseReading decides how to interpret ambiguous times. It prefers the reading that stays valid for
 // the most records. If both orders of day and month are valid throughout, it takes the one that makes
 // the log shorter.
-func (t *timeline) chooseReading(records []Record) {
+func (t *timeline) chooseReading(records []logRecord) {
 	var valid [2]int
 	var span [2]int64
-	ambiguity := Unambiguous
+	ambiguity := unambiguous
 	for i := range valid {
 		first, last := int64(math.MaxInt64), int64(0)
 		for _, rec := range records {
 			at := rec.Stamp.Readings[i]
 			ambiguity = max(ambiguity, rec.Stamp.Ambiguity)
-			if at == NoReading {
+			if at == noReading {
 				break
 			}
 			valid[i]++
@@ -57,20 +57,20 @@ func (t *timeline) chooseReading(records []Record) {
 		}
 		span[i] = last - first
 	}
-	if valid[1] > valid[0] || (valid[1] == valid[0] && ambiguity == DayOrMonthFirst && span[1] < span[0]) {
+	if valid[1] > valid[0] || (valid[1] == valid[0] && ambiguity == dayOrMonthFirst && span[1] < span[0]) {
 		t.reading = 1
 	}
 	switch {
-	case ambiguity == DayOrMonthFirst && valid[0] == valid[1]:
+	case ambiguity == dayOrMonthFirst && valid[0] == valid[1]:
 		t.assumption = fmt.Sprintf("dates such as 01/02/2026 were read with the %s first; 2026-01-31 is unambiguous",
 			[...]string{"day", "month"}[t.reading])
-	case ambiguity == DaysOrSeconds && t.reading == 0:
+	case ambiguity == daysOrSeconds && t.reading == 0:
 		t.assumption = `the times were read as a spreadsheet's days; if they are seconds, name the column "time_s"`
 	}
 }
 
 // advance returns the time of the next record in sorted order.
-func (t *timeline) advance(rec Record) (time.Time, error) {
+func (t *timeline) advance(rec logRecord) (time.Time, error) {
 	at := t.of(rec)
 	t.count++
 	if t.count == 1 {
