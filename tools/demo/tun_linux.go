@@ -22,13 +22,13 @@ const (
 // runTUN runs a command, or else a shell, at the site of a real tunnel. The gateways run the program sheaf.
 // It returns the exit code, also with an error. The standard output is left to the command.
 func runTUN(sheaf string, command []string) (int, error) {
-	if !IsInit() {
+	if !isSandboxInit() {
 		if isShell(command) {
-			AwaitForeground()
+			awaitForeground()
 		}
 		return launch()
 	}
-	box, err := Enter()
+	box, err := enterSandbox()
 	if err != nil {
 		return codeSetUp, adviseOnPrivileges(err)
 	}
@@ -75,7 +75,7 @@ func launch() (int, error) {
 		return codeSetUp, err
 	}
 
-	code, err := Launch()
+	code, err := launchSandbox()
 	if err != nil {
 		return codeSetUp, adviseOnPrivileges(err)
 	}
@@ -85,9 +85,9 @@ func launch() (int, error) {
 // adviseOnPrivileges adds the remedy to an error that privileges would have prevented.
 func adviseOnPrivileges(err error) error {
 	switch {
-	case !errors.Is(err, ErrRefused) && !errors.Is(err, fs.ErrPermission):
+	case !errors.Is(err, errNamespacesRefused) && !errors.Is(err, fs.ErrPermission):
 		return err
-	case IsHostRoot():
+	case isHostRoot():
 		return fmt.Errorf(`%w; a container must be privileged for --tun, but "sheaf demo" alone needs no privileges`, err)
 	}
 	return fmt.Errorf("%w; this host does not allow that for ordinary users, so run the command with sudo", err)
@@ -124,7 +124,7 @@ func isShell(command []string) bool {
 }
 
 // runAtSite runs the command or the user's shell, in which sheaf's commands select the site's gateway.
-func runAtSite(box *Init, site *tunGateway, command []string) (int, error) {
+func runAtSite(box *sandboxInit, site *tunGateway, command []string) (int, error) {
 	env := append(os.Environ(), "SHEAF_CONFIG="+site.file(configName))
 	if !isShell(command) {
 		cmd := exec.Command(command[0], command[1:]...)

@@ -58,7 +58,7 @@ allowed = ["10.99.0.1/32", "10.2.0.0/24"]
 )
 
 // startTunnel starts both gateways, and returns the site's once they are connected.
-func startTunnel(box *Init, network *tunNetwork) (*tunGateway, error) {
+func startTunnel(box *sandboxInit, network *tunNetwork) (*tunGateway, error) {
 	hub, err := newTUNGateway("hub", network.hub)
 	if err != nil {
 		return nil, err
@@ -87,13 +87,13 @@ func isSplitting(p *status.Peer) bool { return p.Up && p.Split != nil && p.Split
 // A tunGateway is a process of "sheaf up" in the sandbox.
 type tunGateway struct {
 	name        string
-	host        *Host
+	host        *sandboxHost
 	fingerprint tunnel.Fingerprint
 	exit        <-chan int
 }
 
 // newTUNGateway creates a gateway's directory and key.
-func newTUNGateway(name string, host *Host) (*tunGateway, error) {
+func newTUNGateway(name string, host *sandboxHost) (*tunGateway, error) {
 	key, err := tunnel.GenerateKey()
 	if err != nil {
 		return nil, err
@@ -108,7 +108,7 @@ func newTUNGateway(name string, host *Host) (*tunGateway, error) {
 func (g *tunGateway) file(name string) string { return filepath.Join(runDir, g.name, name) }
 
 // start runs the gateway, and waits until it answers on its control socket.
-func (g *tunGateway) start(box *Init, config string) error {
+func (g *tunGateway) start(box *sandboxInit, config string) error {
 	if err := os.WriteFile(g.file(configName), []byte(config), 0o600); err != nil {
 		return err
 	}

@@ -21,10 +21,10 @@ var (
 //
 //	site ---- wan0 ---- hub ---- lan0 ---- broker
 type tunNetwork struct {
-	site, hub, broker *Host
+	site, hub, broker *sandboxHost
 }
 
-func newTUNNetwork(box *Init) (*tunNetwork, error) {
+func newTUNNetwork(box *sandboxInit) (*tunNetwork, error) {
 	site, err := box.OwnHost()
 	if err != nil {
 		return nil, err
@@ -37,12 +37,12 @@ func newTUNNetwork(box *Init) (*tunNetwork, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := Connect("wan0", End{Host: site, Address: siteWAN},
-		End{Host: hub, Address: hubWAN}); err != nil {
+	if err := connectHosts("wan0", linkEnd{Host: site, Address: siteWAN},
+		linkEnd{Host: hub, Address: hubWAN}); err != nil {
 		return nil, err
 	}
-	if err := Connect("lan0", End{Host: hub, Address: hubLAN},
-		End{Host: broker, Address: brokerLAN}); err != nil {
+	if err := connectHosts("lan0", linkEnd{Host: hub, Address: hubLAN},
+		linkEnd{Host: broker, Address: brokerLAN}); err != nil {
 		return nil, err
 	}
 	if err := errors.Join(site.EnableForwarding(), hub.EnableForwarding(), broker.SetRouter(hubLAN)); err != nil {

@@ -12,24 +12,24 @@ import (
 	"github.com/vishvananda/netns"
 )
 
-// A Host is a network namespace that lasts as long as the sandbox.
-type Host struct {
+// A sandboxHost is a network namespace that lasts as long as the sandbox.
+type sandboxHost struct {
 	namespace netns.NsHandle
 }
 
 // OwnHost returns the host on which init and the user's command run.
-func (*Init) OwnHost() (*Host, error) { return openHost(netns.Get) }
+func (*sandboxInit) OwnHost() (*sandboxHost, error) { return openHost(netns.Get) }
 
 // NewHost returns a further host, which has only a loopback interface.
-func (*Init) NewHost() (*Host, error) { return openHost(netns.New) }
+func (*sandboxInit) NewHost() (*sandboxHost, error) { return openHost(netns.New) }
 
 // openHost sets up the namespace in which enter leaves the thread.
-func openHost(enter func() (netns.NsHandle, error)) (*Host, error) {
-	h := new(Host)
+func openHost(enter func() (netns.NsHandle, error)) (*sandboxHost, error) {
+	h := new(sandboxHost)
 	err := restoringNamespace(func() (err error) {
 		h.namespace, err = enter()
 		if err != nil {
-			return fmt.Errorf("%w: %w", ErrRefused, explainClone(err))
+			return fmt.Errorf("%w: %w", errNamespacesRefused, explainClone(err))
 		}
 		return netlink.LinkSetUp(&netlink.Device{Name: "lo"})
 	})
@@ -50,7 +50,7 @@ func restoringNamespace(f func() error) error {
 }
 
 // Do calls f, whose new sockets and processes belong to the host.
-func (h *Host) Do(f func() error) error {
+func (h *sandboxHost) Do(f func() error) error {
 	return restoringNamespace(func() error {
 		if err := netns.Set(h.namespace); err != nil {
 			return err
@@ -60,23 +60,23 @@ func (h *Host) Do(f func() error) error {
 }
 
 // EnableForwarding makes the host an IPv4 router.
-func (h *Host) EnableForwarding() error {
+func (h *sandboxHost) EnableForwarding() error {
 	return h.Do(func() error { return os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0) })
 }
 
 // SetRouter adds the host's default route.
-func (h *Host) SetRouter(router netip.Addr) error {
+func (h *sandboxHost) SetRouter(router netip.Addr) error {
 	return h.Do(func() error { return netlink.RouteAdd(&netlink.Route{Gw: router.AsSlice()}) })
 }
 
-// An End is one end of a link. Its address is in an IPv4 network with 24 bits.
-type End struct {
-	Host    *Host
+// A linkEnd is one end of a link. Its address is in an IPv4 network with 24 bits.
+type linkEnd struct {
+	Host    *sandboxHost
 	Address netip.Addr
 }
 
-// Connect joins two hosts with a veth pair, whose interface has the same name on both.
-func Connect(name string, a, b End) error {
+// connectHosts joins two hosts with a veth pair, whose interface has the same name on both.
+func connectHosts(name string, a, b linkEnd) error {
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name = name
 	pair := netlink.NewVeth(attrs)
@@ -88,7 +88,7 @@ func Connect(name string, a, b End) error {
 	return errors.Join(a.bringUp(name), b.bringUp(name))
 }
 
-func (e End) bringUp(name string) error {
+func (e linkEnd) bringUp(name string) error {
 	return e.Host.Do(func() error {
 		link, err := netlink.LinkByName(name)
 		if err != nil {

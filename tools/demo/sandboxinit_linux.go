@@ -20,8 +20,9 @@ const (
 	codeNotFound      = 127
 )
 
-// Init is process 1 of the sandbox. It waits for all processes, so the program must start them only through Init.
-type Init struct {
+// A sandboxInit is process 1 of the sandbox. It waits for all processes, so the program must start them only
+// through its methods.
+type sandboxInit struct {
 	mu sync.Mutex
 	// exits has a channel for the exit code of each running child, by process ID.
 	exits map[int]chan<- int
@@ -30,9 +31,9 @@ type Init struct {
 	forward func(syscall.Signal)
 }
 
-// Enter sets up the sandbox in the process for which IsInit is true.
-func Enter() (*Init, error) {
-	in := &Init{exits: map[int]chan<- int{}}
+// enterSandbox sets up the sandbox in the process for which isSandboxInit is true.
+func enterSandbox() (*sandboxInit, error) {
+	in := &sandboxInit{exits: map[int]chan<- int{}}
 	syscall.CloseOnExec(launcherDescriptor)
 	go in.followLauncher(os.NewFile(launcherDescriptor, "launcher"))
 	go in.followGroup(catchSignals())
@@ -44,13 +45,13 @@ func Enter() (*Init, error) {
 		}
 	}()
 	if err := mountPrivate(); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrRefused, err)
+		return nil, fmt.Errorf("%w: %w", errNamespacesRefused, err)
 	}
 	return in, nil
 }
 
 // followLauncher forwards the launcher's signals, and ends the sandbox when the launcher has gone.
-func (in *Init) followLauncher(pipe *os.File) {
+func (in *sandboxInit) followLauncher(pipe *os.File) {
 	var number [1]byte
 	for {
 		if _, err := pipe.Read(number[:]); err != nil {
@@ -66,7 +67,7 @@ func (in *Init) followLauncher(pipe *os.File) {
 }
 
 // followGroup lets the signals of init's process group, such as Ctrl-C, end the set-up. A command gets them itself.
-func (in *Init) followGroup(signals <-chan os.Signal) {
+func (in *sandboxInit) followGroup(signals <-chan os.Signal) {
 	for s := range signals {
 		if in.forwarder() == nil {
 			os.Exit(signalCode(s.(syscall.Signal)))
@@ -74,14 +75,14 @@ func (in *Init) followGroup(signals <-chan os.Signal) {
 	}
 }
 
-func (in *Init) forwarder() func(syscall.Signal) {
+func (in *sandboxInit) forwarder() func(syscall.Signal) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	return in.forward
 }
 
 // reap collects the processes that have ended, including the orphans that init has inherited.
-func (in *Init) reap() {
+func (in *sandboxInit) reap() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	for {
@@ -98,7 +99,7 @@ func (in *Init) reap() {
 }
 
 // start starts a child, and returns a channel for its exit code. Only the user's command has a forward function.
-func (in *Init) start(cmd *exec.Cmd, forward func(syscall.Signal)) (<-chan int, error) {
+func (in *sandboxInit) start(cmd *exec.Cmd, forward func(syscall.Signal)) (<-chan int, error) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if err := cmd.Start(); err != nil {
@@ -113,19 +114,19 @@ func (in *Init) start(cmd *exec.Cmd, forward func(syscall.Signal)) (<-chan int, 
 }
 
 // StartDaemon starts a process that the terminal's signals do not reach, and returns a channel for its exit code.
-func (in *Init) StartDaemon(cmd *exec.Cmd) (<-chan int, error) {
+func (in *sandboxInit) StartDaemon(cmd *exec.Cmd) (<-chan int, error) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	return in.start(cmd, nil)
 }
 
 // Run runs the user's command, and returns the exit code that a shell would report, also with an error.
 // The command stays in the launcher's process group, so that pipelines and Ctrl-Z work as usual.
-func (in *Init) Run(cmd *exec.Cmd) (int, error) {
+func (in *sandboxInit) Run(cmd *exec.Cmd) (int, error) {
 	return in.run(cmd, func(s syscall.Signal) { _ = cmd.Process.Signal(s) })
 }
 
 // RunShell is like Run, for a shell that reads its commands from the standard input.
-func (in *Init) RunShell(cmd *exec.Cmd) (int, error) {
+func (in *sandboxInit) RunShell(cmd *exec.Cmd) (int, error) {
 	if _, err := foregroundGroup(os.Stdin); err != nil {
 		return in.Run(cmd)
 	}
@@ -134,9 +135,9 @@ func (in *Init) RunShell(cmd *exec.Cmd) (int, error) {
 	return in.run(cmd, func(syscall.Signal) { _ = cmd.Process.Signal(syscall.SIGHUP) })
 }
 
-func (in *Init) run(cmd *exec.Cmd, forward func(syscall.Signal)) (int, error) {
+func (in *sandboxInit) run(cmd *exec.Cmd, forward func(syscall.Signal)) (int, error) {
 	exit, err := in.start(withStandardFiles(cmd), forward)
-	// Init may now be in the terminal's background, or lose its reader. It must still return the command's code.
+	// Process 1 may now be in the terminal's background, or lose its reader. It must still return the command's code.
 	signal.Ignore(syscall.SIGTTOU, syscall.SIGPIPE)
 	switch {
 	case errors.Is(err, exec.ErrNotFound), errors.Is(err, fs.ErrNotExist):

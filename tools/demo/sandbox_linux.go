@@ -9,25 +9,25 @@ import (
 	"syscall"
 )
 
-// initVariable marks the process that Launch has started. Its value is the launcher's user ID.
+// initVariable marks the process that launchSandbox has started. Its value is the launcher's user ID.
 const initVariable = "SHEAF_DEMO_INIT"
 
-// ErrRefused means that the kernel has not created the namespaces, or does not let this user set them up.
-var ErrRefused = errors.New("cannot create private namespaces")
+// errNamespacesRefused means that the kernel has not created the namespaces, or does not let this user set them up.
+var errNamespacesRefused = errors.New("cannot create private namespaces")
 
-// IsInit reports whether Launch has started this process.
-func IsInit() bool { return os.Getpid() == 1 && os.Getenv(initVariable) != "" }
+// isSandboxInit reports whether launchSandbox has started this process.
+func isSandboxInit() bool { return os.Getpid() == 1 && os.Getenv(initVariable) != "" }
 
-// IsHostRoot reports whether root has started the program. Inside the sandbox, every user has the ID 0.
-func IsHostRoot() bool {
-	if IsInit() {
+// isHostRoot reports whether root has started the program. Inside the sandbox, every user has the ID 0.
+func isHostRoot() bool {
+	if isSandboxInit() {
 		return os.Getenv(initVariable) == "0"
 	}
 	return os.Geteuid() == 0
 }
 
-// Launch runs this program again in a new sandbox, with the same arguments, and returns its exit code.
-func Launch() (int, error) {
+// launchSandbox runs this program again in a new sandbox, with the same arguments, and returns its exit code.
+func launchSandbox() (int, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return 0, err
@@ -45,7 +45,7 @@ func Launch() (int, error) {
 	cmd.SysProcAttr = namespaces()
 	signals := catchSignals()
 	if err := cmd.Start(); err != nil {
-		return 0, fmt.Errorf("%w: %w", ErrRefused, explainClone(err))
+		return 0, fmt.Errorf("%w: %w", errNamespacesRefused, explainClone(err))
 	}
 	defer reclaimTerminal()
 	go reportSignals(launcherEnd, signals)
@@ -59,7 +59,7 @@ func Launch() (int, error) {
 // namespaces returns the attributes of init. Root needs no user namespace, so sudo helps where those are forbidden.
 func namespaces() *syscall.SysProcAttr {
 	attr := &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWPID | syscall.CLONE_NEWNS | syscall.CLONE_NEWNET}
-	if !IsHostRoot() {
+	if !isHostRoot() {
 		attr.Cloneflags |= syscall.CLONE_NEWUSER
 		attr.UidMappings = []syscall.SysProcIDMap{{HostID: os.Geteuid(), Size: 1}}
 		attr.GidMappings = []syscall.SysProcIDMap{{HostID: os.Getegid(), Size: 1}}

@@ -25,9 +25,9 @@ func isForeground() bool {
 	return err == nil && group == unix.Getpgrp()
 }
 
-// AwaitForeground stops a launcher that is a background job until the user resumes it in the foreground.
-// [Init.RunShell] cannot tell the difference, and would take the terminal away from the user's shell.
-func AwaitForeground() {
+// awaitForeground stops a launcher that is a background job until the user resumes it in the foreground.
+// RunShell cannot tell the difference, and would take the terminal away from the user's shell.
+func awaitForeground() {
 	// This is tcdrain(3), which raises SIGTTOU in the background. It fails if there is no terminal.
 	_ = unix.IoctlSetInt(unix.Stdin, unix.TCSBRK, 1)
 }
