@@ -76,7 +76,7 @@ func jsonString(text string) []byte {
 	return quoted
 }
 
-func (r Request) fromACME(file []byte) (*Conversion, error) {
+func (r conversionRequest) fromACME(file []byte) (*keyConversion, error) {
 	entries, ok := readACME(file)
 	if !ok {
 		return nil, nil
@@ -85,7 +85,7 @@ func (r Request) fromACME(file []byte) (*Conversion, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Conversion{
+	return &keyConversion{
 		What: "is Traefik's acme.json", RenewsItself: true,
 		Command: r.replacing(fmt.Sprintf("jq -r %s %s", usertext.ShellQuote(entry.filter), r.Source)),
 	}, nil

@@ -43,11 +43,11 @@ func (c *command) explainFiles(server string, readErr error) error {
 	host, _, _ := net.SplitHostPort(server) // The server has its standard spelling.
 	target := filepath.Join(filepath.Dir(config), filepath.Base(brokercert.CopiesFor(config).Path(server)))
 	e := conversionError{renewal: "If the CA is ever renewed, repeat its conversion."}
-	broker, err := e.convert(c.broker, Request{Target: target, Host: host}, true)
+	broker, err := e.convert(c.broker, conversionRequest{Target: target, Host: host}, true)
 	if err != nil {
 		return err
 	}
-	ca, err := e.convert(c.clientCA, Request{Target: brokercert.CACopyBeside(target), Host: host}, false)
+	ca, err := e.convert(c.clientCA, conversionRequest{Target: brokercert.CACopyBeside(target), Host: host}, false)
 	if err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func (c *command) explainFiles(server string, readErr error) error {
 }
 
 // convert adds the conversions that a certificate and its key need, and returns the files to name afterwards.
-func (e *conversionError) convert(files pairFlags, r Request, isBroker bool) (_ pairFlags, err error) {
+func (e *conversionError) convert(files pairFlags, r conversionRequest, isBroker bool) (_ pairFlags, err error) {
 	if !files.isComplete() {
 		return files, nil
 	}
@@ -74,7 +74,7 @@ func (e *conversionError) convert(files pairFlags, r Request, isBroker bool) (_ 
 		return files, err
 	}
 	r.Source = files.certificate.path
-	conversion, err := Convert(r)
+	conversion, err := planConversion(r)
 	if err == nil && conversion != nil && !conversion.IsOnlyKey {
 		e.add(r.Source, conversion, isBroker)
 		files.certificate.path = r.Target
@@ -84,7 +84,7 @@ func (e *conversionError) convert(files pairFlags, r Request, isBroker bool) (_ 
 	}
 	if err == nil {
 		r.Source, r.Target = files.key.path, strings.TrimSuffix(r.Target, ".pem")+".key"
-		conversion, err = Convert(r)
+		conversion, err = planConversion(r)
 	}
 	if err != nil {
 		return files, fmt.Errorf("%s: %w", r.Source, err)
@@ -96,7 +96,7 @@ func (e *conversionError) convert(files pairFlags, r Request, isBroker bool) (_ 
 	return files, nil
 }
 
-func (e *conversionError) add(source string, c *Conversion, isBroker bool) {
+func (e *conversionError) add(source string, c *keyConversion, isBroker bool) {
 	e.files = append(e.files, source+" "+c.What)
 	e.steps = append(e.steps, "  "+c.Command)
 	if c.Remark != "" {

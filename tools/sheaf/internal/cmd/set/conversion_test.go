@@ -11,7 +11,7 @@ import (
 	"sheaf/tools/sheaf/internal/clitest"
 )
 
-// Package keystore runs the commands. These files only look like key stores.
+// The tests in keystore_test.go run the commands. These files only look like key stores.
 func TestSetSaysHowToConvertKeyStores(t *testing.T) {
 	h := newTestHub(t)
 	flags, before := h.listen(&tls.Config{}), h.files()

@@ -42,7 +42,7 @@ func convert(t *testing.T, source, input string) (string, credentials.File) {
 	t.Helper()
 	dir := t.TempDir()
 	target := filepath.Join(dir, "the broker's.pem")
-	c, err := Convert(Request{Source: source, Target: target, Host: host})
+	c, err := planConversion(conversionRequest{Source: source, Target: target, Host: host})
 	if c == nil {
 		t.Fatalf("the file is not recognised: %v", err)
 	}
@@ -114,7 +114,7 @@ func TestKeytoolCommandsConvert(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			source, err := filepath.Abs("testdata/" + name)
 			clitest.Must(t, err)
-			if c, _ := Convert(Request{Source: source}); c == nil || c.What != "is a Java key store" {
+			if c, _ := planConversion(conversionRequest{Source: source}); c == nil || c.What != "is a Java key store" {
 				t.Fatalf("it is taken for %+v", c)
 			}
 			require(t, "keytool", "openssl")
@@ -157,7 +157,7 @@ func TestACMECommandTakesTheHostsCertificate(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			source := t.TempDir() + "/acme.json"
 			clitest.WriteText(t, source, text)
-			if _, err := Convert(Request{Source: source, Host: "192.0.2.3"}); err == nil || !strings.Contains(err.Error(), "no certificate for 192.0.2.3") {
+			if _, err := planConversion(conversionRequest{Source: source, Host: "192.0.2.3"}); err == nil || !strings.Contains(err.Error(), "no certificate for 192.0.2.3") {
 				t.Errorf("for another host: %v", err)
 			}
 			require(t, "jq")
@@ -176,7 +176,7 @@ func TestACMECommandTakesTheHostsCertificate(t *testing.T) {
 func TestOtherFilesAreNotRecognised(t *testing.T) {
 	certificate, key := certtest.Write(t, t.TempDir(), "own", certtest.NewCA(t, "CA").Issue(t, certtest.Leaf{}))
 	for _, text := range []string{"", "{}", `{"a": {"b": 1}}`, "null", clitest.ReadText(t, certificate), clitest.ReadText(t, key)} {
-		if c, err := (Request{}).convert([]byte(text)); c != nil || err != nil {
+		if c, err := (conversionRequest{}).convert([]byte(text)); c != nil || err != nil {
 			t.Errorf("convert(%q) = %+v, %v, want no conversion and no error", text, c, err)
 		}
 	}
@@ -186,7 +186,7 @@ func FuzzConvert(f *testing.F) {
 	f.Add([]byte(`{"le": {"Certificates": [{"certificate": "AA=="}]}}`))
 	f.Add([]byte("\x30\x80\x02\x01\x03"))
 	f.Fuzz(func(t *testing.T, file []byte) {
-		if c, _ := (Request{Source: "a", Target: "b", Host: host}).convert(file); c != nil && strings.ContainsAny(c.Command, "\r\n") {
+		if c, _ := (conversionRequest{Source: "a", Target: "b", Host: host}).convert(file); c != nil && strings.ContainsAny(c.Command, "\r\n") {
 			t.Errorf("the command %q has several lines", c.Command)
 		}
 	})

@@ -1,9 +1,3 @@
-// Package keystore recognises the files in which brokers keep keys that sheaf cannot read, and returns the commands
-// that convert them to PEM. It knows PKCS #12, Java's key stores, Traefik's acme.json and keys with a passphrase.
-//
-// Each command is one line for root's shell. It asks for any password, and writes a file that only root can read.
-// That file stays as it was if the command fails, so the command can be repeated after each renewal.
-
 package set
 
 import (
@@ -18,18 +12,24 @@ import (
 	"sheaf/internal/base/usertext"
 )
 
-// maxFile allows for an acme.json with about 2,000 certificates.
-const maxFile = 32 << 20
+// This file recognises the key stores of brokers, which sheaf cannot read, and returns the commands
+// that convert them to PEM. It knows PKCS #12, Java's key stores, Traefik's acme.json and keys with a passphrase.
+//
+// Each command is one line for root's shell. It asks for any password, and writes a file that only root can read.
+// That file stays as it was if the command fails, so the command can be repeated after each renewal.
 
-// A Request names a file, and the PEM file to make from it.
-type Request struct {
+// maxKeyStore allows for an acme.json with about 2,000 certificates.
+const maxKeyStore = 32 << 20
+
+// A conversionRequest names a file, and the PEM file to make from it.
+type conversionRequest struct {
 	Source, Target string
 	// Host is the name or address that the devices dial. It selects one of several certificates.
 	Host string
 }
 
-// A Conversion says how to carry out a request.
-type Conversion struct {
+// A keyConversion says how to carry out a request.
+type keyConversion struct {
 	// What is a clause that can follow the source's name.
 	What    string
 	Command string
@@ -41,17 +41,17 @@ type Conversion struct {
 	RenewsItself bool
 }
 
-// Convert returns nil unless it recognises the source. An error means that it does,
+// planConversion returns nil unless it recognises the source. An error means that it does,
 // but finds no certificate for the host.
-func Convert(r Request) (*Conversion, error) {
+func planConversion(r conversionRequest) (*keyConversion, error) {
 	if info, err := os.Stat(r.Source); err != nil || !info.Mode().IsRegular() { // Opening a pipe could block.
 		return nil, nil
 	}
-	file, _ := boundedfile.Read(r.Source, maxFile) // What cannot be read is not recognised.
+	file, _ := boundedfile.Read(r.Source, maxKeyStore) // What cannot be read is not recognised.
 	return r.convert(file)
 }
 
-func (r Request) convert(file []byte) (*Conversion, error) {
+func (r conversionRequest) convert(file []byte) (*keyConversion, error) {
 	r.Source, r.Target = usertext.ShellQuote(r.Source), usertext.ShellQuote(r.Target)
 	switch {
 	case bytes.HasPrefix(file, []byte("\xfe\xed\xfe\xed")):
@@ -72,8 +72,8 @@ func (r Request) convert(file []byte) (*Conversion, error) {
 }
 
 // withOpenSSL adds the options for OpenSSL 3's legacy provider if the file needs that.
-func (r Request) withOpenSSL(subcommand, legacyOptions string, file []byte) *Conversion {
-	var c Conversion
+func (r conversionRequest) withOpenSSL(subcommand, legacyOptions string, file []byte) *keyConversion {
+	var c keyConversion
 	if hasLegacyCipher(file) {
 		subcommand += " " + legacyOptions
 		c.Remark = fmt.Sprintf("Before OpenSSL 3.0, leave out %s.", legacyOptions)
@@ -84,18 +84,18 @@ func (r Request) withOpenSSL(subcommand, legacyOptions string, file []byte) *Con
 
 // fromJava passes through PKCS #12, because keytool exports a key in no other form. That file has a fixed password,
 // which must also be the key's, and lies in a directory that only root can enter.
-func (r Request) fromJava(kind string) *Conversion {
+func (r conversionRequest) fromJava(kind string) *keyConversion {
 	const steps = `d=$(mktemp -d) && trap 'rm -r "$d"' EXIT && ` +
 		`keytool -importkeystore -srckeystore %s -srcstoretype %s -destkeystore "$d/p12" -deststoretype PKCS12 -deststorepass changeit -destkeypass changeit && ` +
 		`openssl pkcs12 -nodes -in "$d/p12" -passin pass:changeit`
-	return &Conversion{
+	return &keyConversion{
 		What: "is a Java key store", Command: r.replacing(fmt.Sprintf(steps, r.Source, kind)),
 		Remark: "If it holds several keys, give keytool the right one with -srcalias NAME.",
 	}
 }
 
 // replacing returns a command that replaces the target with the output of another, if that succeeds.
-func (r Request) replacing(command string) string {
+func (r conversionRequest) replacing(command string) string {
 	return fmt.Sprintf("(umask 077 && %s >%s.new && mv %[2]s.new %[2]s)", command, r.Target)
 }
 
