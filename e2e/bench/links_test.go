@@ -61,7 +61,7 @@ const downloadRounds = 3
 
 // selectLinkCells returns the matrix, followed by the throttled links and the rounds of each download with the first load.
 func selectLinkCells(t *testing.T) (cells []*linkCell) {
-	loads := slices.DeleteFunc(slices.Clone(sites.LinksLoads), func(l sites.LinksLoad) bool { return !matchesWhole(t, *linksLoads, l.Name) })
+	loads := slices.DeleteFunc(slices.Clone(sites.MatrixLoads), func(l sites.MatrixLoad) bool { return !matchesWhole(t, *linksLoads, l.Name) })
 	for _, profile := range sites.Profiles {
 		for i, load := range loads {
 			if matchesWhole(t, *linksProfiles, profile.Name) && (i > 0 || !slices.Contains(sites.Downloads, profile)) {

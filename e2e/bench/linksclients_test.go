@@ -24,7 +24,7 @@ import (
 // application beside the broker. They have persistent sessions and reconnect when necessary.
 type linkClients struct {
 	lab         *lab.Lab
-	load        sites.LinksLoad
+	load        sites.MatrixLoad
 	publishers  []mqtt.Client
 	subscribers int
 
@@ -40,7 +40,7 @@ type linkMessage struct {
 }
 
 // connectLinkClients starts the clients without waiting for their connections.
-func connectLinkClients(l *lab.Lab, load sites.LinksLoad) *linkClients {
+func connectLinkClients(l *lab.Lab, load sites.MatrixLoad) *linkClients {
 	c := &linkClients{lab: l, load: load, ready: map[string]time.Time{}, messages: map[string]linkMessage{}}
 	l.T.Cleanup(func() {
 		c.mu.Lock()

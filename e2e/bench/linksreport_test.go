@@ -18,7 +18,7 @@ import (
 // A linkCell is one row of the link matrix.
 type linkCell struct {
 	profile                 sites.Profile
-	load                    sites.LinksLoad
+	load                    sites.MatrixLoad
 	plain, wireguard, sheaf linkResult
 	round                   int      // round counts from 1 in a cell that is repeated, and is otherwise zero.
 	ratios                  []string // ratios has the download ratio of each round, if the cell was repeated.
@@ -118,7 +118,7 @@ func TestLinkTableNamesMisses(t *testing.T) {
 		"delivery, p99": result(1000),
 		"not measured":  {},
 	} {
-		table := linkTable([]*linkCell{{profile: sites.Profile{Name: "link"}, load: sites.LinksLoad{Name: "load", Devices: 5}, plain: plain, wireguard: plain, sheaf: sheaf}})
+		table := linkTable([]*linkCell{{profile: sites.Profile{Name: "link"}, load: sites.MatrixLoad{Name: "load", Devices: 5}, plain: plain, wireguard: plain, sheaf: sheaf}})
 		if table.Get("link, load", "missed") != want {
 			t.Errorf("want the misses %q in\n%s", want, table)
 		}
@@ -132,7 +132,7 @@ func TestLinkTableJudgesTheMedianDownload(t *testing.T) {
 	for median, want := range map[int]string{850: "", 849: "download"} {
 		var rounds []*linkCell
 		for _, downloaded := range []int{median, 2000, 100} {
-			rounds = append(rounds, &linkCell{profile: sites.Downloads[0], load: sites.LinksLoads[0], plain: result(1000), wireguard: result(1000), sheaf: result(downloaded)})
+			rounds = append(rounds, &linkCell{profile: sites.Downloads[0], load: sites.MatrixLoads[0], plain: result(1000), wireguard: result(1000), sheaf: result(downloaded)})
 		}
 		table, row := linkTable(medianRounds(rounds)), "geo-bulk, 1x1s"
 		if table.Get(row, "missed") != want || table.Get(row, "rate against plain, by round") != "0.85 2.00 0.10" {

@@ -18,7 +18,7 @@ import (
 // A linkRun measures one load on one link profile, in a lab of its own.
 type linkRun struct {
 	profile sites.Profile
-	load    sites.LinksLoad
+	load    sites.MatrixLoad
 	way     string // way is one of linkWays.
 	config  string // config holds extra lines for the top of sheaf's configuration.
 
@@ -136,7 +136,7 @@ func TestSlowLossyLink(t *testing.T) {
 	lab.Parallel(t)
 	r := linkRun{
 		profile: sites.Profile{Link: sites.Link{Delay: 1500 * time.Millisecond, Rate: 32e3, Queue: 16e3, Loss: 0.02}},
-		load:    sites.LinksLoad{Devices: 3, Interval: time.Second},
+		load:    sites.MatrixLoad{Devices: 3, Interval: time.Second},
 		way:     "sheaf", duration: 10 * time.Second,
 	}
 	r.prepare(t)

@@ -15,7 +15,7 @@ import (
 
 // telemetry returns the sessions of devices that each publish at an interval for the given time.
 func telemetry(devices int, interval, length time.Duration) []session {
-	return loadSessions(sites.LinksLoad{Devices: devices, Interval: interval}, 0, length)
+	return loadSessions(sites.MatrixLoad{Devices: devices, Interval: interval}, 0, length)
 }
 
 // extremeLinks are the corners of the supported range, and some points between them.

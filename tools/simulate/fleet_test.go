@@ -18,7 +18,7 @@ import (
 
 	"sheaf/internal/testbed/memnet"
 	"sheaf/internal/testbed/netem"
-	links "sheaf/internal/testbed/sites"
+	"sheaf/internal/testbed/sites"
 	"sheaf/tunnel"
 )
 
@@ -28,17 +28,17 @@ type fleet struct {
 	network *memnet.Network
 
 	mu             sync.Mutex
-	ingress        links.Link
+	ingress        sites.Link
 	toHub, fromHub *netem.Line
 	bytes          int
 }
 
 var (
 	fleetHub  = netip.AddrPortFrom(gatewayAddr(1), gatewayPort)
-	fleetLink = links.Link{Delay: 25 * ms, Rate: 1e9, Queue: 1e7}
+	fleetLink = sites.Link{Delay: 25 * ms, Rate: 1e9, Queue: 1e7}
 )
 
-func newFleet(t *testing.T, ingress links.Link) *fleet {
+func newFleet(t *testing.T, ingress sites.Link) *fleet {
 	return &fleet{
 		ingress: ingress,
 		network: memnet.New(),
@@ -91,9 +91,9 @@ func holdLane(p *tunnel.Peer) {
 
 // crashHub connects the sites and then replaces the hub with one behind the given ingress. It
 // returns the times that the sites took to return, in ascending order, and their mean bytes.
-func crashHub(t *testing.T, sites int, ingress links.Link) (times []time.Duration, bytes int) {
+func crashHub(t *testing.T, siteCount int, ingress sites.Link) (times []time.Duration, bytes int) {
 	f := newFleet(t, fleetLink)
-	keys := make([]tunnel.Key, 1+sites)
+	keys := make([]tunnel.Key, 1+siteCount)
 	cfg := tunnel.Config{Listen: fleetHub.String(), StateFile: filepath.Join(t.TempDir(), "state")}
 	for i := range keys {
 		var err error
@@ -128,7 +128,7 @@ func crashHub(t *testing.T, sites int, ingress links.Link) (times []time.Duratio
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return slices.Sorted(slices.Values(times)), f.bytes / sites
+	return slices.Sorted(slices.Values(times)), f.bytes / siteCount
 }
 
 // TestTargetBusyHub measures how soon the last site returns to a hub that has crashed, and that
@@ -137,14 +137,14 @@ func TestTargetBusyHub(t *testing.T) {
 	skipIfShort(t)
 	const bytesPerHandshake, busy = 4500, 15
 	newSimulator(t)
-	sites := int(number(t, "SITES", 300))
+	siteCount := int(number(t, "SITES", 300))
 	for _, queue := range []time.Duration{sec, 2 * sec} {
 		t.Run(fmt.Sprint("queue-", queue), func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
-				rate := sites * bytesPerHandshake / busy
-				times, bytes := crashHub(t, sites, links.Link{Delay: fleetLink.Delay, Rate: 8 * rate, Queue: rate * int(queue/ms) / 1000})
-				t.Logf("%d sites: half are back after %v, nine tenths after %v; %d bytes each", sites, times[sites/2], times[sites*9/10], bytes)
-				atMost(t, "seconds", times[sites-1].Seconds(), 35)
+				rate := siteCount * bytesPerHandshake / busy
+				times, bytes := crashHub(t, siteCount, sites.Link{Delay: fleetLink.Delay, Rate: 8 * rate, Queue: rate * int(queue/ms) / 1000})
+				t.Logf("%d sites: half are back after %v, nine tenths after %v; %d bytes each", siteCount, times[siteCount/2], times[siteCount*9/10], bytes)
+				atMost(t, "seconds", times[siteCount-1].Seconds(), 35)
 			})
 		})
 	}

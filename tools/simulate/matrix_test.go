@@ -17,7 +17,7 @@ import (
 const warmup = 2 * minute
 
 // loadSessions returns the sessions of a load that publishes from start until just after end.
-func loadSessions(load sites.LinksLoad, start, end time.Duration) []session {
+func loadSessions(load sites.MatrixLoad, start, end time.Duration) []session {
 	r := rand.New(rand.NewPCG(1, 0))
 	sessions := make([]session, load.Devices)
 	for i := range sessions {
@@ -52,7 +52,7 @@ func (w *world) deliveries(sessions []session, from, to time.Duration) (r sites.
 // A cell is one measurement of a load on a profile.
 type cell struct {
 	profile  sites.Profile
-	load     sites.LinksLoad
+	load     sites.MatrixLoad
 	duration time.Duration
 	plain    bool
 	config   config.Profile
@@ -88,7 +88,7 @@ func TestTargetMatrix(t *testing.T) {
 	skipIfShort(t)
 	s, messages := newSimulator(t), time.Duration(number(t, "MESSAGES", 300))
 	for _, profile := range sites.Profiles {
-		for _, load := range sites.LinksLoads {
+		for _, load := range sites.MatrixLoads {
 			t.Run(profile.Name+"/"+load.Name, func(t *testing.T) {
 				duration := messages * min(load.Interval/time.Duration(load.Devices), 12*sec)
 				if profile.Download {
@@ -162,9 +162,9 @@ func TestTargetAlarms(t *testing.T) {
 func TestTargetMetered(t *testing.T) {
 	skipIfShort(t)
 	s := newSimulator(t)
-	rare := sites.LinksLoad{Name: "rare-cmd", Devices: 1, Interval: 217 * sec, Commands: true}
+	rare := sites.MatrixLoad{Name: "rare-cmd", Devices: 1, Interval: 217 * sec, Commands: true}
 	for _, natTimeout := range []time.Duration{0, 30 * sec} {
-		for _, load := range append([]sites.LinksLoad{rare}, sites.LinksLoads...) {
+		for _, load := range append([]sites.MatrixLoad{rare}, sites.MatrixLoads...) {
 			t.Run(fmt.Sprint("nat-", natTimeout, "/", load.Name), func(t *testing.T) {
 				c := cell{profile: sites.Profile{Link: newLink(200*ms, 300e3), NATTimeout: natTimeout}, load: load, duration: 2 * minute}
 				if load.Sparse() {
@@ -189,11 +189,11 @@ func TestTargetFastLink(t *testing.T) {
 	skipIfShort(t)
 	s := newSimulator(t)
 	for _, c := range []struct {
-		load     sites.LinksLoad
+		load     sites.MatrixLoad
 		released float64
 	}{
-		{sites.LinksLoad{Name: "fan-out", Devices: 50, Interval: 100 * ms, Commands: true}, 4.02},
-		{sites.LinksLoad{Name: "telemetry", Devices: 40, Interval: 2 * sec}, 101.4},
+		{sites.MatrixLoad{Name: "fan-out", Devices: 50, Interval: 100 * ms, Commands: true}, 4.02},
+		{sites.MatrixLoad{Name: "telemetry", Devices: 40, Interval: 2 * sec}, 101.4},
 	} {
 		t.Run(c.load.Name, func(t *testing.T) {
 			r := s.measure(t, cell{profile: sites.Profile{Link: newLink(20*ms, 100e6)}, load: c.load, duration: 50 * c.load.Interval})

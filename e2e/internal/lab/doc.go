@@ -33,6 +33,7 @@
 // Publishers, subscribers and the relay are copies of the test binary, each started with a [Role].
 // A test can also open a node's sockets in its own process, with [Node.Dial] and [Node.Inside].
 // All processes share one clock. Package sheaf/internal/testbed/check judges what was delivered.
+// A benchmark whose clients run in its own process uses a [Tracker] instead.
 //
 // The brokers are Debian's mosquitto, nats-server, redis-server and RabbitMQ. Each test starts its
 // own, with its own files, and leaves the system's services alone.

@@ -1,9 +1,3 @@
-// Package delivery checks that the messages of a benchmark arrive once, unchanged and in order,
-// and measures their latency.
-//
-// The publishers and subscribers must run in one process. Unlike the checker in tools/checker,
-// it accepts loads in which many messages have the same body.
-
 package lab
 
 import (
@@ -15,27 +9,30 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// A Tracker matches the messages that arrive with those that were sent. Each key, such as a topic,
-// names one ordered series of messages. The zero value is ready for concurrent use.
+// A Tracker checks that the messages of a benchmark arrive once, unchanged and in order, and measures their latency.
+// Each key, such as a topic, names one ordered series of messages. The zero value is ready for concurrent use.
+//
+// The publishers and subscribers must run in one process. Unlike package sheaf/internal/testbed/check,
+// a Tracker accepts loads in which many messages have the same body.
 type Tracker[K comparable] struct {
 	mu        sync.Mutex
-	pending   map[K][]message // pending holds the messages that have yet to arrive, oldest first.
+	pending   map[K][]sentMessage // pending holds the messages that have yet to arrive, oldest first.
 	latencies []time.Duration
 	faults    []string
 }
 
-type message struct {
+type sentMessage struct {
 	hash uint64
 	sent time.Time
 }
 
 // Sent records that a message must arrive under each of the keys. The body is borrowed for the call.
 func (t *Tracker[K]) Sent(body []byte, keys ...K) {
-	m := message{xxhash.Sum64(body), time.Now()}
+	m := sentMessage{xxhash.Sum64(body), time.Now()}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.pending == nil {
-		t.pending = map[K][]message{}
+		t.pending = map[K][]sentMessage{}
 	}
 	for _, key := range keys {
 		t.pending[key] = append(t.pending[key], m)

@@ -1,6 +1,3 @@
-// Package links defines the link profiles and MQTT loads on which sheaf is compared with plain
-// forwarding. The simulator runs them in virtual time, and `make bench-links` runs them live.
-
 package sites
 
 import (
@@ -27,9 +24,9 @@ type Profile struct {
 const ms = time.Millisecond
 
 var (
-	lteM          = Link{Delay: 100 * ms, Rate: 300e3, Queue: 32e3, Loss: 0.02}
-	broadband     = Link{Delay: 150 * ms, Rate: 4e6, Queue: 250e3}
-	linksCellular = Link{Delay: 50 * ms, Rate: 1e6, Queue: 128e3}
+	lteM         = Link{Delay: 100 * ms, Rate: 300e3, Queue: 32e3, Loss: 0.02}
+	broadband    = Link{Delay: 150 * ms, Rate: 4e6, Queue: 250e3}
+	cellularLink = Link{Delay: 50 * ms, Rate: 1e6, Queue: 128e3}
 )
 
 func geostationary(loss float64) Link {
@@ -71,8 +68,8 @@ var Profiles = []Profile{
 	geoBulk,
 	{Name: "iridium", Link: Link{Delay: 750 * ms, Rate: 22e3, Queue: 16e3}},
 	{Name: "radio", Link: Link{Delay: 50 * ms, Rate: 9600, Queue: 16e3}},
-	{Name: "flap", Link: linksCellular, Outage: 20 * time.Second},
-	{Name: "blip", Link: linksCellular, Outage: 5 * time.Second},
+	{Name: "flap", Link: cellularLink, Outage: 20 * time.Second},
+	{Name: "blip", Link: cellularLink, Outage: 5 * time.Second},
 }
 
 // Outages returns the start times of the profile's outages that fit between from and to.
@@ -84,16 +81,16 @@ func (p Profile) Outages(from, to time.Duration) []time.Duration {
 	return starts
 }
 
-// A Load is MQTT traffic at QoS 1 between the devices at a site and a broker at the hub.
-type LinksLoad struct {
+// A MatrixLoad is MQTT traffic at QoS 1 between the devices at a site and a broker at the hub.
+type MatrixLoad struct {
 	Name     string
 	Devices  int
 	Interval time.Duration // Interval is the time between the messages of one device.
 	Commands bool          // Commands makes the devices subscribe to one topic instead of publishing.
 }
 
-// Loads lists the loads of the matrix.
-var LinksLoads = []LinksLoad{
+// MatrixLoads lists the loads of the matrix.
+var MatrixLoads = []MatrixLoad{
 	{Name: "1x1s", Devices: 1, Interval: time.Second},
 	{Name: "1x30s", Devices: 1, Interval: 30 * time.Second},
 	{Name: "5x10s", Devices: 5, Interval: 10 * time.Second},
@@ -103,4 +100,4 @@ var LinksLoads = []LinksLoad{
 }
 
 // Sparse reports whether the load is too light to repay the tunnel's handshake and keepalives.
-func (l LinksLoad) Sparse() bool { return l.Devices < 5 && l.Interval > time.Second }
+func (l MatrixLoad) Sparse() bool { return l.Devices < 5 && l.Interval > time.Second }

@@ -1,5 +1,9 @@
 // Package sites defines the MQTT traffic of ordinary sites, and the conditions of their links. The live
 // benchmark and the simulation share it, so that their figures can be compared.
+//
+// It has two sets of cases. A [Case] measures the bill of a site with a [Load]. The matrix compares sheaf with plain
+// forwarding for each of [Profiles] and [MatrixLoads]. The simulator runs the matrix in virtual time, and
+// `make bench-links` runs it live.
 package sites
 
 import (

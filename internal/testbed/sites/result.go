@@ -40,7 +40,7 @@ func LatencyTarget(plain float64) float64 { return 1.25*plain + 0.05 }
 // from an upper bound for plain's. With random loss or jitter, the bounds lie three standard errors
 // of rank from the sample's p99. A sample of fewer than 891 messages has no such upper bound, and
 // is compared at the highest quantile that has one. On other links the sample's p99 itself is used.
-func CompareP99(link Link, load LinksLoad, plain, sheaf Result) (lower, target float64) {
+func CompareP99(link Link, load MatrixLoad, plain, sheaf Result) (lower, target float64) {
 	const standardErrors = 3
 	q := 0.99
 	margin := 0.0

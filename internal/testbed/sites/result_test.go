@@ -34,7 +34,7 @@ func TestCompareP99AllowsOnlyForSamplingError(t *testing.T) {
 		n, most int // most is the highest number of late messages that is not a miss.
 	}{{0, 100, 1}, {0.01, 100, 16}, {0.01, 10_000, 129}} {
 		for _, late := range []int{c.most, c.most + 1} {
-			lower, target := CompareP99(Link{Loss: c.loss}, LinksLoad{}, sample(c.n, 0), sample(c.n, late))
+			lower, target := CompareP99(Link{Loss: c.loss}, MatrixLoad{}, sample(c.n, 0), sample(c.n, late))
 			if missed := lower > target; missed != (late > c.most) {
 				t.Errorf("loss %v, %d of %d late: missed = %v", c.loss, late, c.n, missed)
 			}
