@@ -45,7 +45,7 @@ A gateway's configuration is /etc/sheaf/sheaf.toml, unless -c or the variable
 SHEAF_CONFIG names another file.`,
 	}
 	// The first three groups follow the manual's guide.
-	addGroup(root, "Find out whether it helps", replay.New(), replay.NewInspect(replay.NewPlayer), cmd.NewDemo())
+	addGroup(root, "Find out whether it helps", replay.New(), replay.NewInspect(), cmd.NewDemo())
 	addGroup(root, "Set up a hub and its sites", append(enrol.New(cmd.Run), cmd.NewUp())...)
 	addGroup(root, "Watch the sites and lower the bill", cmd.NewStatus(),
 		peer.New(), set.New(), bridge.New(), cmd.NewDoctor())

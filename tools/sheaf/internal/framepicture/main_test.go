@@ -23,11 +23,11 @@ import (
 func fanOut(t *testing.T) *framedesc.Frame {
 	t.Helper()
 	file := filepath.Join(pcaptest.Own(t), "fanout-10-ipv6.pcap.gz")
-	for line := range strings.Lines(clitest.Run(t, replay.NewInspect(replay.NewPlayer), nil, "--json", "--topic", "#", file).Stdout) {
+	for line := range strings.Lines(clitest.Run(t, replay.NewInspect(), nil, "--json", "--topic", "#", file).Stdout) {
 		var f framedesc.Frame
 		clitest.Must(t, json.Unmarshal([]byte(line), &f))
 		if f.Packets == 10 && len(f.Groups) == 1 {
-			opened := clitest.Run(t, replay.NewInspect(replay.NewPlayer), nil, "--json", "--frame", strconv.FormatUint(f.Number, 10), file)
+			opened := clitest.Run(t, replay.NewInspect(), nil, "--json", "--frame", strconv.FormatUint(f.Number, 10), file)
 			clitest.Must(t, json.Unmarshal([]byte(opened.Stdout), &f))
 			return &f
 		}

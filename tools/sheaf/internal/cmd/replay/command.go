@@ -1,5 +1,12 @@
-// Package replay implements "sheaf replay": its flags, its inputs, and its text and HTML
-// reports. Package sheaf/tools/replay does the measuring.
+// Package replay implements the two subcommands that read a recording.
+//
+// "sheaf replay" has its flags, its inputs, and its text and HTML reports here. Package sheaf/tools/replay does the
+// measuring. A first reading looks for gaps in time that would distort the forecast, by the rules in gapsurvey.go.
+//
+// "sheaf inspect" is in the files whose names begin with "inspect". A player reads the input and runs the gateways
+// as replay does, and package sheaf/tools/internal/framedesc describes their frames.
+//
+// The slim build has neither inspect nor the HTML report.
 package replay
 
 import (
@@ -56,7 +63,7 @@ type options struct {
 	sites                  string
 	clientKeepalive        time.Duration
 	fields                 []string
-	gaps                   Policy
+	gaps                   gapPolicy
 
 	layout layout
 	shell  advice.Shell
@@ -218,7 +225,7 @@ sheaf exceeds the budget or cannot be forecast.`,
 	f.Var(cli.Number(&o.rate, 0), "rate", "replay a message log at `N` messages per second instead of its own times")
 	f.StringArrayVar(&o.fields, "fields", nil,
 		"name the fields of a message log with a `LIST` such as time=ts,topic=destination,payload=raw")
-	f.Var(cli.Keyword(&o.gaps, Undecided), "gaps", "`ACTION` for an unusually long gap in time: keep or close")
+	f.Var(cli.Keyword(&o.gaps, undecidedGaps), "gaps", "`ACTION` for an unusually long gap in time: keep or close")
 	f.StringVar(&o.sites, "sites", "", "give each site its own link; the `RULE` that names a site is "+forecast.Rules)
 	f.Var(cli.Duration(&o.clientKeepalive, time.Minute), "client-keepalive",
 		"MQTT keepalive of the clients in a message log; 0 disables their pings")
@@ -276,7 +283,7 @@ func (o *options) config() (replay.Config, error) {
 	if k := o.clientKeepalive; k < 0 || k > maxClientKeepalive || k%time.Second != 0 {
 		return cfg, fmt.Errorf("--client-keepalive %v: expected whole seconds from 0 to %v", k, maxClientKeepalive)
 	}
-	if o.gaps != Undecided && o.gaps != Keep && o.gaps != Close {
+	if o.gaps != undecidedGaps && o.gaps != keepGaps && o.gaps != closeGaps {
 		return cfg, fmt.Errorf("--gaps %q: expected keep or close", o.gaps)
 	}
 	if o.broker != "" {

@@ -72,9 +72,9 @@ func TestReplayGuestsOfConfiguration(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, want := range map[string]string{
-		path:                           "no guest in it has an address",
-		filepath.Join(dir, "none"):     "no such file",
-		filepath.Join("..", "main.go"): "",
+		path:                       "no guest in it has an address",
+		filepath.Join(dir, "none"): "no such file",
+		"command.go":               "",
 	} {
 		got := sheaf(t, nil, "replay", "--guests", name, captured("telemetry-40.pcap.gz"))
 		if got.Code != cli.ExitUnusable || !strings.Contains(got.Stderr, "--guests") || !strings.Contains(got.Stderr, want) {

@@ -21,7 +21,7 @@ type input struct {
 	packets *msglog.Synthesiser // packets is the source of a log.
 	records int
 	limits  *limits
-	times   *Timeline // times closes the wrong gaps. It is nil while the times are surveyed.
+	times   *gapTimeline // times closes the wrong gaps. It is nil while the times are surveyed.
 	// isSparse is set for a log whose pings are too many to replay.
 	isSparse bool
 	batch    parallel.Batch

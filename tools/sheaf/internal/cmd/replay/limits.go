@@ -27,7 +27,7 @@ func (r *runner) makesForecast() bool {
 }
 
 // checkSurvey checks the span of the surveyed times. They have none if they go back and forth.
-func (l *limits) checkSurvey(f Finding) error {
+func (l *limits) checkSurvey(f gapFinding) error {
 	if !l.boundsSpan || f.IsDisordered {
 		return nil
 	}

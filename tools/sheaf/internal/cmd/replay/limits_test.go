@@ -74,7 +74,7 @@ func TestLimitsApplyDuringTheReplay(t *testing.T) {
 		r.forecast.Rule, _ = forecast.ParseRule(c.sites) // An empty rule stands for one link.
 		in, err := r.newInput(strings.NewReader(c.input))
 		clitest.Must(t, err)
-		in.times = new(Survey).Timeline(Undecided)
+		in.times = new(gapSurvey).Timeline(undecidedGaps)
 		for err == nil {
 			if in.log != nil {
 				_, err = in.nextMessage()

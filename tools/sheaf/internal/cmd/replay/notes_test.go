@@ -89,7 +89,7 @@ func TestWhichLogsAreSparse(t *testing.T) {
 			clitest.Must(t, err)
 		}
 		for _, more := range []time.Duration{0, time.Second} {
-			var times Survey
+			var times gapSurvey
 			times.Add(1, time.Unix(0, 0))
 			times.Add(2, time.Unix(0, 0).Add(c.length+more))
 			for _, split := range []bool{false, true} {

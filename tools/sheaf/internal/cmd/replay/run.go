@@ -31,7 +31,7 @@ type runner struct {
 	fields         msglog.Fields
 	stdin          io.Reader
 	stdout, stderr io.Writer
-	// framesOnly is set by a Player, which needs no forecast, and whose output a progress bar would disturb.
+	// framesOnly is set by a player, which needs no forecast, and whose output a progress bar would disturb.
 	framesOnly bool
 }
 
@@ -196,7 +196,7 @@ func (r *runner) replayFile(name string) (res result, err error) {
 	}
 	defer bar.end()
 
-	var times Survey
+	var times gapSurvey
 	start, whole, isRegular := preview(file)
 	read := &countingReader{r: start}
 	in, err = r.newInput(read)

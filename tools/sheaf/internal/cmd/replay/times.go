@@ -29,7 +29,7 @@ func preview(file io.Reader) (start, whole io.Reader, isRegular bool) {
 	return io.TeeReader(io.LimitReader(pipe, maxPreview), kept), io.MultiReader(kept, pipe), false
 }
 
-// canSurvey reports whether an input is read in advance. A Player shows the frames of a pipe as they come, unless a
+// canSurvey reports whether an input is read in advance. A player shows the frames of a pipe as they come, unless a
 // log must be read for sorting anyway.
 func (r *runner) canSurvey(in *input, isRegular bool) bool {
 	isSorted := in.log != nil && r.opts.rate == 0
@@ -38,7 +38,7 @@ func (r *runner) canSurvey(in *input, isRegular bool) bool {
 
 // survey reads the times of the input, and calls progress after each. It returns an error if the input exceeds its
 // limits. The replay reports any other error later.
-func (in *input) survey(times *Survey, gaps Policy, progress func()) error {
+func (in *input) survey(times *gapSurvey, gaps gapPolicy, progress func()) error {
 	if in.log == nil {
 		in.surveyCapture(times, progress)
 	} else if err := in.surveyLog(times, progress); err != nil {
@@ -47,7 +47,7 @@ func (in *input) survey(times *Survey, gaps Policy, progress func()) error {
 	return in.limits.checkSurvey(times.Timeline(gaps).Finding())
 }
 
-func (in *input) surveyLog(times *Survey, progress func()) error {
+func (in *input) surveyLog(times *gapSurvey, progress func()) error {
 	for {
 		m, err := in.log.Next()
 		if err != nil {
@@ -62,7 +62,7 @@ func (in *input) surveyLog(times *Survey, progress func()) error {
 	}
 }
 
-func (in *input) surveyCapture(times *Survey, progress func()) {
+func (in *input) surveyCapture(times *gapSurvey, progress func()) {
 	for {
 		p, err := in.Next()
 		if err != nil {
@@ -91,7 +91,7 @@ const (
 )
 
 // isSparse reports whether the pings of a surveyed log are calculated instead of replayed. log is nil for a capture.
-func (o *options) isSparse(log *msglog.Reader, times *Survey) bool {
+func (o *options) isSparse(log *msglog.Reader, times *gapSurvey) bool {
 	if log == nil || o.split || o.clientKeepalive == 0 {
 		return false
 	}

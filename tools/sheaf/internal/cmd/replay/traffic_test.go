@@ -36,7 +36,7 @@ func stream(client int, port uint16, writes ...string) (packets [][]byte) {
 }
 
 // captureOf writes a capture whose packets have a fixed interval.
-func inspectCaptureOf(t *testing.T, interval time.Duration, packets ...[]byte) string {
+func packetCapture(t *testing.T, interval time.Duration, packets ...[]byte) string {
 	t.Helper()
 	var file bytes.Buffer
 	w, err := pcap.NewWriter(&file)

@@ -48,7 +48,7 @@ func writeHeading(w io.Writer) {
 
 func writeLine(w io.Writer, f *framedesc.Frame, topics topicFilter) {
 	fmt.Fprintf(w, lineFormat, fmt.Sprint(f.Number), fmt.Sprintf("%.3f", f.Seconds), directions[f.Direction].short,
-		inspectNumber(f.Packets), inspectNumber(f.BytesIn), inspectNumber(f.BytesFrame), reasons[f.Reason].short, content(f, topics))
+		formatInt(f.Packets), formatInt(f.BytesIn), formatInt(f.BytesFrame), reasons[f.Reason].short, content(f, topics))
 }
 
 // content names the first topic of a frame that the filter selects, or else its first kind of message or packet.
@@ -75,7 +75,7 @@ func content(f *framedesc.Frame, topics topicFilter) string {
 	}
 	first := display.Shorten(display.Escape(cmp.Or(topic, kind, headers, "acknowledges frames")), contentWidth)
 	if len(all) > 1 {
-		return fmt.Sprintf("%s and %s more", first, inspectNumber(len(all)-1))
+		return fmt.Sprintf("%s and %s more", first, formatInt(len(all)-1))
 	}
 	return first
 }
@@ -120,6 +120,6 @@ func (t *totals) write(w io.Writer) {
 		display.Count(t.bytesFrames, "byte"), openHint)
 }
 
-func inspectNumber(n int) string { return display.Number(uint64(n)) }
+func formatInt(n int) string { return display.Number(uint64(n)) }
 
 func count(n int, thing string) string { return display.Count(uint64(n), thing) }

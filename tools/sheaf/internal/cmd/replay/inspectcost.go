@@ -159,7 +159,7 @@ func (c *topicCost) write(w io.Writer, shown, all uint64) {
 	own := sum.body + sum.headers()
 	fmt.Fprintf(w, "\n%s of %s: %s on %s in %s, or %s with the link packets\n%s\n", display.Number(shown),
 		display.Count(all, "frame"), display.Count(messages, "message"), topics,
-		count(int(math.Round(own)), "byte"), inspectNumber(int(math.Round(own+sum.link))), openHint)
+		count(int(math.Round(own)), "byte"), formatInt(int(math.Round(own+sum.link))), openHint)
 	table.Write(w)
 	fmt.Fprintf(w, "\n%s\n", display.Wrap(sum.remedy(), sentenceWidth))
 }

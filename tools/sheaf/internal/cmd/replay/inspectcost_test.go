@@ -42,7 +42,7 @@ func periodic(t *testing.T, interval time.Duration, write func(random func(n int
 	for range 20 {
 		writes = append(writes, write(random))
 	}
-	return inspectCaptureOf(t, interval, stream(0, 1883, writes...)...)
+	return packetCapture(t, interval, stream(0, 1883, writes...)...)
 }
 
 func TestTopicCostsWhatReplaySays(t *testing.T) {
@@ -89,8 +89,8 @@ func TestRemedyFitsTheLargestPart(t *testing.T) {
 		{[]string{periodic(t, time.Second, randomDigits)}, sendFewerChanges},
 		{[]string{periodic(t, time.Second, randomTopic)}, keepHeadersConstant},
 		{[]string{periodic(t, time.Second, randomTopic), "--isolate", "flows"}, keepHeadersConstant},
-		{[]string{inspectCaptureOf(t, time.Microsecond, segments...)}, useSplitMode},
-		{[]string{inspectCaptureOf(t, time.Microsecond, datagrams...)}, sendFewerDatagrams},
+		{[]string{packetCapture(t, time.Microsecond, segments...)}, useSplitMode},
+		{[]string{packetCapture(t, time.Microsecond, datagrams...)}, sendFewerDatagrams},
 	} {
 		_, summary, _ := strings.Cut(inspect(t, append(test.args, "--topic", "t/#")...), "\n\n")
 		if !strings.HasSuffix(strings.Join(strings.Fields(summary), " "), test.want) {
@@ -103,7 +103,7 @@ func TestRemedyFitsTheLargestPart(t *testing.T) {
 }
 
 func TestTopicTakesTheFiltersOfUrgent(t *testing.T) {
-	file := inspectCaptureOf(t, time.Second,
+	file := packetCapture(t, time.Second,
 		segment(1, 5672, 0, amqpPublish("plant.4.alarms", "1")),
 		segment(2, 61613, 0, stompSend("/topic/door.open", "1")),
 		segment(3, 6379, 0, redisCommand("PUBLISH", "room:7", "1")),
@@ -123,11 +123,11 @@ func TestTopicTakesEitherAddressOfALink(t *testing.T) {
 		source := amqp10List("\x28", "\xa1"+sized(1, queue))
 		target := amqp10List("\x29", "\xa1"+sized(1, "consumer"))
 		return amqp10Frame("\x00", amqp10List("\x12", "\xa1\x01l", handle, "\x42", "\x40", "\x40", source, target)) +
-			amqp10Frame("\x00", amqp10List("\x14", handle, "\x43", "\xa0\x01t")+"\x00\x53\x77\xa1"+sized(1, inspectReading))
+			amqp10Frame("\x00", amqp10List("\x14", handle, "\x43", "\xa0\x01t")+"\x00\x53\x77\xa1"+sized(1, sensorReading))
 	}
 	alarm := deliver("\x43", "alarm.fire")
 	cut := len(alarm) - 3
-	file := inspectCaptureOf(t, time.Second, stream(0, 5672, "AMQP\x00\x01\x00\x00", alarm[:cut], alarm[cut:], deliver("\x52\x01", "news"))...)
+	file := packetCapture(t, time.Second, stream(0, 5672, "AMQP\x00\x01\x00\x00", alarm[:cut], alarm[cut:], deliver("\x52\x01", "news"))...)
 	for filter, want := range map[string]int{"alarm.>": 2, "news": 1, "consumer": 3} {
 		if got := len(frames(t, "--topic", filter, file)); got != want {
 			t.Errorf("%s selects %d frames, want %d", filter, got, want)
@@ -153,12 +153,12 @@ func TestTopicsOfReplaysTableAreFound(t *testing.T) {
 }
 
 func TestNotificationsHaveNoPath(t *testing.T) {
-	file := inspectCaptureOf(t, time.Second,
+	file := packetCapture(t, time.Second,
 		parsertest.UDPPacket(5683, "\x41\x01\x00\x01\xfe\x60\x54temp"),
 		parsertest.UDPPacket(5683, "\x51\x45\x00\x02\xfe\x61\x07\xff21.5"),
 	)
-	clitest.WantWords(t, clitest.Run(t, NewInspect(NewPlayer), nil, "--topic", "temp", file).Stderr, "1 CoAP notification", "no path")
-	if r := clitest.Run(t, NewInspect(NewPlayer), nil, "--topic", `\xfe`, file); r.Stderr != "" || !strings.Contains(r.Stdout, "Notification") {
+	clitest.WantWords(t, clitest.Run(t, NewInspect(), nil, "--topic", "temp", file).Stderr, "1 CoAP notification", "no path")
+	if r := clitest.Run(t, NewInspect(), nil, "--topic", `\xfe`, file); r.Stderr != "" || !strings.Contains(r.Stdout, "Notification") {
 		t.Errorf("the token must select the notification: %+v", r)
 	}
 }
@@ -168,7 +168,7 @@ func TestOpenedJSONHasOnlyTheTopic(t *testing.T) {
 	for client := range 6 {
 		packets = append(packets, segment(client, 1883, 0, mqttPublish(strconv.Itoa(client), "closed")))
 	}
-	f := frames(t, "--packet", "6", "--topic", "5", inspectCaptureOf(t, time.Microsecond, packets...))[0]
+	f := frames(t, "--packet", "6", "--topic", "5", packetCapture(t, time.Microsecond, packets...))[0]
 	if len(f.Groups) != 1 || f.Groups[0].Messages[0].Topic != "5" || f.Overhead.OtherGroups == 0 {
 		t.Errorf("got %+v", f)
 	}

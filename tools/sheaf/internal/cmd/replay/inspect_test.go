@@ -31,7 +31,7 @@ func capture(t *testing.T, name string) string { return filepath.Join(pcaptest.O
 // inspect returns the output of a command line that must succeed.
 func inspect(t *testing.T, args ...string) string {
 	t.Helper()
-	r := clitest.Run(t, NewInspect(NewPlayer), nil, args...)
+	r := clitest.Run(t, NewInspect(), nil, args...)
 	if r.Code != cli.ExitOK {
 		t.Fatalf("inspect %q: exit code %d: %s", args, r.Code, r.Stderr)
 	}
@@ -304,7 +304,7 @@ func TestMistakes(t *testing.T) {
 		{[]string{"--window", "2h", file}, cli.ExitUnusable, "--window"},
 		{[]string{"--topic", "b", file}, cli.ExitOK, `no frame has the topic "b"`},
 	} {
-		r := clitest.Run(t, NewInspect(NewPlayer), nil, test.args...)
+		r := clitest.Run(t, NewInspect(), nil, test.args...)
 		if r.Code != test.code || r.Stdout != "" || !strings.Contains(r.Stderr, test.want) {
 			t.Errorf("%q: %+v, want %q", test.args, r, test.want)
 		}
@@ -314,9 +314,9 @@ func TestMistakes(t *testing.T) {
 func TestOpeningAFrameEndsTheReplay(t *testing.T) {
 	whole := clitest.ReadText(t, capture(t, "odd.pcap"))
 	damaged := whole[:len(whole)-1]
-	list := clitest.Run(t, NewInspect(NewPlayer), strings.NewReader(damaged), "-")
+	list := clitest.Run(t, NewInspect(), strings.NewReader(damaged), "-")
 	clitest.WantWords(t, list.Stderr, "the preceding packets were replayed")
-	opened := clitest.Run(t, NewInspect(NewPlayer), strings.NewReader(damaged), "--frame", "1", "-")
+	opened := clitest.Run(t, NewInspect(), strings.NewReader(damaged), "--frame", "1", "-")
 	if opened.Code != cli.ExitOK || !strings.HasPrefix(opened.Stdout, "frame 1, ") || opened.Stderr != "" {
 		t.Errorf("the replay has reached the damage: %+v", opened)
 	}
@@ -328,13 +328,13 @@ func TestSkippedPacketsAreReported(t *testing.T) {
 	length := binary.LittleEndian.Uint32(file[fileHeader+8:])
 	file = file[:fileHeader+recordHeader+length-1]
 	binary.LittleEndian.PutUint32(file[fileHeader+8:], length-1) // The only packet now lacks its last byte.
-	r := clitest.Run(t, NewInspect(NewPlayer), nil, clitest.TempFile(t, "short.pcap", file))
+	r := clitest.Run(t, NewInspect(), nil, clitest.TempFile(t, "short.pcap", file))
 	clitest.WantWords(t, r.Stderr, "1 packet skipped: 1 cut short", "there are no frames")
 }
 
 func TestFailingOutput(t *testing.T) {
 	var stderr strings.Builder
-	code := cli.Execute(NewInspect(NewPlayer), []string{logOf(t, logged{"a", "1"})}, io.MultiReader(), new(clitest.Failing), &stderr)
+	code := cli.Execute(NewInspect(), []string{logOf(t, logged{"a", "1"})}, io.MultiReader(), new(clitest.Failing), &stderr)
 	if code != cli.ExitUnusable || !strings.Contains(stderr.String(), "writing the frames") {
 		t.Errorf("exit code %d: %s", code, &stderr)
 	}

@@ -18,9 +18,9 @@ import (
 
 const (
 	// Every three bytes of the password contain the mark, so a test also finds a piece of it.
-	password       = "zqzqzqzqzqzq"
-	mark           = "zq"
-	inspectReading = "21.5 degrees"
+	password      = "zqzqzqzqzqzq"
+	mark          = "zq"
+	sensorReading = "21.5 degrees"
 )
 
 // The digits at the end of these names look like the start of a PUBLISH, whose topic is the next field.
@@ -45,7 +45,7 @@ func allOutput(t *testing.T, packets ...[]byte) string {
 	var text strings.Builder
 	o := opener{inspector{json: true, stdout: &text}}
 	o.Open = 1
-	clitest.Must(t, NewPlayer(new(cobra.Command))(inspectCaptureOf(t, 10*time.Millisecond, packets...), &o))
+	clitest.Must(t, newPlayer(new(cobra.Command))(packetCapture(t, 10*time.Millisecond, packets...), &o))
 	return text.String()
 }
 
@@ -73,7 +73,7 @@ func TestLoginsAreHiddenAndMessagesShown(t *testing.T) {
 		stompLogin  = "CONNECT\npasscode:" + password + "\n\n\x00"
 		kafkaClient = "\x00\x00\x00\x01\x00\x03app"
 	)
-	publish := mqttPublish("plant/temp", inspectReading)
+	publish := mqttPublish("plant/temp", sensorReading)
 	for name, test := range map[string]struct {
 		port                     uint16
 		greeting, login, message string
@@ -88,34 +88,34 @@ func TestLoginsAreHiddenAndMessagesShown(t *testing.T) {
 		"NATS in WebSocket":    {80, webSocketUpgrade("nats"), webSocketFrame(natsLogin), ""},
 		"WebSocket upgrade":    {80, "", webSocketUpgrade("mqtt\r\nCookie: " + password), ""},
 		"HTTP":                 {80, "", "GET /?key=" + password + " HTTP/1.1\r\n\r\n", ""},
-		"NATS":                 {4222, "", natsLogin, "PUB temp 12\r\n" + inspectReading + "\r\n"},
-		"STOMP":                {61613, "", stompLogin, stompSend("temp", inspectReading)},
+		"NATS":                 {4222, "", natsLogin, "PUB temp 12\r\n" + sensorReading + "\r\n"},
+		"STOMP":                {61613, "", stompLogin, stompSend("temp", sensorReading)},
 		"STOMP error":          {61613, "", "ERROR\n\n" + stompLogin, ""},
-		"Redis":                {6379, redisCommand("PING"), redisCommand("AUTH", "user", password), redisCommand("PUBLISH", "temp", inspectReading)},
+		"Redis":                {6379, redisCommand("PING"), redisCommand("AUTH", "user", password), redisCommand("PUBLISH", "temp", sensorReading)},
 		"Redis inline":         {6379, redisCommand("PING"), "HELLO 3 AUTH user " + password + "\r\n", ""},
 		"Redis command":        {6379, "", redisCommand("CONFIG", "SET", "requirepass", password), ""},
 		"AMQP": {
 			5672, "AMQP\x00\x00\x09\x01",
-			"\x01\x00\x00" + sized(4, "\x00\x0a\x00\x0b\x00\x00\x00\x00\x05PLAIN"+sized(4, plain)+"\x02en") + "\xce", amqpPublish("temp", inspectReading),
+			"\x01\x00\x00" + sized(4, "\x00\x0a\x00\x0b\x00\x00\x00\x00\x05PLAIN"+sized(4, plain)+"\x02en") + "\xce", amqpPublish("temp", sensorReading),
 		},
 		"AMQP 1.0": {
 			5672, "AMQP\x03\x01\x00\x00",
-			amqp10Frame("\x01", amqp10List("\x41", "\xa3\x05PLAIN", "\xa0"+sized(1, plain))), amqp10Publish("temp", inspectReading),
+			amqp10Frame("\x01", amqp10List("\x41", "\xa3\x05PLAIN", "\xa0"+sized(1, plain))), amqp10Publish("temp", sensorReading),
 		},
 		"AMQP 1.0 token":  {5672, "AMQP\x00\x01\x00\x00", amqp10Publish("$cbs", password), ""},
 		"Kafka":           {9092, "", sized(4, "\x00\x24\x00\x01"+kafkaClient+sized(4, plain)), ""},
 		"Kafka raw token": {9092, sized(4, "\x00\x11\x00\x00"+kafkaClient+sized(2, "PLAIN")), sized(4, plain), ""},
-		"ZeroMQ":          {5556, zmtpGreeting, "\x04" + sized(1, "\x05HELLO\x04user"+sized(1, password)), zmtpPublish("temp", inspectReading)},
+		"ZeroMQ":          {5556, zmtpGreeting, "\x04" + sized(1, "\x05HELLO\x04user"+sized(1, password)), zmtpPublish("temp", sensorReading)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			whole := stream(0, test.port, test.greeting, test.login, test.message)
 			text := allOutput(t, slices.Concat(whole, divisions(test.port, test.greeting, test.login))...)
 			wantNoPassword(t, text)
 			// The text and the JSON each have the body under "sent once" and in the packet.
-			if n := strings.Count(text, inspectReading); test.message != "" && n != 4 {
+			if n := strings.Count(text, sensorReading); test.message != "" && n != 4 {
 				t.Errorf("the message is shown %d times, want 4", n)
 			}
-			clitest.WantWords(t, inspect(t, "--all-bytes", "--json", inspectCaptureOf(t, time.Second, whole...)), password)
+			clitest.WantWords(t, inspect(t, "--all-bytes", "--json", packetCapture(t, time.Second, whole...)), password)
 		})
 	}
 }
@@ -123,7 +123,7 @@ func TestLoginsAreHiddenAndMessagesShown(t *testing.T) {
 // Replay counts topics as a gateway's status does.
 func TestPieceOfARedisLoginIsNoTopic(t *testing.T) {
 	for _, login := range []string{redisCommand("AUTH", "user", password), "HELLO 3 AUTH user " + password + "\r\n"} {
-		file := inspectCaptureOf(t, time.Millisecond, divisions(6379, redisCommand("PUBLISH", "temp", inspectReading), login)...)
+		file := packetCapture(t, time.Millisecond, divisions(6379, redisCommand("PUBLISH", "temp", sensorReading), login)...)
 		report := clitest.Run(t, New(), nil, "--check", "--json", file).Stdout
 		clitest.WantWords(t, report, `"temp"`)
 		wantNoPassword(t, report)
@@ -135,7 +135,7 @@ func TestUnrecognisedDatagramNeedsAllBytes(t *testing.T) {
 	text := allOutput(t, packet, parsertest.UDPPacket(7000, password))
 	wantNoPassword(t, text)
 	clitest.WantWords(t, text, "--all-bytes shows them", `"hidden":true`)
-	clitest.WantWords(t, inspect(t, "--all-bytes", "--packet", "1", inspectCaptureOf(t, 0, packet)), password+`\xff`)
+	clitest.WantWords(t, inspect(t, "--all-bytes", "--packet", "1", packetCapture(t, 0, packet)), password+`\xff`)
 }
 
 func TestMessagesAfterAGapAreShown(t *testing.T) {

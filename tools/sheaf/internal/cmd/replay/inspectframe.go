@@ -226,7 +226,7 @@ func flows(packets []framedesc.Packet) []string {
 		}
 	}
 	if more := len(packets) - len(names); more > 0 {
-		names = append(names, "and "+inspectNumber(more)+" more")
+		names = append(names, "and "+formatInt(more)+" more")
 	}
 	return wrap(names...)
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// New returns a hidden command, which only says that the slim build has no inspect.
-func NewInspect(func(*cobra.Command) Player) *cobra.Command {
+// NewInspect returns a hidden command, which only says that the slim build has no inspect.
+func NewInspect() *cobra.Command {
 	return &cobra.Command{
 		Use: "inspect", Hidden: true, DisableFlagParsing: true,
 		RunE: func(*cobra.Command, []string) error {

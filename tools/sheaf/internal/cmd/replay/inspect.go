@@ -1,8 +1,5 @@
 //go:build !slim
 
-// Package inspect implements "sheaf inspect": its flags and its text. A [frameview.Player] reads the input and runs
-// the gateways, and package sheaf/tools/internal/framedesc describes their frames.
-
 package replay
 
 import (
@@ -24,12 +21,12 @@ import (
 	"sheaf/tools/sheaf/internal/cli"
 )
 
-// New returns the inspect subcommand. It calls newPlayer to get the flags for the input and the gateways.
-func NewInspect(newPlayer func(*cobra.Command) Player) *cobra.Command {
+// NewInspect returns the inspect subcommand.
+func NewInspect() *cobra.Command {
 	var (
 		in     inspector
 		topics []string
-		play   Player
+		play   player
 	)
 	cmd := &cobra.Command{
 		Use:   "inspect FILE",
@@ -140,7 +137,7 @@ type inspector struct {
 // errOpened ends the replay once the frame of --frame or --packet has been printed.
 var errOpened = errors.New("the frame has been opened")
 
-func (in *inspector) run(play Player, file string) error {
+func (in *inspector) run(play player, file string) error {
 	err := play(file, in)
 	switch name := display.Escape(file); {
 	case errors.Is(err, errOpened):
@@ -171,10 +168,10 @@ func (in *inspector) run(play Player, file string) error {
 	return in.flush()
 }
 
-// Start implements frameview.Viewer.
+// Start implements viewer.
 func (in *inspector) Start(registry *parsers.Registry) { in.Registry = registry }
 
-// Flushed implements frameview.Viewer.
+// Flushed implements viewer.
 func (in *inspector) Flushed(at time.Duration, d replay.Direction, why aggregate.Reason) error {
 	f := in.Describe(at, d, why)
 	in.all.add(f)
@@ -197,7 +194,7 @@ func (in *inspector) Flushed(at time.Duration, d replay.Direction, why aggregate
 	return nil
 }
 
-// Finish implements frameview.Viewer.
+// Finish implements viewer.
 func (in *inspector) Finish(p *replay.Report) {
 	in.packets = p.Packets
 	in.cost.shareLink(p)

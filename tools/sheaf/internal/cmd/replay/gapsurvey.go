@@ -1,10 +1,18 @@
-// Package timegap finds the gaps that dominate the times of a recording, and closes those that are not traffic.
+package replay
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// A gapSurvey finds the gaps that dominate the times of a recording, and a gapTimeline closes the wrong ones.
 //
-//	first reading:  times -> Survey -> Timeline
-//	second reading: times -> Timeline.At -> times without the closed gaps, and a Finding
+//	first reading:  times -> gapSurvey -> gapTimeline
+//	second reading: times -> gapTimeline.At -> times without the closed gaps, and a gapFinding
 //
 // A forecast scales a recording to a month, so one wrong time could decide it. Gaps within a factor of two of each
-// other are traffic. A step back of more than a minute and a gap of more than a year are not. The user's [Policy]
+// other are traffic. A step back of more than a minute and a gap of more than a year are not. The user's gapPolicy
 // decides about the other dominant gaps. It can close up to eight gaps of a minute or more, from the longest down to
 // the first that has a similar one. Without a policy:
 //
@@ -15,17 +23,7 @@
 //     is closed too, because idle time costs CPU time.
 //   - Any other one stays, and is reported as a pause.
 //
-// # Limits
-//
-//   - A recording with more than eight steps back keeps them, and the Finding says so.
-
-package replay
-
-import (
-	"cmp"
-	"slices"
-	"time"
-)
+// A recording with more than eight steps back keeps them, and the gapFinding says so.
 
 const (
 	// maxGaps bounds the gaps that are closed together, and the steps back.
@@ -50,17 +48,17 @@ const (
 	maxGap   = 366 * 24 * time.Hour
 )
 
-// A Policy is the user's decision about the dominant gaps.
-type Policy string
+// A gapPolicy is the user's decision about the dominant gaps.
+type gapPolicy string
 
 const (
-	Undecided Policy = ""
-	Keep      Policy = "keep"  // Keep counts them as traffic.
-	Close     Policy = "close" // Close leaves them out.
+	undecidedGaps gapPolicy = ""
+	keepGaps      gapPolicy = "keep"  // keepGaps counts them as traffic.
+	closeGaps     gapPolicy = "close" // closeGaps leaves them out.
 )
 
-// A Gap is the step from one record's time to the next one's.
-type Gap struct {
+// A timeGap is the step from one record's time to the next one's.
+type timeGap struct {
 	From, To time.Time
 	// After is the caller's number for the record before the gap.
 	After int
@@ -71,20 +69,20 @@ type Gap struct {
 }
 
 // Length is negative if the time goes back.
-func (g Gap) Length() time.Duration { return g.To.Sub(g.From) }
+func (g timeGap) Length() time.Duration { return g.To.Sub(g.From) }
 
-// A cursor follows the times of a recording.
-type cursor struct {
+// A gapCursor follows the times of a recording.
+type gapCursor struct {
 	latest        time.Time // latest ignores the steps back of less than minGap.
 	number, count int
 }
 
 // step returns the gap before the next record. It is empty for the first record, and for one that is slightly late.
-func (c *cursor) step(number int, t time.Time) Gap {
+func (c *gapCursor) step(number int, t time.Time) timeGap {
 	if c.count == 0 {
 		c.latest = t
 	}
-	g := Gap{From: c.latest, To: t, After: c.number, position: c.count}
+	g := timeGap{From: c.latest, To: t, After: c.number, position: c.count}
 	if g.Length() < 0 && g.Length() > -minGap {
 		g.To = g.From
 	}
@@ -94,27 +92,27 @@ func (c *cursor) step(number int, t time.Time) Gap {
 	return g
 }
 
-// A Survey collects the longest gaps of a recording in constant memory. The zero value is ready to use.
-type Survey struct {
-	cursor
-	seconds float64 // seconds sums the steps forward. A time.Duration could overflow.
-	longest []Gap   // longest has the longest first.
-	back    []Gap   // back has at most maxGaps+1 steps back.
+// A gapSurvey collects the longest gaps of a recording in constant memory. The zero value is ready to use.
+type gapSurvey struct {
+	gapCursor
+	seconds float64   // seconds sums the steps forward. A time.Duration could overflow.
+	longest []timeGap // longest has the longest first.
+	back    []timeGap // back has at most maxGaps+1 steps back.
 }
 
 // Add takes the number and the time of the next record. It ignores a zero time.
-func (s *Survey) Add(number int, t time.Time) {
+func (s *gapSurvey) Add(number int, t time.Time) {
 	if !t.IsZero() {
 		s.collect(s.step(number, t))
 	}
 }
 
-func (s *Survey) collect(g Gap) {
+func (s *gapSurvey) collect(g timeGap) {
 	const kept = 2*maxGaps + 1
 	switch length := g.Length(); {
 	case length >= 0:
 		s.seconds += length.Seconds()
-		i, _ := slices.BinarySearchFunc(s.longest, length, func(g Gap, d time.Duration) int {
+		i, _ := slices.BinarySearchFunc(s.longest, length, func(g timeGap, d time.Duration) int {
 			return cmp.Compare(d, g.Length())
 		})
 		if i < kept {
@@ -125,19 +123,19 @@ func (s *Survey) collect(g Gap) {
 	}
 }
 
-// Timeline judges the gaps so far, and returns a Timeline for the recording from its start.
-func (s *Survey) Timeline(p Policy) *Timeline {
-	t := &Timeline{policy: p, plan: s.judge(p), surveyed: s.count}
+// Timeline judges the gaps so far, and returns a gapTimeline for the recording from its start.
+func (s *gapSurvey) Timeline(p gapPolicy) *gapTimeline {
+	t := &gapTimeline{policy: p, plan: s.judge(p), surveyed: s.count}
 	t.usual = time.Duration(t.plan.Seconds / float64(max(s.count-1-len(t.plan.Closed), 1)) * float64(time.Second))
 	_, t.mainPart = s.largestPart(t.plan.Closed)
 	return t
 }
 
 // judge decides about the gaps so far.
-func (s *Survey) judge(p Policy) Finding {
+func (s *gapSurvey) judge(p gapPolicy) gapFinding {
 	rest := *s
 	rest.longest = slices.Clone(s.longest)
-	f := Finding{IsDisordered: len(s.back) > maxGaps}
+	f := gapFinding{IsDisordered: len(s.back) > maxGaps}
 	if !f.IsDisordered {
 		f.Closed = rest.removeStepsBack()
 	}
@@ -146,7 +144,7 @@ func (s *Survey) judge(p Policy) Finding {
 	}
 	for range rest.gapsToClose(p) {
 		g := rest.remove(0)
-		g.IsDoubtful = p == Undecided && !s.isWrongTime(g)
+		g.IsDoubtful = p == undecidedGaps && !s.isWrongTime(g)
 		f.Closed = append(f.Closed, g)
 	}
 	slices.SortFunc(f.Closed, byPosition)
@@ -154,7 +152,7 @@ func (s *Survey) judge(p Policy) Finding {
 	switch {
 	case rest.hasPause():
 		pause := rest.longest[0]
-		f.Pause = &Pause{Gap: pause, MayBePeriod: dwarfs(pause.Length(), rest.seconds-pause.Length().Seconds())}
+		f.Pause = &dominantPause{timeGap: pause, MayBePeriod: dwarfs(pause.Length(), rest.seconds-pause.Length().Seconds())}
 	case rest.recurs(0) && rest.longest[0].Length() >= minGap:
 		f.Recurring = rest.longest[0].Length()
 	}
@@ -162,10 +160,10 @@ func (s *Survey) judge(p Policy) Finding {
 }
 
 // removeStepsBack returns the steps back, and the gaps that cancel them. A single wrong time makes such a pair.
-func (s *Survey) removeStepsBack() (removed []Gap) {
+func (s *gapSurvey) removeStepsBack() (removed []timeGap) {
 	for _, back := range s.back {
 		removed = append(removed, back)
-		i := slices.IndexFunc(s.longest, func(g Gap) bool {
+		i := slices.IndexFunc(s.longest, func(g timeGap) bool {
 			return g.Length() >= minGap && (g.Length()+back.Length()).Abs() < minGap
 		})
 		if i >= 0 {
@@ -175,12 +173,12 @@ func (s *Survey) removeStepsBack() (removed []Gap) {
 	return removed
 }
 
-func byPosition(a, b Gap) int { return cmp.Compare(a.position, b.position) }
+func byPosition(a, b timeGap) int { return cmp.Compare(a.position, b.position) }
 
 func dwarfs(gap time.Duration, seconds float64) bool { return gap.Seconds() >= dominance*seconds }
 
 // remove takes one of the longest gaps out of the recording.
-func (s *Survey) remove(i int) Gap {
+func (s *gapSurvey) remove(i int) timeGap {
 	g := s.longest[i]
 	s.longest = slices.Delete(s.longest, i, i+1)
 	s.seconds -= g.Length().Seconds()
@@ -188,30 +186,30 @@ func (s *Survey) remove(i int) Gap {
 }
 
 // standOut reports whether the n longest gaps are much longer than all others.
-func (s *Survey) standOut(n int) bool {
+func (s *gapSurvey) standOut(n int) bool {
 	return n < len(s.longest) && s.count > n+minSteps &&
 		dwarfs(s.longest[n-1].Length(), s.longest[n].Length().Seconds())
 }
 
 // recurs reports whether one of the longest gaps is similar to the next shorter one.
-func (s *Survey) recurs(i int) bool {
+func (s *gapSurvey) recurs(i int) bool {
 	return i+1 < len(s.longest) && s.longest[i].Length().Seconds() <= similarity*s.longest[i+1].Length().Seconds()
 }
 
 // hasBreak reports whether the longest gap is too long to be part of a month's traffic.
-func (s *Survey) hasBreak(p Policy) bool {
+func (s *gapSurvey) hasBreak(p gapPolicy) bool {
 	if len(s.longest) == 0 {
 		return false
 	}
 	gap := s.longest[0].Length()
-	return gap > maxGap || (gap > monthGap && p != Keep && !s.recurs(0))
+	return gap > maxGap || (gap > monthGap && p != keepGaps && !s.recurs(0))
 }
 
 // gapsToClose returns how many of the longest gaps the policy closes.
-func (s *Survey) gapsToClose(p Policy) (closed int) {
+func (s *gapSurvey) gapsToClose(p gapPolicy) (closed int) {
 	for n := 1; n <= min(maxGaps, len(s.longest)-1) && !s.recurs(n-1); n++ {
 		isLong := s.longest[n-1].Length() >= minGap
-		if (p == Close && isLong) || (p == Undecided && s.areDoubtful(n)) {
+		if (p == closeGaps && isLong) || (p == undecidedGaps && s.areDoubtful(n)) {
 			closed = n
 		}
 	}
@@ -220,7 +218,7 @@ func (s *Survey) gapsToClose(p Policy) (closed int) {
 
 // areDoubtful reports whether the n longest gaps would decide a forecast, although a wrong clock or a break in the
 // recording explains them as well as the traffic does.
-func (s *Survey) areDoubtful(n int) bool {
+func (s *gapSurvey) areDoubtful(n int) bool {
 	gap := s.longest[n-1].Length()
 	rest := s.seconds
 	for _, g := range s.longest[:n] {
@@ -233,13 +231,13 @@ func (s *Survey) areDoubtful(n int) bool {
 
 // isWrongTime reports whether a gap separates a single record that is too far away to be a periodic report. The first
 // record needs less distance, because a host often sets its clock just after it has started.
-func (s *Survey) isWrongTime(g Gap) bool {
+func (s *gapSurvey) isWrongTime(g timeGap) bool {
 	return (g.position == 1 && g.Length() > loneGap) || (g.position == s.count-1 && g.Length() > lateGap)
 }
 
 // largestPart divides the recording at gaps that are in order. It returns the most records that a part has, and how
 // many of the gaps precede that part.
-func (s *Survey) largestPart(gaps []Gap) (records, before int) {
+func (s *gapSurvey) largestPart(gaps []timeGap) (records, before int) {
 	start := 0
 	for i := range len(gaps) + 1 {
 		end := s.count
@@ -256,7 +254,7 @@ func (s *Survey) largestPart(gaps []Gap) (records, before int) {
 }
 
 // hasPause reports whether the longest gap has much weight in the recording.
-func (s *Survey) hasPause() bool {
+func (s *gapSurvey) hasPause() bool {
 	if len(s.longest) == 0 || s.count <= 1+minSteps || s.longest[0].Length() < minGap || s.recurs(0) {
 		return false
 	}
