@@ -31,7 +31,7 @@ func TestBugreport(t *testing.T) {
 	body, secret := strings.Split(string(key), "\n")[1], strings.Repeat("5ec2e7", 16)
 	keyLog := "CLIENT_RANDOM " + strings.Repeat("ab", 32) + " " + secret + "\n"
 	log := string(key) + keyLog + "PLANTED-in-the-token-file\nsheaf: http_token_file = \"PLANTED-yesterday\": no such file\n"
-	log = "PLANTED too long ago\nthe oldest line\n" + log + strings.Repeat("a line\n", cmd.LogLines-1-strings.Count(log, "\n"))
+	log = "PLANTED too long ago\nthe oldest line\n" + log + strings.Repeat("a line\n", cmd.BugreportLogLines-1-strings.Count(log, "\n"))
 	for name, text := range map[string]string{
 		"token": "PLANTED-in-the-token-file\n", "secrets": keyLog + "PLANTED in a bad line\n", "journalctl": "#!/bin/sh\nprintf %s '" + log + "'\n",
 	} {

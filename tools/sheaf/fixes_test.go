@@ -19,7 +19,7 @@ import (
 )
 
 // fixPackages lists the packages whose texts doctor prints as fixes.
-var fixPackages = []string{"internal/doctor", "../../engine/health", "../../engine/health", "../../engine/health"}
+var fixPackages = []string{"internal/doctor", "../../engine/health"}
 
 var (
 	// quotedCommand matches a command in a sentence, and finalCommand one that ends it.

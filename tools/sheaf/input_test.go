@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	gwconfig "sheaf/engine/config"
+	"sheaf/engine/config"
 	"sheaf/internal/testbed/logtest"
 	"sheaf/tools/sheaf/internal/clitest"
 )
@@ -25,15 +25,15 @@ func TestOutputIsEscaped(t *testing.T) {
 	}
 	for _, format := range []string{"text", "json"} {
 		p := clitest.NewPair(t, "127.0.0.1:1")
-		config := clitest.Edited(t, p.Clients, `"broker"`, `"evil\u001b[2J\u009b\u202e"`, "control =", "log_format = '"+format+"'\ncontrol =")
+		configPath := clitest.Edited(t, p.Clients, `"broker"`, `"evil\u001b[2J\u009b\u202e"`, "control =", "log_format = '"+format+"'\ncontrol =")
 		started(t, p.Broker)
-		log := process(t, "up", "-c", config).Stderr.(*logtest.Buffer)
+		log := process(t, "up", "-c", configPath).Stderr.(*logtest.Buffer)
 		eventually(t, "the peer", func() bool { return log.Count("sheaf is up") > 0 && log.Count("peer connected") > 0 })
 		check("up", log.String())
 		control := "--control=" + p.Control
 		for _, args := range [][]string{
 			{"status", control, "-v"}, {"status", control, "--json"}, {"ping", control, "-c1", name},
-			{"route", control, "list"}, {"route", control, "add", "10.9.0.0/16", "nobody"}, {"doctor", "-c", config},
+			{"route", control, "list"}, {"route", control, "add", "10.9.0.0/16", "nobody"}, {"doctor", "-c", configPath},
 			{"up", "-c", name}, {"keygen", filepath.Join(t.TempDir(), name)}, {"replay", "--guests", name, "x"}, {"--" + name},
 		} {
 			got := sheaf(t, nil, args...)
@@ -44,11 +44,11 @@ func TestOutputIsEscaped(t *testing.T) {
 
 func TestHugeFilesAreRefused(t *testing.T) {
 	huge := clitest.TempFile(t, "huge", nil)
-	config := clitest.GuestsConfig(t)
-	dir := filepath.Dir(config)
+	configPath := clitest.GuestsConfig(t)
+	dir := filepath.Dir(configPath)
 	control := "--control=" + filepath.Join(dir, "c")
-	started(t, config)
-	for _, size := range []int64{gwconfig.MaxFileSize + 1, 1 << 30} {
+	started(t, configPath)
+	for _, size := range []int64{config.MaxFileSize + 1, 1 << 30} {
 		clitest.Must(t, os.Truncate(huge, size))
 		for _, args := range [][]string{
 			{"up", "--check", "-c"}, {"down", "-c"}, {"bugreport", "-c"},

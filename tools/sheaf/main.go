@@ -1,5 +1,5 @@
 // Sheaf is a tunnel that reduces the bandwidth of pub-sub traffic on slow or metered links. This package only
-// assembles the commands, each of which has a package in internal/cmd.
+// assembles the commands, which are in internal/cmd and the packages below it.
 package main
 
 import (
@@ -46,7 +46,7 @@ SHEAF_CONFIG names another file.`,
 	}
 	// The first three groups follow the manual's guide.
 	addGroup(root, "Find out whether it helps", replay.New(), replay.NewInspect(), cmd.NewDemo())
-	addGroup(root, "Set up a hub and its sites", append(enrol.New(cmd.Run), cmd.NewUp())...)
+	addGroup(root, "Set up a hub and its sites", append(enrol.New(cmd.RunGateway), cmd.NewUp())...)
 	addGroup(root, "Watch the sites and lower the bill", cmd.NewStatus(),
 		peer.New(), set.New(), bridge.New(), cmd.NewDoctor())
 	addGroup(root, "Maintain a gateway", cmd.NewReload(), cmd.NewDrain(),
@@ -55,15 +55,15 @@ SHEAF_CONFIG names another file.`,
 	help := addGroup(root, "Diagnose and get help", cmd.NewPing(), cmd.NewBugreport(), cmd.NewVersion(), cmd.NewMan())
 	root.SetHelpCommandGroupID(help)
 	root.SetCompletionCommandGroupID(help)
-	cmd.AddFlag(root)
+	cmd.AddVersionFlag(root)
 	return root
 }
 
 // addGroup adds commands that the help lists under one title, and returns the group's ID.
 func addGroup(root *cobra.Command, title string, commands ...*cobra.Command) string {
 	root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
-	for _, cmd := range commands {
-		cmd.GroupID = title
+	for _, command := range commands {
+		command.GroupID = title
 	}
 	root.AddCommand(commands...)
 	return title

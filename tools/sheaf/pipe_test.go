@@ -132,7 +132,7 @@ func TestUpWithAFullPipe(t *testing.T) {
 	started(t, p.Broker)
 	done := make(chan error, 1)
 	unconfined := func(*engine.Config, string, *slog.Logger) error { return nil }
-	go func() { done <- cmd.Serve(ctx, p.Clients, unconfined, stdout, stderr) }()
+	go func() { done <- cmd.ServeGateway(ctx, p.Clients, unconfined, stdout, stderr) }()
 	eventually(t, "the tunnel", func() bool {
 		s, err := engine.NewClient(p.Control).Status(t.Context())
 		return err == nil && s.Peers[0].Up

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"sheaf/engine"
-	gwconfig "sheaf/engine/config"
+	"sheaf/engine/config"
 	"sheaf/engine/status"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
@@ -48,9 +48,9 @@ func newTestFleet(t *testing.T, keys, tables string) *testFleet {
 }
 
 // run runs a command for one gateway, and checks its exit code and output.
-func (f *testFleet) run(config, line string, code int, wants ...string) string {
+func (f *testFleet) run(configPath, line string, code int, wants ...string) string {
 	f.t.Helper()
-	got := sheaf(f.t, nil, append(strings.Fields(line), "-c", config)...)
+	got := sheaf(f.t, nil, append(strings.Fields(line), "-c", configPath)...)
 	if got.Code != code {
 		f.t.Fatalf("%s gives %+v, want the exit code %v", line, got, code)
 	}
@@ -58,8 +58,8 @@ func (f *testFleet) run(config, line string, code int, wants ...string) string {
 	return got.Stdout
 }
 
-func (f *testFleet) peer(config string) status.Peer {
-	path, err := gwconfig.ReadControlPath(config)
+func (f *testFleet) peer(configPath string) status.Peer {
+	path, err := config.ReadControlPath(configPath)
 	clitest.Must(f.t, err)
 	s, err := engine.NewClient(path).Status(f.t.Context())
 	clitest.Must(f.t, err)
@@ -68,9 +68,9 @@ func (f *testFleet) peer(config string) status.Peer {
 
 func (f *testFleet) awaitSplit(what string, ok func(status.Split) bool) {
 	f.t.Helper()
-	for _, config := range []string{f.Broker, f.Clients} {
+	for _, configPath := range []string{f.Broker, f.Clients} {
 		eventually(f.t, what, func() bool {
-			s := f.peer(config).Split
+			s := f.peer(configPath).Split
 			return s != nil && ok(*s)
 		})
 	}

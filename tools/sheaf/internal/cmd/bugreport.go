@@ -1,5 +1,3 @@
-// Package bugreport implements "sheaf bugreport".
-
 package cmd
 
 import (
@@ -30,7 +28,7 @@ import (
 	"sheaf/tools/sheaf/internal/doctor"
 )
 
-// New returns the subcommand that gathers what somebody else needs to find a fault.
+// NewBugreport returns the subcommand that gathers what somebody else needs to find a fault.
 func NewBugreport() *cobra.Command {
 	var path string
 	cmd := &cobra.Command{
@@ -65,9 +63,9 @@ type bugreport struct {
 }
 
 const (
-	withheld  = "(withheld)"
-	LogLines  = 200 // of the log
-	minSecret = 12  // bytes: a shorter word is neither a token nor a key
+	withheld          = "(withheld)"
+	BugreportLogLines = 200 // of the log
+	minSecret         = 12  // bytes: a shorter word is neither a token nor a key
 )
 
 var (
@@ -105,7 +103,7 @@ func (r *bugreport) gather(ctx context.Context) {
 		r.section("status", eventNames.ReplaceAllString(string(b), `$1"`+withheld+`"`))
 	}
 	r.section("log", cmp.Or(
-		lastLinesOf(ctx, "journalctl", "--unit=sheaf", "--quiet", "--output=cat", fmt.Sprint("--lines=", LogLines)),
+		lastLinesOf(ctx, "journalctl", "--unit=sheaf", "--quiet", "--output=cat", fmt.Sprint("--lines=", BugreportLogLines)),
 		lastLinesOf(ctx, "logread", "-e", "sheaf"),
 		"no log entries found with journalctl or logread"))
 }
@@ -175,5 +173,5 @@ func lastLinesOf(ctx context.Context, name string, args ...string) string {
 	defer cancel()
 	out, _ := exec.CommandContext(ctx, name, args...).Output()
 	lines := slices.Collect(strings.Lines(string(out)))
-	return strings.Join(lines[max(len(lines)-LogLines, 0):], "")
+	return strings.Join(lines[max(len(lines)-BugreportLogLines, 0):], "")
 }

@@ -1,5 +1,3 @@
-// Package demo implements "sheaf demo", which starts the separate program sheaf-demo.
-
 package cmd
 
 import (
@@ -21,7 +19,7 @@ import (
 // demoProgram contains the demo's MQTT broker and clients, which are not linked into a gateway.
 const demoProgram = "sheaf-demo"
 
-// New returns the subcommand that starts demoProgram.
+// NewDemo returns the subcommand that starts demoProgram.
 func NewDemo() *cobra.Command {
 	var tun bool
 	cmd := &cobra.Command{

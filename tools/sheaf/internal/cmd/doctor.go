@@ -1,5 +1,3 @@
-// Package doctor implements "sheaf doctor". The checks are in the package of the same name on the floor below.
-
 package cmd
 
 import (
@@ -11,7 +9,7 @@ import (
 	"sheaf/tools/sheaf/internal/doctor"
 )
 
-// New returns the subcommand that diagnoses the host and the configuration.
+// NewDoctor returns the subcommand that diagnoses the host and the configuration.
 func NewDoctor() *cobra.Command {
 	var o doctor.Options
 	cmd := &cobra.Command{

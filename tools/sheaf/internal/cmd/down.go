@@ -1,5 +1,3 @@
-// Package down implements "sheaf down".
-
 package cmd
 
 import (
@@ -11,14 +9,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"sheaf/engine"
-	gwcontrol "sheaf/engine/control"
+	"sheaf/engine/control"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/hostsetup"
 	"sheaf/tools/sheaf/internal/privilege"
 	"sheaf/tools/sheaf/internal/purge"
 )
 
-// New returns the subcommand that removes what a gateway leaves behind.
+// NewDown returns the subcommand that removes what a gateway leaves behind.
 func NewDown(planBridge purge.BridgePlanner) *cobra.Command {
 	var path string
 	var purges, yes bool
@@ -61,11 +59,11 @@ the fleet has another named hub, or if you have moved peers_dir elsewhere.`,
 			if cfg.TUN == nil {
 				return fmt.Errorf("%s has no [tun] table, so this gateway creates no routes", path)
 			}
-			control := cli.ControlPath(cfg)
-			_, err = cli.BriefStatus(cmd.Context(), engine.NewClient(control))
-			if !errors.Is(err, gwcontrol.ErrNotRunning) {
+			socket := cli.ControlPath(cfg)
+			_, err = cli.BriefStatus(cmd.Context(), engine.NewClient(socket))
+			if !errors.Is(err, control.ErrNotRunning) {
 				return fmt.Errorf("a gateway is running at %s, and would restore the routes; %s",
-					control, howToStop(cmd.Context(), path, control))
+					socket, howToStop(cmd.Context(), path, socket))
 			}
 			dropped, err := engine.Down(cfg)
 			for _, p := range dropped {
@@ -87,9 +85,9 @@ the fleet has another named hub, or if you have moved peers_dir elsewhere.`,
 }
 
 // howToStop returns the advice for a gateway that is running at a control socket.
-func howToStop(ctx context.Context, config, control string) string {
+func howToStop(ctx context.Context, config, socket string) string {
 	host := hostsetup.Local()
-	_, pid, err := privilege.ListenerOf(control)
+	_, pid, err := privilege.ListenerOf(socket)
 
 	switch command := host.StopCommand(ctx, config, pid); {
 	case command != "":

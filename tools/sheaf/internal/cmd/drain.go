@@ -1,5 +1,3 @@
-// Package drain implements "sheaf drain".
-
 package cmd
 
 import (
@@ -11,7 +9,7 @@ import (
 	"sheaf/tools/sheaf/internal/cli"
 )
 
-// New returns the subcommand that takes a hub out of service.
+// NewDrain returns the subcommand that takes a hub out of service.
 func NewDrain() *cobra.Command {
 	var gateway cli.Gateway
 	var undo bool

@@ -1,6 +1,3 @@
-// Package identity implements "sheaf identity", which manages the client certificates that a hub
-// presents to a broker for its sites.
-
 package cmd
 
 import (
@@ -17,9 +14,10 @@ import (
 	"sheaf/tools/sheaf/internal/identities"
 )
 
-// New returns the command with its subcommands.
+// NewIdentity returns the subcommand that manages the client certificates that a hub presents to a broker
+// for its sites.
 func NewIdentity() *cobra.Command {
-	var h hub
+	var h identityHub
 	cmd := &cobra.Command{
 		Use:   "identity",
 		Short: "List, add, renew or remove the sites' certificates for a broker",
@@ -54,19 +52,19 @@ after each change, so that owners and modes are kept:
 		RunE: cli.NeedSubcommand("list, add, allow, renew or remove"),
 	}
 	cmd.PersistentFlags().StringVarP(&h.path, "config", "c", cli.DefaultConfig(), "configuration `FILE`")
-	cmd.AddCommand(newList(&h), newAdd(&h), newAllow(&h), newRenew(&h), newRemove(&h))
+	cmd.AddCommand(newIdentityList(&h), newIdentityAdd(&h), newIdentityAllow(&h), newIdentityRenew(&h), newIdentityRemove(&h))
 	return cmd
 }
 
-// A hub is the gateway that a subcommand works on.
-type hub struct {
+// An identityHub is the gateway that a subcommand of "sheaf identity" works on.
+type identityHub struct {
 	path  string
 	cfg   *engine.Config
 	store siteidentity.Store
 }
 
 // bind makes a command load the hub's configuration before it runs.
-func (h *hub) bind(cmd *cobra.Command, run func(args []string) error) *cobra.Command {
+func (h *identityHub) bind(cmd *cobra.Command, run func(args []string) error) *cobra.Command {
 	cmd.RunE = func(_ *cobra.Command, args []string) (err error) {
 		if h.cfg, err = cli.LoadConfig(h.path); err != nil {
 			return err
@@ -79,7 +77,7 @@ func (h *hub) bind(cmd *cobra.Command, run func(args []string) error) *cobra.Com
 }
 
 // find returns the holders with a name. There is at least one, and a peer comes first.
-func (h *hub) find(site string) ([]siteidentity.Holder, error) {
+func (h *identityHub) find(site string) ([]siteidentity.Holder, error) {
 	all, err := identities.Holders(h.cfg)
 	all = slices.DeleteFunc(all, func(holder siteidentity.Holder) bool { return holder.Site != site })
 	if len(all) == 0 {

@@ -1,5 +1,3 @@
-// Package keygen implements "sheaf keygen".
-
 package cmd
 
 import (
@@ -16,7 +14,7 @@ import (
 	"sheaf/tunnel"
 )
 
-// New returns the subcommand that makes a gateway's key.
+// NewKeygen returns the subcommand that makes a gateway's key.
 func NewKeygen() *cobra.Command {
 	var next bool
 	cmd := &cobra.Command{

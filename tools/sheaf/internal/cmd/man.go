@@ -1,5 +1,3 @@
-// Package man implements "sheaf man", which writes the man pages.
-
 package cmd
 
 import (
@@ -17,7 +15,7 @@ import (
 	"sheaf/tools/sheaf/internal/cli"
 )
 
-// New returns the subcommand with which packages get their man pages. Cobra's own
+// NewMan returns the subcommand with which packages get their man pages. Cobra's own
 // generator would take the help for Markdown, and link a parser of that into the gateway.
 func NewMan() *cobra.Command {
 	return &cobra.Command{

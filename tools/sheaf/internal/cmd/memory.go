@@ -1,5 +1,3 @@
-// Package tuning adapts the Go runtime to a gateway: its memory limit, its garbage collector and its threads.
-
 package cmd
 
 import (
@@ -20,10 +18,10 @@ import (
 	"sheaf/engine/status"
 )
 
-// LimitMemory gives gateway and garbage collector one soft limit, and paces the collector,
+// limitMemory gives gateway and garbage collector one soft limit, and paces the collector,
 // until undo is called. The limit is that of the configuration, or GOMEMLIMIT, or nine tenths of
 // what the process can have.
-func LimitMemory(g *engine.Gateway) (undo func()) {
+func limitMemory(g *engine.Gateway) (undo func()) {
 	before := debug.SetMemoryLimit(-1)
 	limit := cmp.Or(g.Memory().Limit, before)
 	if limit == math.MaxInt64 {

@@ -65,7 +65,7 @@ func TestLiveMemoryIsReported(t *testing.T) {
 
 	other := make([]byte, 64<<20)
 	runtime.GC()
-	defer LimitMemory(g)()
+	defer limitMemory(g)()
 	if m := g.Memory(); m.Used < int64(len(other)) {
 		t.Errorf("the memory is %+v, want at least %v bytes used", m, len(other))
 	}

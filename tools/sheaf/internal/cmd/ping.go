@@ -1,5 +1,3 @@
-// Package ping implements "sheaf ping".
-
 package cmd
 
 import (
@@ -31,7 +29,7 @@ type pingOptions struct {
 	json     bool
 }
 
-// New returns the subcommand that measures the round trips to a peer.
+// NewPing returns the subcommand that measures the round trips to a peer.
 func NewPing() *cobra.Command {
 	var o pingOptions
 	var gateway cli.Gateway

@@ -1,5 +1,3 @@
-// Package reload implements "sheaf reload".
-
 package cmd
 
 import (
@@ -13,7 +11,7 @@ import (
 	"sheaf/tools/sheaf/internal/cli"
 )
 
-// New returns the subcommand that makes a running gateway read its configuration again.
+// NewReload returns the subcommand that makes a running gateway read its configuration again.
 func NewReload() *cobra.Command {
 	var gateway cli.Gateway
 	var asJSON bool

@@ -1,5 +1,3 @@
-// Package route implements "sheaf route".
-
 package cmd
 
 import (
@@ -20,7 +18,7 @@ import (
 	"sheaf/tools/sheaf/internal/cli"
 )
 
-// New returns the subcommand that changes the routes of a running gateway.
+// NewRoute returns the subcommand that changes the routes of a running gateway.
 func NewRoute() *cobra.Command {
 	var gateway cli.Gateway
 	cmd := &cobra.Command{

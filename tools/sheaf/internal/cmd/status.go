@@ -1,5 +1,3 @@
-// Package status implements "sheaf status". Package view renders its text.
-
 package cmd
 
 import (
@@ -27,7 +25,7 @@ type statusOptions struct {
 	view.Options
 }
 
-// New returns the subcommand that shows what a running gateway does.
+// NewStatus returns the subcommand that shows what a running gateway does.
 func NewStatus() *cobra.Command {
 	var o statusOptions
 	var gateway cli.Gateway

@@ -25,7 +25,7 @@ func TestOneThreadSuffices(t *testing.T) {
 		"TLS termination": {engine.Config{TUN: tun, Peers: one, TLS: []config.TLS{{Certificate: "a.pem"}}}, false},
 		"userspace mode":  {engine.Config{Peers: one}, false},
 	} {
-		if got := OneThreadSuffices(&c.cfg); got != c.want {
+		if got := oneThreadSuffices(&c.cfg); got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}
@@ -42,7 +42,7 @@ func TestSetThreads(t *testing.T) {
 		want     int
 	}{{"3", site, 3}, {"3", hub, 3}, {"", site, 1}, {"", hub, all}} {
 		t.Setenv("GOMAXPROCS", step.variable)
-		SetThreads(step.cfg)
+		setThreads(step.cfg)
 		if runtime.GOMAXPROCS(0) != step.want {
 			t.Errorf("%+v: got %d threads", step, runtime.GOMAXPROCS(0))
 		}

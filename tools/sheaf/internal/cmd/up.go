@@ -1,5 +1,3 @@
-// Package up implements "sheaf up", which checks a configuration or runs its gateway.
-
 package cmd
 
 import (
@@ -38,7 +36,7 @@ import (
 	"sheaf/tunnel"
 )
 
-// New returns the subcommand that runs a gateway.
+// NewUp returns the subcommand that runs a gateway.
 func NewUp() *cobra.Command {
 	var path string
 	var check, refuse, service, certificates bool
@@ -84,7 +82,7 @@ could not start or had to stop.`,
 			if certificates {
 				return copyCertificates(cmd.Context(), path, cmd.OutOrStdout(), cmd.ErrOrStderr())
 			}
-			return Run(cmd, path)
+			return RunGateway(cmd, path)
 		},
 	}
 	cli.ConfigFlag(cmd, &path)
@@ -101,12 +99,12 @@ could not start or had to stop.`,
 	return cmd
 }
 
-// Run runs the gateway of a configuration file until the process is interrupted.
-func Run(cmd *cobra.Command, path string) error {
+// RunGateway runs the gateway of a configuration file until the process is interrupted.
+func RunGateway(cmd *cobra.Command, path string) error {
 	signal.Ignore(syscall.SIGPIPE) // The gateway outlasts the reader of its log.
 	ctx, stop := cli.Interruptible(cmd.Context())
 	defer stop()
-	return Serve(ctx, path, privilege.Drop, cmd.OutOrStdout(), cmd.ErrOrStderr())
+	return ServeGateway(ctx, path, privilege.Drop, cmd.OutOrStdout(), cmd.ErrOrStderr())
 }
 
 // checkOnly reads the configuration, and the files of guests' ports that it names. What is
@@ -223,9 +221,9 @@ func holdBridgePort(cfg *engine.Config, w io.Writer) {
 	}
 }
 
-// Serve runs the gateway of a configuration file until ctx ends. ready is called once it is
+// ServeGateway runs the gateway of a configuration file until ctx ends. ready is called once it is
 // set up, before it carries a packet.
-func Serve(
+func ServeGateway(
 	ctx context.Context, path string, ready func(*engine.Config, string, *slog.Logger) error, stdout, stderr io.Writer,
 ) error {
 	// SIGHUP ends a process by default. One that arrives during start-up waits in the channel.
@@ -248,11 +246,11 @@ func Serve(
 		return upTrouble(err, cfg)
 	}
 	defer func() { _ = g.Close() }()
-	SetThreads(cfg) // The gateway has sized its pools for all cores, which a reload may need.
+	setThreads(cfg) // The gateway has sized its pools for all cores, which a reload may need.
 	g.SetConfigSource(func() (*engine.Config, error) {
 		next, err := cli.LoadConfig(path)
-		if err == nil && !OneThreadSuffices(next) { // A reload that fails must not take threads away.
-			SetThreads(next)
+		if err == nil && !oneThreadSuffices(next) { // A reload that fails must not take threads away.
+			setThreads(next)
 		}
 		return next, err
 	})
@@ -260,7 +258,7 @@ func Serve(
 	shell := machine.Machine{}.OperatorShell(path) // It depends on privileges that ready may drop.
 	g.SetCommandLine(func(c status.Command) string { return shell.Line(advice.Command(c)) })
 	g.SetForwardCheck(firewall.NewForwardCheck(g.Device(), privilege.ForNetworkTool(), g.SetFirewallFault))
-	defer LimitMemory(g)()
+	defer limitMemory(g)()
 	if err := ready(cfg, path, log); err != nil {
 		return err
 	}

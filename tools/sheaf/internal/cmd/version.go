@@ -1,5 +1,3 @@
-// Package version implements "sheaf version" and --version.
-
 package cmd
 
 import (
@@ -11,7 +9,7 @@ import (
 	"sheaf/engine/version"
 )
 
-// New returns the subcommand that says which build this is.
+// NewVersion returns the subcommand that says which build this is.
 func NewVersion() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
@@ -31,9 +29,9 @@ func NewVersion() *cobra.Command {
 	return cmd
 }
 
-// AddFlag makes --version print the same as "sheaf version". Cobra's own flag would need a
+// AddVersionFlag makes --version print the same as "sheaf version". Cobra's own flag would need a
 // template for that, which keeps the linker from dropping unused methods.
-func AddFlag(root *cobra.Command) {
+func AddVersionFlag(root *cobra.Command) {
 	wanted := root.Flags().BoolP("version", "V", false, "print the version")
 	root.RunE = func(cmd *cobra.Command, _ []string) error {
 		if *wanted {

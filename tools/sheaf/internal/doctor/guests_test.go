@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"sheaf/engine"
-	gwconfig "sheaf/engine/config"
+	"sheaf/engine/config"
 	"sheaf/engine/status"
 	"sheaf/netstack/firsthop"
 	"sheaf/netstack/link"
@@ -18,12 +18,12 @@ import (
 
 // Doctor says what keeps guests from working, and how to fix it.
 func TestDoctorGuests(t *testing.T) {
-	config := clitest.GuestsConfig(t)
-	dir := filepath.Dir(config)
+	configPath := clitest.GuestsConfig(t)
+	dir := filepath.Dir(configPath)
 	examine := func(running *engine.Status) string {
 		t.Helper()
 		var out bytes.Buffer
-		d := &doctor{host: localHost(), path: config, out: &out, running: running}
+		d := &doctor{host: localHost(), path: configPath, out: &out, running: running}
 		d.checkConfig(t.Context())
 		if d.cfg == nil {
 			t.Fatalf("doctor has loaded no configuration:\n%s", out.String())
@@ -43,8 +43,8 @@ func TestDoctorGuests(t *testing.T) {
 	want(examine(nil), "ok guests the sockets of 1 port can be created")
 	want(examine(&engine.Status{}), "warn guests the running gateway has no [vm]", "fix: restart")
 	running := clitest.GuestsStatus()
-	idle := status.Port{Name: "m6", Kind: gwconfig.KindVhostUser, Link: link.Status{Up: true, Connects: 1}}
-	well := status.Port{Name: "m7", Kind: gwconfig.KindVhostUser, Link: link.Status{Up: true, Connects: 1}, Counters: firsthop.Counters{Received: 1}, Addresses: running.Guests.Ports[0].Addresses}
+	idle := status.Port{Name: "m6", Kind: config.KindVhostUser, Link: link.Status{Up: true, Connects: 1}}
+	well := status.Port{Name: "m7", Kind: config.KindVhostUser, Link: link.Status{Up: true, Connects: 1}, Counters: firsthop.Counters{Received: 1}, Addresses: running.Guests.Ports[0].Addresses}
 	dials := status.Port{Name: "m8", At: "vhost-user:/s/m8", Dial: true}
 	running.Guests.Ports = append(running.Guests.Ports, idle, well, dials)
 	want(examine(running), "FAIL guests m5.toml: line 1", "warn guests m1: 2 packets refused: the source address is not the guest's",
@@ -58,8 +58,8 @@ func TestDoctorGuests(t *testing.T) {
 		t.Fatal(err)
 	}
 	want(examine(nil), "FAIL guests [vm] directory: open ")
-	text := clitest.ReadText(t, config)
-	clitest.WriteText(t, config, strings.Replace(text[:strings.Index(text, "# The first.")], "directory = \"ports\"\n", "", 1)+text[strings.Index(text, "# The peer."):])
+	text := clitest.ReadText(t, configPath)
+	clitest.WriteText(t, configPath, strings.Replace(text[:strings.Index(text, "# The first.")], "directory = \"ports\"\n", "", 1)+text[strings.Index(text, "# The peer."):])
 	want(examine(nil), "warn guests [vm] has no port")
 
 	well.Link.Dropped = 1

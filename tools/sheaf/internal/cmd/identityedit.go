@@ -15,7 +15,7 @@ import (
 	"sheaf/tools/sheaf/internal/identities"
 )
 
-func newAdd(h *hub) *cobra.Command {
+func newIdentityAdd(h *identityHub) *cobra.Command {
 	var files identities.Files
 	cmd := &cobra.Command{
 		Use: "add SITE", Short: "Give a site further identities",
@@ -58,7 +58,7 @@ strict_identities, which a new site gets when it joins with --tls.`,
 	})
 }
 
-func newRenew(h *hub) *cobra.Command {
+func newIdentityRenew(h *identityHub) *cobra.Command {
 	var files identities.Files
 	cmd := &cobra.Command{
 		Use: "renew SITE [ID]", Short: "Replace one of a site's identities",
@@ -89,7 +89,7 @@ add the new identity, update the device, and then remove the old identity.`,
 		}
 		err = h.store.Update(holders[0], func(all []siteidentity.Identity) ([]siteidentity.Identity, error) {
 			users, usersErr := siteidentity.UsersOf(all).With(files.Devices)
-			kept, err := without(all, args[0], args[1:])
+			kept, err := withoutIdentities(all, args[0], args[1:])
 			kept = siteidentity.Put(kept, added[0])
 			siteidentity.SetUsers(kept, users)
 			return kept, errors.Join(err, usersErr)
@@ -103,7 +103,7 @@ add the new identity, update the device, and then remove the old identity.`,
 	})
 }
 
-func newRemove(h *hub) *cobra.Command {
+func newIdentityRemove(h *identityHub) *cobra.Command {
 	var everything bool
 	cmd := &cobra.Command{
 		Use: "remove SITE [ID...]", Aliases: []string{"del", "rm"}, Short: "Delete identities of a site",
@@ -133,7 +133,7 @@ revoke the certificate at the broker if its device is no longer trusted.`,
 			}
 		} else {
 			err = h.store.Update(holders[0], func(all []siteidentity.Identity) (_ []siteidentity.Identity, err error) {
-				kept, err = without(all, args[0], args[1:])
+				kept, err = withoutIdentities(all, args[0], args[1:])
 				return kept, err
 			})
 		}
@@ -146,9 +146,9 @@ revoke the certificate at the broker if its device is no longer trusted.`,
 	})
 }
 
-// without returns the identities that the IDs do not name. An ID is the start of a fingerprint. It
+// withoutIdentities returns the identities that the IDs do not name. An ID is the start of a fingerprint. It
 // may be omitted if there is only one identity.
-func without(all []siteidentity.Identity, site string, ids []string) ([]siteidentity.Identity, error) {
+func withoutIdentities(all []siteidentity.Identity, site string, ids []string) ([]siteidentity.Identity, error) {
 	switch {
 	case len(all) == 0:
 		return nil, advice.Errorf(`%s has no identity; see "%s"`, site, advice.Here("sheaf identity add"))

@@ -15,7 +15,7 @@ import (
 	"sheaf/tools/sheaf/internal/identities"
 )
 
-func newList(h *hub) *cobra.Command {
+func newIdentityList(h *identityHub) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use: "list [SITE]", Aliases: []string{"ls"}, Short: "List the identities and their expiry times",
@@ -44,7 +44,7 @@ SHA-256 fingerprint. Keys are never printed.`,
 				}
 			}
 		case len(rows) > 0:
-			writeTable(w, rows)
+			writeIdentities(w, rows)
 		case err == nil:
 			fmt.Fprintln(w, "There are no identities.")
 		}
@@ -52,7 +52,7 @@ SHA-256 fingerprint. Keys are never printed.`,
 	})
 }
 
-func writeTable(w io.Writer, rows []identities.Row) {
+func writeIdentities(w io.Writer, rows []identities.Row) {
 	t := display.NewTable("site", "id", "state", "expires", "subject")
 	t.SetKeys(0, 1)
 	for _, row := range rows {

@@ -13,7 +13,7 @@ import (
 	"sheaf/tools/sheaf/internal/identities"
 )
 
-func newAllow(h *hub) *cobra.Command {
+func newIdentityAllow(h *identityHub) *cobra.Command {
 	var only bool
 	cmd := &cobra.Command{
 		Use: "allow SITE [ADDRESS...]", Short: "Let devices use a site's only identity",
