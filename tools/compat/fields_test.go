@@ -10,13 +10,21 @@ import (
 // checkFields compares struct tags, which apidiff ignores. It covers the fields that a healthy
 // gateway leaves out of its output, and the keys that no example uses.
 func checkFields(t *testing.T, old, next *build) []string {
-	return taggedFields(old.loadPromisedAPI(t)).missingFrom(taggedFields(next.loadAPI(t)))
+	promised := taggedFields(old.loadPromisedAPI(t), isSecondName)
+	return promised.missingFrom(taggedFields(next.loadAPI(t), func(*types.TypeName) bool { return false }))
 }
 
-func taggedFields(api *types.Package) set {
+// isSecondName reports whether a type's name is an alias of another public type, which has its fields checked under
+// its own name. If such an alias goes, checkAPI reports that once.
+func isSecondName(object *types.TypeName) bool {
+	target, ok := types.Unalias(object.Type()).(*types.Named)
+	return ok && target.Obj() != object && strings.HasPrefix(target.Obj().Name(), publicPrefix)
+}
+
+func taggedFields(api *types.Package, skip func(*types.TypeName) bool) set {
 	facts := set{}
 	for _, name := range api.Scope().Names() {
-		if object, ok := api.Scope().Lookup(name).(*types.TypeName); ok {
+		if object, ok := api.Scope().Lookup(name).(*types.TypeName); ok && !skip(object) {
 			addFields(facts, strings.TrimPrefix(name, publicPrefix), object.Type())
 		}
 	}
