@@ -17,8 +17,8 @@ import (
 	"sheaf/internal/testbed/certtest"
 	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/nettest"
-	"sheaf/netstack/tlsproxy"
 	"sheaf/netstack/internal/relay"
+	"sheaf/netstack/tlsproxy"
 )
 
 // A pipeRequest is a client on a pipe, which stands for a stream of split mode.
