@@ -56,7 +56,7 @@ func TestBenchLinks(t *testing.T) {
 	publishTable(t, table, *linksPage, "links")
 }
 
-// downloadRounds is how often each of links.Downloads is measured, each time in labs of its own.
+// downloadRounds is how often each of [sites.Downloads] is measured, each time in labs of its own.
 const downloadRounds = 3
 
 // selectLinkCells returns the matrix, followed by the throttled links and the rounds of each download with the first load.

@@ -20,7 +20,7 @@ import (
 	"sheaf/internal/testbed/sites"
 )
 
-// linkClients are the MQTT clients of a [links.Load]: the devices at the site, and an
+// linkClients are the MQTT clients of a [sites.Load]: the devices at the site, and an
 // application beside the broker. They have persistent sessions and reconnect when necessary.
 type linkClients struct {
 	lab         *lab.Lab

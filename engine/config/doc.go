@@ -12,6 +12,16 @@
 // A new key needs a tagged field, its validation and a row in docs/reference/configuration.md.
 //
 // Programs that embed a gateway need only the types, their methods, and the functions that load them.
-// The functions that derive the settings of the gateway's parts are deprecated for other programs,
-// but keep working.
+// The functions that derive the settings of the gateway's parts are marked "Only sheaf itself needs this".
+//
+// The subfolders belong to the sheaf program:
+//
+//	configedit   edits a file, and keeps its comments and layout
+//	setkeys      implements the keys of "sheaf set"
+//	sitekeys     lists the keys that a hub can set for its sites
+//	tabledir     lists the files of a directory of peers or VM ports
+//	tomlsize     refuses a file that would take too much memory to parse
+//	binding      combines the lists of the protocols key
+//	topicfilter  parses and matches the filters of the urgent key
+//	splittimes   defines the limits and defaults of the durations in [split]
 package config

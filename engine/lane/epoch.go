@@ -37,7 +37,7 @@ type epoch struct {
 	counted  atomic.Pointer[Totals] // counted serves snapshots that cannot wait for mu.
 	counting singleflight.Group
 	buffered atomic.Int64 // buffered is the size of the stream reader's buffers.
-	recheck  atomic.Bool  // recheck is set while a record.Recheck waits to be sent.
+	recheck  atomic.Bool  // recheck is set while a wire.RecordRecheck waits to be sent.
 
 	mu       sync.Mutex // mu guards the fields below. It is never held during I/O.
 	core     *lanecore.End

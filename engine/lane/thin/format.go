@@ -57,7 +57,7 @@ func appendFrame(dst []byte, d Datagram) []byte {
 	return append(dst, d.Payload...)
 }
 
-// appendMark appends a record.Skip or record.Lack with its value (SPEC.md 11.2).
+// appendMark appends a [wire.RecordSkip] or [wire.RecordLack] with its value (SPEC.md 11.2).
 func appendMark(dst []byte, mark byte, v uint64) []byte {
 	return binary.AppendUvarint(append(dst, mark), v)
 }

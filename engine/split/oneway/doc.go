@@ -19,8 +19,9 @@
 // each unit and counts the rest. Unlike the codec's scanners it never guesses a boundary, and gives up at the first
 // byte that it cannot read. The package has no goroutine, clock or I/O.
 //
-// Package beat cuts the same protocols, but shares no code with this one. Its boundaries are part of the wire format, and
-// both gateways must give up at the same byte. This package reads whole headers for a guess that only the sender makes.
+// Package beat cuts the same protocols, but shares only the parser of WebSocket's frame header, in package wsframe.
+// The boundaries of beat are part of the wire format, and both gateways must give up at the same byte.
+// This package reads whole headers for a guess that only the sender makes.
 //
 // # Limitations
 //

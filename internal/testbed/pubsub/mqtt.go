@@ -17,7 +17,7 @@ type mqttDriver struct {
 }
 
 func (d mqttDriver) options(c Caller) *mqtt.ClientOptions {
-	if c.Dial == nil { // Users of tools/pubsub need no dialer for a WebSocket.
+	if c.Dial == nil { // Users of this package need no dialer for a WebSocket.
 		c.Dial = new(net.Dialer).DialContext
 	}
 	return mqttclient.Options(fmt.Sprintf(d.url, c.Broker), c.dial, c.Name)
