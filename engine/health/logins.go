@@ -278,16 +278,16 @@ func (e Reachability) describeAccepted() string {
 	var clients, connected int
 	var acknowledged uint64
 	isAccepted := func(c *logins.Client) bool { return c.Result == logins.Accepted }
-	for _, c := range e.Logins.Devices(isAccepted) {
+	for _, c := range e.Logins.Distinct(isAccepted) {
 		clients += c.Programs()
 		if c.IsConnected {
 			connected += c.Programs()
 		}
-		servers = appendNew(servers, c.Server.String())
 	}
 	for i := range e.Logins.Clients {
 		if c := &e.Logins.Clients[i]; isAccepted(c) {
 			acknowledged += c.Acknowledged
+			servers = appendNew(servers, c.Server.String())
 		}
 	}
 	if clients == 0 {
