@@ -147,3 +147,16 @@ func normalValue(text string) string {
 	}
 	return cmp.Or(meanings[text], defaultSuffix.ReplaceAllString(text, ""))
 }
+
+// A browser keeps the generated token, so the gateway must find it under the same name, and must not replace it.
+func TestStoredPageToken(t *testing.T) {
+	stored.Each(t, "page", func(t *testing.T, f stored.Files) {
+		c := &Config{HTTP: "127.0.0.1:9477", stateDir: f.Dir, baseName: "sheaf"}
+		c.HTTPTokenFile = c.PageTokenPath()
+		token, err := c.PageToken()
+		if err != nil {
+			t.Fatal(err)
+		}
+		stored.Want(t, "the token", token, f.Text("*.page-token"))
+	})
+}

@@ -2,7 +2,7 @@
 # Each scenario sets up gateways as a user would, and keeps the files that they have stored. The tests expect the names,
 # addresses and amounts below, so they must stay the same for all releases. record.sh defines the helpers.
 
-readonly scenarios=(examples fleet layouts cloud adoption bridge guests replicas)
+readonly scenarios=(examples fleet layouts cloud adoption bridge guests replicas page)
 readonly state=/var/lib/sheaf
 readonly bridgeFlags=(--client-id depot --user site --out 'site/#' --out 'cmd/#' --in 'cmd/all/#' --max-size 64KiB --password-file /dev/stdin)
 
@@ -157,4 +157,13 @@ replicas() {
 	start site
 	await hub sh -c "ls $state/invitations/arrivals/*"
 	keep hub replicas $state/invitations/{replicas,arrivals,reload} $state/peers/plant.toml
+}
+
+# The gateway generates the token of its status page.
+page() {
+	hub sheaf init --subnet 10.2.0.0/24 --endpoint gw.example.net --yes
+	hub sed -i '1i http = "127.0.0.1:9477"' /etc/sheaf/sheaf.toml
+	start hub
+	stop hub
+	keep hub page $state/*.page-token
 }
