@@ -86,10 +86,10 @@ func (h *Host) Follow(text string) string {
 }
 
 var (
-	enrols       = regexp.MustCompile(`sheaf (init |invite |join |peer add-subnet |set reach\+=)`)
+	enrols       = regexp.MustCompile(`sheaf (init |invite |join\b|peer add-subnet |set reach\+=)`)
 	printedToken = regexp.MustCompile(`sheaf1_\w+`)
 	// asksForToken matches a join that reads its token from the standard input.
-	asksForToken = regexp.MustCompile(`^(sudo )?sheaf join( --yes)?$`)
+	asksForToken = regexp.MustCompile(`^(sudo )?sheaf join( --(yes|vm|tls|endpoint \S+))*$`)
 	// forDevices matches the CA file, hosts line and dnsmasq line of join --tls, which are not commands.
 	forDevices  = regexp.MustCompile(`^(/.*\.crt|[0-9a-f]+[.:]\S+ \S+|(address|local|server)=/.*)$`)
 	printedStep = regexp.MustCompile(`(?m)^    (\S.*)$`)
