@@ -14,6 +14,28 @@ conda_install() {
 		micromamba create -qy -p "$PWD/$folder" -c conda-forge "$@"
 }
 
+# build_runsc builds gVisor's sandbox at the version of sheaf's network stack, with the programs that it expects in
+# gvisor-bin beside it. A module of its own keeps their dependencies out of go.mod.
+build_runsc() {
+	apt_install gcc libc6-dev
+	gvisor=gvisor.dev/gvisor module=bin/runsc-module
+	version=$("$go" list -m -f '{{.Version}}' $gvisor)
+	rm -rf bin/runsc bin/gvisor-bin $module
+	mkdir -p bin/gvisor-bin $module
+	"$go" -C $module mod init runsc
+	"$go" -C $module get "$gvisor/runsc@$version" "$gvisor/runsc/cmd/sentry@$version"
+	"$go" -C $module build -o ../gvisor-bin/gvisor_sentry $gvisor/runsc/cmd/sentry
+
+	sources=$("$go" -C $module list -m -f '{{.Dir}}' $gvisor)/runsc
+	freestanding='-O2 -static -nostdlib -ffreestanding -fno-stack-protector'
+	gcc $freestanding -o bin/gvisor-bin/gvisor-sentry-prewarmer "$sources/prewarmer/prewarmer.c"
+	gcc $freestanding -o bin/gvisor-bin/gvisor-proc-umounter "$sources/procumounter/procumounter.c"
+	gcc $freestanding -o bin/gvisor-bin/runsc-fd-parking "$sources/fdparking/fdparking.c"
+
+	# runsc comes last, so that an interrupted build is repeated.
+	"$go" -C $module build -o ../runsc $gvisor/runsc
+}
+
 network='mosquitto mosquitto-clients iproute2 ethtool tcpdump iputils-ping traceroute iperf3 dnsmasq-base nftables frr procps
 	openssl gcc libc6-dev'
 browser='chromium chromium-driver fonts-dejavu-core'
@@ -61,14 +83,8 @@ prepare() {
 		conda_install bin/kubernetes bin/kube-apiserver kubernetes-server kubernetes-client etcd
 		;;
 	runsc)
-		# runsc has the version of sheaf's network stack. A module of its own keeps its dependencies out of go.mod.
-		if [ ! -e bin/runsc ] || [ go.mod -nt bin/runsc ]; then
-			version=$("$go" list -m -f '{{.Version}}' gvisor.dev/gvisor)
-			rm -rf bin/runsc-module
-			mkdir -p bin/runsc-module
-			"$go" -C bin/runsc-module mod init runsc
-			"$go" -C bin/runsc-module get "gvisor.dev/gvisor/runsc@$version"
-			"$go" -C bin/runsc-module build -o ../runsc gvisor.dev/gvisor/runsc
+		if [ ! -e bin/runsc ] || [ ! -d bin/gvisor-bin ] || [ go.mod -nt bin/runsc ]; then
+			build_runsc
 		fi
 		;;
 	*)
