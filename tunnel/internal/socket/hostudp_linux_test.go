@@ -16,6 +16,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/net/ipv4"
 	"golang.org/x/sys/unix"
+
+	"sheaf/internal/testbed/sandboxed"
 )
 
 func listenHost(t *testing.T, network, address string) UDPConn {
@@ -97,9 +99,11 @@ func TestHostUDPZone(t *testing.T) {
 	if err := netlink.AddrAdd(lo, address); err != nil {
 		t.Skipf("the host has no IPv6: %v", err)
 	}
-	// The kernel adds this route by itself, but in the background.
-	own := &net.IPNet{IP: address.IP, Mask: net.CIDRMask(128, 128)}
-	must(t, netlink.RouteReplace(&netlink.Route{Dst: own, LinkIndex: lo.Attrs().Index, Table: unix.RT_TABLE_LOCAL, Type: unix.RTN_LOCAL}))
+	// Linux adds this route by itself, but in the background. gVisor has no table of local routes.
+	if !sandboxed.Is() {
+		own := &net.IPNet{IP: address.IP, Mask: net.CIDRMask(128, 128)}
+		must(t, netlink.RouteReplace(&netlink.Route{Dst: own, LinkIndex: lo.Attrs().Index, Table: unix.RT_TABLE_LOCAL, Type: unix.RTN_LOCAL}))
+	}
 	exchange(t, listenHost(t, "udp6", ":0"), "udp6", "fe80::1%lo")
 }
 
