@@ -11,6 +11,7 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
+	"sheaf/engine/adoption/steer"
 	"sheaf/engine/config"
 	"sheaf/engine/packet/packettest"
 	"sheaf/engine/routing/peers"
@@ -93,6 +94,39 @@ func TestOwnAddressIsNoPeers(t *testing.T) {
 	g, p := onHost(t, "")
 	if !passes(g, 0, p, packettest.UDP("10.99.0.1", "10.2.0.10")) || passes(g, 0, p, packettest.UDP("10.99.0.2", "10.2.0.10")) {
 		t.Errorf("refused: %+v", p.Refused.Load())
+	}
+}
+
+// A tunnel address belongs to the host even while it has no local route, as just after a start with IPv6.
+func TestTunnelAddressesWithoutLocalRoutes(t *testing.T) {
+	g, p := onHost(t, "")
+	g.cfg.TUN = &config.TUN{Address: Prefixes{
+		{Prefix: netip.MustParsePrefix("10.98.0.2/24")},
+		{Prefix: netip.MustParsePrefix("fd00:99::2/64")},
+	}}
+	g.router.SetLocal(g.cfg, aHost, true)
+
+	for _, tt := range []struct {
+		src, dst string
+		want     bool
+	}{
+		{"10.1.0.7", "10.98.0.2", false},
+		{"10.1.0.7", "10.98.0.3", true},
+		{"fd01::7", "fd00:99::2", false},
+		{"fd01::7", "fd00:99::3", true},
+	} {
+		if got := passes(g, 0, p, packettest.UDP(tt.src, tt.dst)); got != tt.want {
+			t.Errorf("with the default reach, a packet for %s passes: %v, want %v", tt.dst, got, tt.want)
+		}
+	}
+
+	must(t, p.Configure(&Config{}, &Peer{Reach: []string{"10.2.0.0/24"}}))
+	s := &steering{path: g.path}
+	for subnet, server := range map[string]string{"10.98.0.2/32": "192.0.2.9:1883", "fd00:99::2/128": "[2001:db8::2]:1883"} {
+		err := s.blocksSubnet(new(steer.Survey), []*peers.Peer{p}, netip.MustParsePrefix(subnet), netip.MustParseAddrPort(server))
+		if err != nil {
+			t.Errorf("with only the LAN in reach, %s cannot use an adopted server: %v", subnet, err)
+		}
 	}
 }
 

@@ -146,6 +146,13 @@ func (r *Router) SetLocal(cfg *config.Config, host tun.HostNetworks, forwarding 
 			insert(ZoneGateway, p)
 		}
 	}
+	if forwarding && cfg.TUN != nil {
+		// host.Own comes from the local routes, and may lack a tunnel address. Linux adds the route of an IPv6 address
+		// asynchronously, and another program may have deleted an address that the gateway has yet to restore.
+		for _, p := range cfg.TUN.Address {
+			insert(ZoneGateway, netip.PrefixFrom(p.Addr(), p.Addr().BitLen()))
+		}
+	}
 	insert(ZoneLocal, config.LocalPrefixes(cfg)...)
 	r.local.Store(local)
 }
