@@ -94,6 +94,24 @@ func TestStepsRunInOrder(t *testing.T) {
 	}
 }
 
+// A step that the environment has narrowed would be recorded as passed in full.
+func TestOnlyTheCommandLineNarrowsAStep(t *testing.T) {
+	c := newCheckout(t)
+	project, err := os.ReadFile("../../Makefile")
+	if err != nil {
+		t.Fatal(err)
+	}
+	write(t, c.dir, "Makefile", string(project))
+	write(t, c.dir, "bin/step", `echo "$CASE,$PACKAGES,$PAGES_ONLY" >bin/ran`)
+
+	const check, variables = "make check STEP=quality CHECK='sh bin/step'", " CASE=fleet-12 PACKAGES=./engine PAGES_ONLY=1 "
+	for line, want := range map[string]string{variables + check: ",./...,", check + variables: "fleet-12,./engine,1"} {
+		if got, succeeded := c.steps(line); got != want || !succeeded {
+			t.Errorf("%s: the step got %q with success %v, want %q", line, got, succeeded, want)
+		}
+	}
+}
+
 func TestStepsResume(t *testing.T) {
 	const (
 		resume = `"$STEPS" -r slow 'quick left'`
