@@ -5,6 +5,7 @@ package e2e
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -30,7 +31,10 @@ func runTwins(t *testing.T, cases []twinCase) {
 	lab.SlimSheaf(t) // A first build would take the CPUs from the parallel tests.
 	lab.ParallelUnlimited(t)
 	for _, c := range cases {
-		t.Run(c.name, func(t *testing.T) { c.run(twinLab{twins.New(t, c.setup)}) })
+		t.Run(c.name, func(t *testing.T) {
+			lab.Parallel(t)
+			c.run(twinLab{twins.New(t, c.setup)})
+		})
 	}
 }
 
@@ -138,24 +142,30 @@ func TestTwinsAtLength(t *testing.T) {
 }
 
 // TestTwinsPayAlikeWithEitherBuild runs only the guide's commands at each site, and compares their calm bills.
+// The sites run in the same minutes, because other tests can delay the senders, whose messages then need more frames.
 func TestTwinsPayAlikeWithEitherBuild(t *testing.T) {
+	lab.Require(t)
+	lab.SlimSheaf(t) // A first build would delay the slim sites.
+	lab.Parallel(t)
+
 	setups := []twins.Setup{{}, {Slim: true}, {Slim: true, LegacyFirewall: true}}
 	bills := make([]int, len(setups))
-	lab.ParallelUnlimited(t)
-	t.Cleanup(func() {
-		for i, bill := range bills[1:] {
-			if bill == 0 || float64(bill) > 1.1*float64(bills[0]) {
-				t.Errorf("%+v pays %d bytes, and the full build %d", setups[i+1], bill, bills[0])
-			}
-		}
-	})
+	var sites sync.WaitGroup
 	for i, setup := range setups {
-		t.Run(fmt.Sprintf("%+v", setup), func(t *testing.T) {
+		measure := func(t *testing.T) {
 			l := twinLab{twins.New(t, setup)}
 			l.Adopt()
 			l.StartDevices()
 			bills[i] = l.Compare("calm", func() { time.Sleep(3 * time.Minute) }).Adopted.Bill
-		})
+		}
+		sites.Go(func() { t.Run(fmt.Sprintf("%+v", setup), measure) })
+	}
+	sites.Wait()
+
+	for i, bill := range bills[1:] {
+		if bill == 0 || float64(bill) > 1.1*float64(bills[0]) {
+			t.Errorf("%+v pays %d bytes, and the full build %d", setups[i+1], bill, bills[0])
+		}
 	}
 }
 

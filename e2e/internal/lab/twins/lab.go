@@ -45,9 +45,8 @@ type Lab struct {
 	isp          *lab.Node
 }
 
-// New builds the network, and makes the test parallel. The site has joined the hub, but the broker is not adopted yet.
+// New builds the network. The site has joined the hub, but the broker is not adopted yet.
 func New(t *testing.T, s Setup) *Lab {
-	lab.Parallel(t)
 	l := &Lab{Lab: lab.New(t, 0), setup: s}
 	l.isp = l.AddNode("isp")
 	l.isp.Sysctl("net.ipv4.ip_forward=1")
