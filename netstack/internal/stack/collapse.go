@@ -117,6 +117,16 @@ func (a *account) read(b []byte) (int, tcpip.Error) {
 	return res.Count, err
 }
 
+// hasUnread reports whether read would return bytes. The memory in use cannot tell, because it also counts the
+// segments that wait for a missing one, and those that Stack.Input has yet to release.
+func (a *account) hasUnread() bool {
+	c := &a.collapsed
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	queued, _ := a.ep.GetSockOptInt(tcpip.ReceiveQueueSizeOption) // It fails only for a listener.
+	return len(c.bytes) > 0 || queued > 0
+}
+
 // restoreBuffer opens the window again, because the collapsed bytes have been read.
 func (a *account) restoreBuffer() {
 	options := a.ep.SocketOptions()

@@ -36,6 +36,9 @@ type handover struct {
 	// The lock of the stack's handovers guards these fields.
 	end   seqnum.Value // end follows the packet's last byte.
 	since time.Time    // since is when isPending was set.
+
+	hasIdled bool
+	taken    seqnum.Value // taken follows the last byte that the reader had passed on when it was last idle.
 }
 
 // handovers keeps the retained messages of a stack's clients in order. It is safe for concurrent use.
@@ -151,6 +154,9 @@ func (o *handovers) sleep(d time.Duration) {
 func (o *handovers) expect(h *handover, end seqnum.Value) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	if h.hasIdled && end.LessThanEq(h.taken) {
+		return // A repeated packet does not wake the reader, so its handover would never end.
+	}
 	h.end = end
 	if !h.isPending.Swap(true) {
 		h.since = time.Now()
@@ -160,15 +166,18 @@ func (o *handovers) expect(h *handover, end seqnum.Value) {
 // readerIsIdle is called when a connection's reader has found nothing to read.
 func (o *handovers) readerIsIdle(a *account) {
 	h := a.handover.Load()
-	if h == nil || !h.isPending.Load() {
+	if h == nil {
 		return
 	}
 	_, next := a.positions()
-	hasUnread := a.queues.received.Load() > 0
+	if a.hasUnread() {
+		return // Those bytes have just arrived, and the reader will be back after them.
+	}
 
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if !hasUnread && h.end.LessThanEq(seqnum.Value(next)) {
+	h.hasIdled, h.taken = true, seqnum.Value(next)
+	if h.isPending.Load() && h.end.LessThanEq(h.taken) {
 		o.finish(h)
 	}
 }

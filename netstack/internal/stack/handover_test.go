@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"bytes"
 	"slices"
 	"sync"
 	"testing"
@@ -15,7 +16,28 @@ const (
 	retainedB     = "\x31\x04\x00\x01bx"
 	plainA        = "\x30\x04\x00\x01ax"
 	retainedAlias = "\x31\x07\x00\x00\x03\x23\x00\x01x"
+	// The link of a race treats the packets with these messages specially.
+	plainLost        = "\x30\x07\x00\x01alost"
+	retainedRepeated = "\x31\x0b\x00\x01arepeated"
 )
+
+// repeatAfter is when the link of a race delivers a packet with retainedRepeated again.
+const repeatAfter = time.Second
+
+// carryWithFaults drops the packets with plainLost, and repeats those with retainedRepeated, as after a lost ACK.
+func carryWithFaults(from, to *Stack) {
+	bufs, sizes := [][]byte{make([]byte, 1500)}, []int{0}
+	for _, err := from.Read(bufs, sizes); err == nil; _, err = from.Read(bufs, sizes) {
+		packet := slices.Clone(bufs[0][:sizes[0]])
+		input := func() { to.Input([][]byte{packet}) }
+		if !bytes.Contains(packet, []byte(plainLost)) {
+			input()
+		}
+		if bytes.Contains(packet, []byte(retainedRepeated)) {
+			time.AfterFunc(repeatAfter, input)
+		}
+	}
+}
 
 // A race has two clients, of which the first has a slow reader.
 type race struct {
@@ -30,7 +52,7 @@ func inRace(t *testing.T, passTime time.Duration, test func(*race)) {
 		t.Skip("the test needs virtual time")
 	}
 	bubble.Test(t, func(t *testing.T) {
-		p := newPair(t)
+		p := newPairWith(t, carryWithFaults)
 		r := &race{t: t, readAt: make(chan time.Time, 1)}
 		var readers sync.WaitGroup
 		defer readers.Wait()
@@ -59,12 +81,15 @@ func readAll(s relay.Stream, pass func()) {
 // run sends a message from each client, and returns how long the second one has waited.
 func (r *race) run(first, second string) time.Duration {
 	began := time.Now()
-	for i, message := range []string{first, second} {
-		if err := r.clients[i].Send([]byte(message)); err != nil {
-			r.t.Fatal(err)
-		}
-	}
+	r.send(0, first)
+	r.send(1, second)
 	return (<-r.readAt).Sub(began)
+}
+
+func (r *race) send(client int, message string) {
+	if err := r.clients[client].Send([]byte(message)); err != nil {
+		r.t.Fatal(err)
+	}
 }
 
 func TestRetainedMessageWaitsForTheEarlierOnesReader(t *testing.T) {
@@ -87,6 +112,28 @@ func TestRetainedMessageWaitsForTheEarlierOnesReader(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestSegmentBehindALossDoesNotProlongAHandover(t *testing.T) {
+	const passTime = 5 * time.Millisecond
+	inRace(t, passTime, func(r *race) {
+		r.send(0, retainedA)
+		r.send(0, plainLost)
+		if got := r.run(plainA, retainedA); got != passTime {
+			r.t.Errorf("the second message has waited %v, want %v", got, passTime)
+		}
+	})
+}
+
+func TestRetainedMessagesKeepTheirOrderAfterARepeatedPacket(t *testing.T) {
+	const passTime = 5 * time.Millisecond
+	inRace(t, passTime, func(r *race) {
+		r.send(0, retainedRepeated)
+		time.Sleep(2 * repeatAfter)
+		if got := r.run(retainedA, retainedA); got != passTime {
+			r.t.Errorf("the second message has waited %v, want %v", got, passTime)
+		}
+	})
 }
 
 func TestStalledReaderHoldsUpTheInputOnce(t *testing.T) {
