@@ -38,6 +38,8 @@ type account struct {
 	isDialled bool                     // isDialled is set if the stack has opened the connection.
 	handover  atomic.Pointer[handover] // handover is nil until the other side has sent a retained message.
 
+	isReaderIdle atomic.Bool // isReaderIdle is set if the last read has found nothing.
+
 	// mu guards the fields below. Take it after the endpoint's lock, whose holder may be waiting for Stack.Read.
 	// Never block while holding it, because Stack.Input takes it.
 	mu       sync.Mutex

@@ -30,15 +30,12 @@ const (
 	recentRetained = 32
 )
 
-// A handover is the state of a connection's latest packet with a retained message.
+// A handover is the state of a connection's latest retained message.
 type handover struct {
 	isPending atomic.Bool
 	// The lock of the stack's handovers guards these fields.
-	end   seqnum.Value // end follows the packet's last byte.
-	since time.Time    // since is when isPending was set.
-
-	hasIdled bool
-	taken    seqnum.Value // taken follows the last byte that the reader had passed on when it was last idle.
+	end   seqnum.Value // end follows the message's last byte, which may be in a later packet.
+	since time.Time    // since is when the handover began.
 }
 
 // handovers keeps the retained messages of a stack's clients in order. It is safe for concurrent use.
@@ -77,10 +74,12 @@ func (o *handovers) admit(h *ip.Header, table *accounts) {
 	}
 	payload := segment[min(int(segment.DataOffset()), len(segment)):]
 
+	var a *account
 	var own *handover
-	for name := range retainedTopics(payload) {
+	var lastEnd int
+	for name, end := range retainedTopics(payload) {
 		if own == nil {
-			a := table.find(flowOf(h))
+			a = table.find(flowOf(h))
 			if a == nil || a.isDialled {
 				return
 			}
@@ -91,9 +90,10 @@ func (o *handovers) admit(h *ip.Header, table *accounts) {
 			topic = maphash.Bytes(o.seed, name)
 		}
 		o.follow(retainedMessage{topic, own})
+		lastEnd = end
 	}
 	if own != nil {
-		o.expect(own, seqnum.Value(segment.SequenceNumber()).Add(seqnum.Size(len(payload))))
+		o.expect(own, seqnum.Value(segment.SequenceNumber()).Add(seqnum.Size(lastEnd)), a.isReaderIdle.Load())
 	}
 }
 
@@ -149,16 +149,14 @@ func (o *handovers) sleep(d time.Duration) {
 	o.timer.Stop()
 }
 
-// expect records that a connection is about to get a packet with a retained message. A reader that has yet to take an
-// earlier one keeps that one's time, so that nobody waits for a slow reader twice.
-func (o *handovers) expect(h *handover, end seqnum.Value) {
+// expect records that a connection is about to get a packet with a retained message. A busy reader that has yet to take
+// an earlier one keeps that one's time, so that nobody waits for a slow reader twice. An idle reader is not slow:
+// the earlier packet has brought it nothing, because that was repeated, dropped, or behind a lost one.
+func (o *handovers) expect(h *handover, end seqnum.Value, isReaderIdle bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if h.hasIdled && end.LessThanEq(h.taken) {
-		return // A repeated packet does not wake the reader, so its handover would never end.
-	}
 	h.end = end
-	if !h.isPending.Swap(true) {
+	if wasPending := h.isPending.Swap(true); !wasPending || isReaderIdle {
 		h.since = time.Now()
 	}
 }
@@ -166,7 +164,7 @@ func (o *handovers) expect(h *handover, end seqnum.Value) {
 // readerIsIdle is called when a connection's reader has found nothing to read.
 func (o *handovers) readerIsIdle(a *account) {
 	h := a.handover.Load()
-	if h == nil {
+	if h == nil || !h.isPending.Load() {
 		return
 	}
 	_, next := a.positions()
@@ -176,8 +174,7 @@ func (o *handovers) readerIsIdle(a *account) {
 
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	h.hasIdled, h.taken = true, seqnum.Value(next)
-	if h.isPending.Load() && h.end.LessThanEq(h.taken) {
+	if h.end.LessThanEq(seqnum.Value(next)) {
 		o.finish(h)
 	}
 }
@@ -206,15 +203,17 @@ func (a *account) beginHandovers() *handover {
 }
 
 // retainedTopics yields the topics of the retained messages in a payload that begins with an MQTT packet (MQTT 5.0
-// sections 2.1 and 3.3). The topic is empty if the message has only an alias. Other bytes can look like such a message
-// by chance, which at worst causes a wait.
-func retainedTopics(b []byte) iter.Seq[[]byte] {
+// sections 2.1 and 3.3). Each comes with the offset of its message's end, which may lie beyond the payload. The topic
+// is empty if the message has only an alias. Other bytes can look like such a message by chance, which at worst
+// causes a wait.
+func retainedTopics(payload []byte) iter.Seq2[[]byte, int] {
 	const (
 		maskRetainedPublish = 0xf1
 		retainedPublish     = 0x31
 		firstType           = 0x10
 	)
-	return func(yield func([]byte) bool) {
+	return func(yield func([]byte, int) bool) {
+		b := payload
 		for len(b) > 0 && b[0] >= firstType {
 			length, n, err := mqttpacket.ParseVarint(b[1:])
 			if err != nil {
@@ -224,7 +223,7 @@ func retainedTopics(b []byte) iter.Seq[[]byte] {
 			body := rest[:min(length, len(rest))]
 			if b[0]&maskRetainedPublish == retainedPublish && len(body) >= 2 {
 				end := 2 + int(binary.BigEndian.Uint16(body))
-				if end > len(body) || !yield(body[2:end]) {
+				if end > len(body) || !yield(body[2:end], len(payload)-len(rest)+length) {
 					return
 				}
 			}

@@ -18,23 +18,30 @@ const (
 	retainedAlias = "\x31\x07\x00\x00\x03\x23\x00\x01x"
 	// The link of a race treats the packets with these messages specially.
 	plainLost        = "\x30\x07\x00\x01alost"
+	retainedLate     = "\x31\x07\x00\x01alate"
 	retainedRepeated = "\x31\x0b\x00\x01arepeated"
 )
 
-// repeatAfter is when the link of a race delivers a packet with retainedRepeated again.
-const repeatAfter = time.Second
+// delay is how much later the link of a race delivers a late or repeated packet.
+const delay = time.Second
 
-// carryWithFaults drops the packets with plainLost, and repeats those with retainedRepeated, as after a lost ACK.
+// carryWithFaults drops the packets with plainLost, delays those with retainedLate, and repeats those with
+// retainedRepeated, as after a lost ACK.
 func carryWithFaults(from, to *Stack) {
 	bufs, sizes := [][]byte{make([]byte, 1500)}, []int{0}
 	for _, err := from.Read(bufs, sizes); err == nil; _, err = from.Read(bufs, sizes) {
 		packet := slices.Clone(bufs[0][:sizes[0]])
+		has := func(message string) bool { return bytes.Contains(packet, []byte(message)) }
 		input := func() { to.Input([][]byte{packet}) }
-		if !bytes.Contains(packet, []byte(plainLost)) {
+		switch {
+		case has(plainLost):
+		case has(retainedLate):
+			time.AfterFunc(delay, input)
+		case has(retainedRepeated):
 			input()
-		}
-		if bytes.Contains(packet, []byte(retainedRepeated)) {
-			time.AfterFunc(repeatAfter, input)
+			time.AfterFunc(delay, input)
+		default:
+			input()
 		}
 	}
 }
@@ -129,9 +136,36 @@ func TestRetainedMessagesKeepTheirOrderAfterARepeatedPacket(t *testing.T) {
 	const passTime = 5 * time.Millisecond
 	inRace(t, passTime, func(r *race) {
 		r.send(0, retainedRepeated)
-		time.Sleep(2 * repeatAfter)
+		time.Sleep(2 * delay)
 		if got := r.run(retainedA, retainedA); got != passTime {
 			r.t.Errorf("the second message has waited %v, want %v", got, passTime)
+		}
+	})
+}
+
+func TestHandoverIncludesTheLaterPacketsOfItsMessage(t *testing.T) {
+	const passTime = 5 * time.Millisecond
+	inRace(t, passTime, func(r *race) {
+		last := len(retainedA) - 1
+		r.send(0, retainedA[:last])
+		time.Sleep(2 * passTime)
+		if got := r.run(retainedA[last:], retainedA); got != passTime {
+			r.t.Errorf("the second message has waited %v, want %v", got, passTime)
+		}
+	})
+}
+
+func TestRetainedMessageThatFillsAGapIsHandedOver(t *testing.T) {
+	const passTime = 5 * time.Millisecond
+	inRace(t, passTime, func(r *race) {
+		r.send(0, retainedLate)
+		r.send(0, retainedA)
+		time.Sleep(delay + time.Millisecond)
+
+		began := time.Now()
+		r.send(1, retainedA)
+		if got, want := (<-r.readAt).Sub(began), passTime-time.Millisecond; got != want {
+			r.t.Errorf("the second message has waited %v, want %v", got, want)
 		}
 	})
 }
