@@ -149,7 +149,8 @@ func (d *device) mosquitto(program string, args ...string) *exec.Cmd {
 	}, args...)...)
 }
 
-// startMosquittoPub publishes at QoS 0, also while the program is disconnected, but not during its TCP handshake.
+// startMosquittoPub publishes at QoS 0 from its first login on, also while the program is disconnected, but not during
+// its TCP handshake.
 func (d *device) startMosquittoPub() {
 	l := d.node.Lab
 	readings := d.addReadings(0)
@@ -157,7 +158,15 @@ func (d *device) startMosquittoPub() {
 	lines, err := cmd.StdinPipe()
 	l.OrFatal(err)
 	lab.Launch(l.T, d.id, cmd)
+	hasLoggedIn := false
 	repeat(l.T, readingInterval, func(i int) {
+		// A reading from before the first login would wait in the pipe and arrive. Those that are then left out during
+		// a slow TCP handshake would count as lost.
+		hasLoggedIn = hasLoggedIn || len(d.broker.sourcesOf(d.id)) > 0
+		if !hasLoggedIn {
+			return
+		}
+
 		readings.sent.add(i)
 		// During the TCP handshake, libmosquitto would queue the PUBLISH before its CONNECT, and the broker would hang
 		// up. Two such attempts in a row look like a device that needs a costlier way. The reading is lost either way.
