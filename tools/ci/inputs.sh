@@ -3,6 +3,7 @@
 # The pages are listed apart, because a change to them repeats only the step's tests of pages.
 #
 # A step depends on every file that is not excluded here, so a new file or a new step is never overlooked.
+# For a step whose result the files do not determine, the script fails, and steps.sh then keeps no pass.
 set -euf
 kind=${1:?usage: inputs.sh code|pages STEP} step=${2:?usage: inputs.sh code|pages STEP}
 
@@ -26,6 +27,10 @@ code:e2e-rest)
 	;;
 code:test-packages)
 	list . $no_pages ':!e2e/*_test.go' ':!tools/simulate/*_test.go'
+	;;
+code:vuln)
+	# The vulnerability database changes without a commit.
+	exit 1
 	;;
 code:*)
 	list .

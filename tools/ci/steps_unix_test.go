@@ -15,7 +15,7 @@ import (
 // makefile has the steps of the tests. Each notes in bin/ran that it has run, and whether only for the pages.
 const makefile = `
 check: $(STEP)
-quick slow left vet-slim simulate-fixed test-packages:
+quick slow left vuln vet-slim simulate-fixed test-packages:
 	@echo $@$(if $(PAGES_ONLY),:pages) >>bin/ran
 e2e-rest:
 	@echo $@$(if $(PAGES_ONLY),:pages) >>bin/ran; ! grep -qs wrong README.md
@@ -128,6 +128,7 @@ func TestStepsResume(t *testing.T) {
 		{name: "interrupted", first: `"$STEPS" -r quick`, second: resume, want: "left slow"},
 		{name: "failed", first: resume + " fails", second: resume + " fails", want: "fails", fails: true},
 		{name: "not run", first: resume + " blind", second: resume + " blind", want: "blind"},
+		{name: "database outside the commit", first: resume + " vuln", second: resume + " vuln", want: "vuln"},
 		{name: "without -r", first: resume, second: `"$STEPS" slow 'quick left'`, want: all},
 		{name: "other files", first: resume, second: "echo 2 >source; git commit -qam second; " + resume, want: all},
 		{name: "changed file", first: resume, second: "echo 2 >source; " + resume, want: all},
