@@ -160,8 +160,8 @@ func (d *device) startMosquittoPub() {
 	lab.Launch(l.T, d.id, cmd)
 	hasLoggedIn := false
 	repeat(l.T, readingInterval, func(i int) {
-		// A reading from before the first login would wait in the pipe and arrive. Those that are then left out during
-		// a slow TCP handshake would count as lost.
+		// Losses count from the first reading that arrives. A reading from before the first login would wait in the pipe
+		// and arrive, so the readings that are left out during a slow first TCP handshake would count as lost.
 		hasLoggedIn = hasLoggedIn || len(d.broker.sourcesOf(d.id)) > 0
 		if !hasLoggedIn {
 			return
