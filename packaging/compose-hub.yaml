@@ -14,7 +14,7 @@ services:
     restart: unless-stopped
 
   hub:
-    image: sheaf:0.15.0
+    image: sheaf:0.16.0
     # Enter this host's public name and the broker's service. These flags apply only to the first start.
     command: [init, --up, --userspace, --metered, --endpoint=gw.example.net, "--broker=mqtt://mosquitto"]
     depends_on: [mosquitto]

@@ -17,7 +17,7 @@ services:
   # These flags apply only to the first start. To change the ports later, edit sheaf.toml in the
   # volume.
   forward:
-    image: sheaf:0.15.0
+    image: sheaf:0.16.0
     profiles: [forward]
     command: [join, --up, --forward, ":1883"]
     environment:
@@ -32,7 +32,7 @@ services:
 
   # This service routes the hub's subnets through a TUN interface on the host.
   tun:
-    image: sheaf:0.15.0
+    image: sheaf:0.16.0
     profiles: [tun]
     user: "0:0"
     command: [join, --up]

@@ -22,7 +22,7 @@ const postinstallHost = `mount -t tmpfs none /run
 	getent() { :; }
 	systemctl() { if [ "$1" = show ]; then echo $gateway; else echo "systemctl $*"; fi; }
 	sheaf() { echo "sheaf $*${SHEAF_CONFIG:+ with $SHEAF_CONFIG}" >&2; return $CHECK; }
-	set -- configure 0.14.0
+	set -- configure 0.15.0
 	. scripts/postinstall 2>&1`
 
 // The packages and "make install" share this script.

@@ -45,7 +45,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: sheaf
-          image: sheaf:0.15.0
+          image: sheaf:0.16.0
           env:
             - {name: CREDENTIALS_DIRECTORY, value: /run/credentials}
           ports:

@@ -53,7 +53,7 @@ spec:
       containers:
         # On SIGTERM the hub notifies its sites, so it needs no preStop hook.
         - name: sheaf
-          image: sheaf:0.15.0
+          image: sheaf:0.16.0
           # The first pod creates the key and the configuration from these flags. Later pods ignore the flags,
           # so make later changes with "sheaf set".
           args:

@@ -1,10 +1,7 @@
 package compat
 
 import (
-	"fmt"
-	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 )
 
@@ -25,24 +22,11 @@ func checkProofs(t *testing.T, old, next *build) []string {
 	return breaks
 }
 
-// formerProofNames adapts testdata/proofs to the packages of release 0.14.0.
-var formerProofNames = strings.NewReplacer(
-	`"sheaf/engine/credentials/clientcert"`, `"sheaf/engine/internal/adoption/proofs"; "sheaf/internal/base/clientcert"`,
-	"clientcert.Client", "proofs.Client",
-	"clientcert.NewProofStore", "proofs.NewStore",
-)
-
-// compileProofs builds testdata/proofs as a part of a build's engine, and returns the program's path.
+// compileProofs builds testdata/proofs with a build's packages, and returns the program's path.
 func compileProofs(t *testing.T, b *build) string {
-	const inEngine = "engine/compat/main.go"
-	dir := t.TempDir()
-	text := readFile(t, "testdata/proofs/main.go")
-	if _, err := os.Stat(filepath.Join(b.source, "engine/internal/adoption/proofs")); err == nil {
-		text = formerProofNames.Replace(text)
-	}
-	source := writeFile(t, dir, "main.go", text)
-	overlay := writeFile(t, dir, "overlay", fmt.Sprintf(`{"Replace": {%q: %q}}`, inEngine, source))
-	program := filepath.Join(dir, "proofs")
-	b.goBuild(t, "-overlay="+overlay, "-o", program, "./"+filepath.Dir(inEngine))
+	source, err := filepath.Abs("testdata/proofs/main.go")
+	must(t, err)
+	program := filepath.Join(t.TempDir(), "proofs")
+	b.goBuild(t, "-o", program, source)
 	return program
 }

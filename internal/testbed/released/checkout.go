@@ -13,7 +13,7 @@ import (
 )
 
 // Commit and Version name the last release. It is the only one that tests build.
-const Commit, Version = "1d4371eb", "0.14.0"
+const Commit, Version = "d6fe89c4", "0.15.0"
 
 // Checkout returns a directory with the files of the last release. The path is the same in every run, so
 // that Go's build cache applies. The working directory must be inside the repository.
@@ -34,7 +34,7 @@ func Checkout(t *testing.T) string {
 }
 
 // packagesGo selects the Go release with which the packages of the last release were built.
-const packagesGo = "GOTOOLCHAIN=go1.26.12"
+const packagesGo = "GOTOOLCHAIN=go1.27.5"
 
 // Toolchain returns the environment variable that selects the Go release for that release's source.
 // It selects the installed Go if that of the packages cannot be had. download runs a command that may need the network.

@@ -1,5 +1,5 @@
 // Command proofs stores or looks up the proof of one client certificate, with the code of the release that it is
-// built in. It must be built below that release's engine, because release 0.14.0 has that code in an internal package.
+// built in.
 //
 //	proofs store|find DIRECTORY FINGERPRINT
 package main
