@@ -61,7 +61,7 @@ func (c *command) change(ctx context.Context, changes []setkeys.Change) (complet
 		fmt.Fprintf(c.out, "%s is unchanged. For %s:\n", c.file.Path, c.whom())
 	}
 	writeSettings(c.out, shown, nil)
-	c.writeNotes(ctx, shown, inEffect, changes)
+	c.writeNotes(shown, inEffect, changes)
 	c.writeLostRoutes(earlier, changes)
 	c.writeWithdrawal()
 	c.writeAdoption(adopted)
@@ -194,9 +194,9 @@ func sentKeys(shown []status.Setting, changes []setkeys.Change) (keys []string) 
 }
 
 // writeNotes says what else it takes for a change to have its effect.
-func (c *command) writeNotes(ctx context.Context, shown, inEffect []status.Setting, changes []setkeys.Change) {
+func (c *command) writeNotes(shown, inEffect []status.Setting, changes []setkeys.Change) {
 	if isNamed(changes, setkeys.KeyPage) || isNamed(changes, setkeys.KeyPageToken) {
-		c.writePage(ctx)
+		c.writePage()
 	}
 	setsSplitKey := slices.ContainsFunc(shown, func(s status.Setting) bool {
 		return setkeys.Table(s.Key) == "split" && s.Key != keyEnabled && s.Source != setkeys.SourceDefault

@@ -1,7 +1,6 @@
 package set
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -46,7 +45,7 @@ func (c *command) checkPage(inEffect []status.Setting, unapplied []string) error
 
 // writePage says where the status page is, and how to open it. It does not print the token, because the output of a
 // script often ends up in a log.
-func (c *command) writePage(ctx context.Context) {
+func (c *command) writePage() {
 	address := display.Escape(c.cfg.PageAddress())
 	if address == "" {
 		fmt.Fprintln(c.out, "The status page is off.")
@@ -61,18 +60,4 @@ func (c *command) writePage(ctx context.Context) {
 		fmt.Fprintf(c.out, "To open the page from another host, run there: ssh -L %s THIS-HOST\n",
 			display.ShellQuote(port+":"+address))
 	}
-	if c.servesOpenPage(ctx) {
-		fmt.Fprintln(c.errs, "sheaf: warning: the running gateway is the previous program, which shows the page to every "+
-			"local user without a token; restart it")
-	}
-}
-
-// servesOpenPage reports whether the running gateway generates no token. That is true of release 0.14.0, whose status
-// has no version.
-func (c *command) servesOpenPage(ctx context.Context) bool {
-	if c.client == nil || c.cfg.HTTPTokenFile != "" {
-		return false
-	}
-	s, err := c.client.SelectStatus(ctx, status.Selection{OmitUnusedLanes: true, OmitTopics: true})
-	return err == nil && s.Version == ""
 }

@@ -85,7 +85,7 @@ func TestSiteWithAnUnreadFirewallGetsTimeToFail(t *testing.T) {
 	}
 }
 
-// A site of release 0.14.0 confirms its settings before it has their rules.
+// A site can confirm its settings before it reports that its devices have moved.
 func TestAdoptionIsInEffectOnceTheDevicesHaveMoved(t *testing.T) {
 	const never = time.Hour
 	for _, test := range []struct {
