@@ -20,7 +20,7 @@ func TestNothingLeftBehind(t *testing.T) {
 		var b strings.Builder
 		for _, args := range []string{"-br link", "-br addr", "route show table all", "-6 route show table all", "rule", "-6 rule"} {
 			for line := range strings.Lines(g.Site.Router.Run("ip", strings.Fields(args)...)) {
-				isPin := strings.Contains(line, " lookup main suppress_prefixlength 0 ") // It leads to an unreachable route.
+				isPin := strings.Contains(line, " lookup main suppress_prefixlength ") // It leads to an unreachable route.
 				refuses := (isPin || strings.HasPrefix(line, "unreachable ")) && strings.Contains(line, " proto 115")
 				if refused || !refuses {
 					b.WriteString(line)

@@ -25,6 +25,9 @@ import (
 // before the first rule, so a VPN that starts before the gateway would otherwise keep the packets from it for good.
 // A block is not parked behind another program's rule.
 
+// parkedPriority leaves room behind the rules that steer for ten rules without a priority.
+const parkedPriority = SteeringPriority + 12
+
 // blockTables marks the upper half of the steering tables, whose numbers exceed any usual interface index.
 const blockTables = steeringTables | 1<<23
 
@@ -91,7 +94,7 @@ func (t *Interface) inspectBlocks() (faults []Fault, err error) {
 		return nil, nil
 	}
 
-	rules, hasRuleBetween, err := t.kernel.surveyRules()
+	rules, err := t.kernel.listRules()
 	if err != nil {
 		return nil, err
 	}
@@ -100,12 +103,12 @@ func (t *Interface) inspectBlocks() (faults []Fault, err error) {
 		return nil, err
 	}
 
-	p := t.blockPlan().parked(rules, hasRuleBetween)
-	lacksRoute := func(r steeringRule) bool {
+	p := t.blockPlan()
+	lacksRoute := func(r rule) bool {
 		wanted := blockRoute(r)
 		return !slices.ContainsFunc(routes, func(r route) bool { return r.table == wanted.table && r.prefix == wanted.prefix })
 	}
-	if len(p.missing(rules)) == 0 && p.firstSurplus(rules) < 0 && !slices.ContainsFunc(p.rules, lacksRoute) {
+	if p.ruleSet(rules).isInEffect(rules) && !slices.ContainsFunc(p.rules, lacksRoute) {
 		return nil, nil
 	}
 	return []Fault{{What: "the policy rules or routes that block adopted servers have changed", repair: t.applyBlocks}}, nil
@@ -113,7 +116,7 @@ func (t *Interface) inspectBlocks() (faults []Fault, err error) {
 
 // blocksOwn reports whether a block rejects the connections that the gateway opens from an address of its host.
 func (t *Interface) blocksOwn(server netip.AddrPort, source netip.Addr) bool {
-	return slices.ContainsFunc(blockRules(0, server, t.blocks[server]), func(r steeringRule) bool {
+	return slices.ContainsFunc(blockRules(0, server, t.blocks[server]), func(r rule) bool {
 		return !r.from.IsValid() || r.from.Contains(source)
 	})
 }
@@ -121,7 +124,7 @@ func (t *Interface) blocksOwn(server netip.AddrPort, source netip.Addr) bool {
 // A blockPlan holds the blocks that one gateway wants.
 type blockPlan struct {
 	table uint32
-	rules []steeringRule
+	rules []rule
 	// servers lists the servers that the gateway blocks or steers. Another table's block for one of them was left
 	// by an earlier key, and would come before the rules that steer.
 	servers []netip.AddrPort
@@ -135,123 +138,92 @@ func planBlocks(metric uint32, blocks Blocks) blockPlan {
 	return p
 }
 
-func blockRules(table uint32, server netip.AddrPort, sources []netip.Prefix) (rules []steeringRule) {
-	all := steeringRule{table: table, to: server.Addr(), port: server.Port()}
+func blockRules(table uint32, server netip.AddrPort, sources []netip.Prefix) (rules []rule) {
+	all := serverRule(table, server)
 	switch {
 	case len(sources) == 0:
 		return nil
 	case slices.ContainsFunc(sources, func(from netip.Prefix) bool { return from.Bits() == 0 }):
-		return []steeringRule{all}
+		return []rule{all}
 	}
 
 	// A socket that has no address yet looks up its route with 0.0.0.0. With IPv6, a failed look-up is repeated with an
 	// address, so the rule must select all of the host's packets.
-	own := all
 	if server.Addr().Is4() {
-		own.from = netip.PrefixFrom(netip.IPv4Unspecified(), 32)
+		rules = append(rules, all.withSource(onlyAddress(netip.IPv4Unspecified())))
 	} else {
-		own.own = true
+		rules = append(rules, all.forOwnPackets())
 	}
-	rules = append(rules, own)
 
 	for _, from := range sources {
-		r := all
-		r.from = from.Masked()
-		if !slices.Contains(rules, r) {
-			rules = append(rules, r)
-		}
+		rules = append(rules, all.withSource(from))
 	}
 	return rules
 }
 
 // blockRoute returns the route to which a block's rule leads.
-func blockRoute(r steeringRule) route {
-	unreachable := fallbackRoute(netip.PrefixFrom(r.to, r.to.BitLen()), 1)
+func blockRoute(r rule) route {
+	unreachable := fallbackRoute(r.to, 1)
 	unreachable.table = r.table
 	return unreachable
 }
 
-// parked returns the plan with parked rules for the servers that no listed rule steers.
-func (p blockPlan) parked(listed []steeringRule, hasRuleBetween bool) blockPlan {
-	if hasRuleBetween {
-		return p
-	}
+// ruleSet returns the plan's rules. Those for a server that no listed rule steers are parked.
+func (p blockPlan) ruleSet(listed []rule) ruleSet {
+	hasRuleBetween := slices.ContainsFunc(listed, func(r rule) bool {
+		return SteeringPriority < r.priority && r.priority <= parkedPriority && !r.belongsToSteering()
+	})
 
-	p.rules = slices.Clone(p.rules)
-	for i, r := range p.rules {
-		if !slices.ContainsFunc(listed, func(other steeringRule) bool { return other.steers(r.to) }) {
-			p.rules[i].action = actionPark
+	wanted := slices.Clone(p.rules)
+	for i, r := range wanted {
+		isSteered := slices.ContainsFunc(listed, func(other rule) bool { return other.steers(r.to.Addr()) })
+		if !isSteered && !hasRuleBetween {
+			wanted[i].priority = parkedPriority
 		}
 	}
-	return p
-}
-
-// steers reports whether the rule leads an address's packets to a gateway's interface.
-func (r steeringRule) steers(to netip.Addr) bool {
-	return r.action == actionSteer && r.to == to && !isBlockTable(r.table)
-}
-
-// missing returns the plan's rules that the kernel lacks, or has only before a rule that steers their server.
-func (p blockPlan) missing(listed []steeringRule) (missing []steeringRule) {
-	for _, wanted := range p.rules {
-		isInPlace := false
-		for _, r := range listed {
-			isInPlace = r == wanted || (isInPlace && !r.steers(wanted.to))
-		}
-		if !isInPlace {
-			missing = append(missing, wanted)
-		}
+	return ruleSet{
+		wanted:     wanted,
+		owns:       p.owns,
+		mustFollow: func(block, other rule) bool { return other.steers(block.to.Addr()) },
 	}
-	return missing
 }
 
-// firstSurplus returns the index of the first listed rule that must go, or -1. Of equal rules, the last one stays.
-func (p blockPlan) firstSurplus(listed []steeringRule) int {
-	for i, r := range listed {
-		isMine := r.table == p.table || (isBlockTable(r.table) && slices.Contains(p.servers, netip.AddrPortFrom(r.to, r.port)))
-		if isMine && (!slices.Contains(p.rules, r) || slices.Contains(listed[i+1:], r)) {
-			return i
-		}
-	}
-	return -1
+func (p blockPlan) owns(r rule) bool {
+	return r.table == p.table || (isBlockTable(r.table) && slices.Contains(p.servers, r.server()))
 }
 
-// apply adds rules before it removes any, so that no packet escapes in between. It returns the servers that are no
-// longer blocked.
+// apply makes the kernel's blocks match the plan. It returns the servers that are no longer blocked.
 func (p blockPlan) apply(kernel *routeSocket) (released []netip.AddrPort, err error) {
-	listed, hasRuleBetween, err := kernel.surveyRules()
+	listed, err := kernel.listRules()
 	if err != nil {
 		return nil, err
 	}
-	p = p.parked(listed, hasRuleBetween)
 
 	for _, r := range p.rules {
 		if err := kernel.add(blockRoute(r), unix.NLM_F_REPLACE); err != nil {
-			return nil, fmt.Errorf("blocking %v: %w", r.to, err)
+			return nil, fmt.Errorf("blocking %v: %w", r.to.Addr(), err)
 		}
 	}
-	for _, r := range p.missing(listed) {
-		if err := kernel.addRule(r); err != nil {
-			return nil, err
-		}
-		listed = append(listed, r)
+	if err := p.ruleSet(listed).apply(kernel, listed); err != nil {
+		return nil, err
 	}
 
-	// The kernel removes the first rule that fits, so the rules go in the order of the list.
-	for i := p.firstSurplus(listed); i >= 0 && err == nil; i = p.firstSurplus(listed) {
-		r := listed[i]
-		listed = slices.Delete(listed, i, i+1)
-		err = kernel.removeRule(r)
-		if !slices.ContainsFunc(listed, func(other steeringRule) bool { return other.table == r.table && other.to == r.to }) {
+	// A route serves all blocked ports of its address.
+	remaining := append(slices.DeleteFunc(slices.Clone(listed), p.owns), p.rules...)
+	for _, r := range listed {
+		if !p.owns(r) {
+			continue
+		}
+		if !slices.ContainsFunc(remaining, func(other rule) bool { return other.table == r.table && other.to == r.to }) {
 			err = cmp.Or(err, kernel.remove(blockRoute(r)))
 		}
-		if server := netip.AddrPortFrom(r.to, r.port); err == nil && !p.blocks(server) && !slices.Contains(released, server) {
-			released = append(released, server)
+		if !p.blocks(r.server()) && !slices.Contains(released, r.server()) {
+			released = append(released, r.server())
 		}
 	}
 	return released, err
 }
 
 func (p blockPlan) blocks(server netip.AddrPort) bool {
-	return slices.ContainsFunc(p.rules, func(r steeringRule) bool { return netip.AddrPortFrom(r.to, r.port) == server })
+	return slices.ContainsFunc(p.rules, func(r rule) bool { return r.server() == server })
 }

@@ -4,11 +4,9 @@ package tun
 
 import (
 	"cmp"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
-	"net"
 	"net/netip"
 	"slices"
 
@@ -22,7 +20,6 @@ import (
 // The rules match ports instead of a firewall mark. The kernel then applies them to its reverse
 // path check too, so strict rp_filter works without firewall rules.
 type bypass struct {
-	handle *netlink.Handle
 	// kernel is separate from the interface's socket, whose changes are hidden from a Host. A Host must notice
 	// changes to the copied routes.
 	kernel *routeSocket
@@ -95,87 +92,53 @@ func (b bypass) setRoutes(listed, wanted []route) (first error) {
 	return first
 }
 
-var errNoPortRules = errors.New(
-	"this needs Linux 4.17 or later with policy routing; otherwise add a host route for each peer's outer address")
+// setRules makes the kernel have the rules of exactly these exemptions.
+func (b bypass) setRules(exemptions []Exemption) error {
+	listed, err := b.kernel.listRules()
+	if err != nil {
+		return err
+	}
 
-// setRules adds the missing rules, and then removes all others that lead to the table. That
-// includes a new rule whose ports an old kernel has ignored.
-func (b bypass) setRules(exemptions []Exemption) (first error) {
-	var rules []*netlink.Rule
+	set := ruleSet{owns: func(r rule) bool { return r.table == b.table }}
 	for _, e := range exemptions {
-		rules = append(rules, b.rules(e)...)
+		for _, af := range []int{unix.AF_INET, unix.AF_INET6} {
+			a := cmp.Or(e.Remote.Addr(), e.Local.Addr())
+			isListenersFamily := !a.IsValid() && hasPolicyRouting(listed, af) // A listener's host may lack IPv6.
+			if isListenersFamily || (a.IsValid() && family(a) == af) {
+				set.wanted = append(set.wanted, b.rule(af, e))
+			}
+		}
 	}
-	if len(rules) > 0 {
-		rules = append(rules, b.inertRule())
+	if len(exemptions) > 0 {
+		set.wanted = append(set.wanted, b.inertRule())
 	}
 
-	wanted := make(map[string]bool)
-	for _, r := range rules {
-		switch err := b.handle.RuleAdd(r); {
-		case err == nil, errors.Is(err, unix.EEXIST):
-			wanted[selectorOf(r)] = true
-		case r.Family == netlink.FAMILY_V4 || r.Dst != nil: // A listener's host may lack IPv6.
-			first = cmp.Or(first, fmt.Errorf("adding a policy rule: %w: %w", err, errNoPortRules))
+	// A kernel that ignores the ports would send all of the host's packets around the tunnel.
+	if len(exemptions) > 0 && !slices.Contains(listed, b.inertRule()) {
+		if err := b.kernel.checkPortRules(b.inertRule()); err != nil {
+			return fmt.Errorf("%w; otherwise add a host route for each peer's outer address", err)
 		}
 	}
-
-	listed, err := b.handle.RuleList(netlink.FAMILY_ALL)
-	for _, r := range listed {
-		if r.Table != int(b.table) || wanted[selectorOf(&r)] {
-			continue
-		}
-		first = cmp.Or(first, b.handle.RuleDel(&r))
-		if r.IPProto == 0 { // Every rule was added with a protocol, so the kernel has ignored that selector.
-			first = errNoPortRules
-		}
-	}
-	return cmp.Or(first, err)
+	return set.apply(b.kernel, listed)
 }
 
-// rules returns a rule for each address family that e can match.
-func (b bypass) rules(e Exemption) (rules []*netlink.Rule) {
-	for _, f := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
-		if a := cmp.Or(e.Remote.Addr(), e.Local.Addr()); a.IsValid() && family(a) != f {
-			continue
-		}
-
-		r := netlink.NewRule()
-		r.Family = f
-		r.Table = int(b.table)
-		r.Priority = bypassPriority
-		r.IPProto = ruleProtocol(e.Proto)
-		r.IifName = "lo" // This excludes forwarded packets.
-		r.Src, r.Sport = selectEnd(e.Local)
-		r.Dst, r.Dport = selectEnd(e.Remote)
-		rules = append(rules, r)
-	}
-	return rules
+// rule returns the rule of an exemption in one address family.
+func (b bypass) rule(af int, e Exemption) rule {
+	r := rule{family: af, priority: bypassPriority, action: unix.FR_ACT_TO_TBL, table: b.table}
+	r.proto = e.Proto
+	r.from = onlyAddress(e.Local.Addr())
+	r.sourcePorts = onlyPort(e.Local.Port())
+	r.to = onlyAddress(e.Remote.Addr())
+	r.ports = onlyPort(e.Remote.Port())
+	return r.forOwnPackets()
 }
-
-// ruleProtocol returns the IPProto of a rule. Package netlink writes and reads that field as four bytes in the host's
-// order, but FRA_IP_PROTO has only one, so a big-endian kernel would otherwise get zero.
-func ruleProtocol(proto uint8) int { return int(binary.NativeEndian.Uint32([]byte{proto, 0, 0, 0})) }
 
 // inertRule matches nothing, because the local table comes first. The reverse path check sees ports
 // only if some rule needs them for incoming packets (fib_rule_requires_fldissect in the kernel).
-func (b bypass) inertRule() *netlink.Rule {
-	r := b.rules(Exemption{Proto: unix.IPPROTO_UDP, Remote: netip.MustParseAddrPort("127.0.0.1:0")})[0]
-	r.IifName = ""
+func (b bypass) inertRule() rule {
+	r := b.rule(unix.AF_INET, Exemption{Proto: unix.IPPROTO_UDP, Remote: netip.MustParseAddrPort("127.0.0.1:0")})
+	r.in = ""
 	return r
-}
-
-func selectEnd(end netip.AddrPort) (address *net.IPNet, ports *netlink.RulePortRange) {
-	if a := end.Addr(); a.IsValid() {
-		address = &net.IPNet{IP: a.AsSlice(), Mask: net.CIDRMask(a.BitLen(), a.BitLen())}
-	}
-	if end.Port() != 0 {
-		ports = netlink.NewRulePortRange(end.Port(), end.Port())
-	}
-	return address, ports
-}
-
-func selectorOf(r *netlink.Rule) string {
-	return fmt.Sprint(r.Family, r.IPProto, r.Src, r.Sport, r.Dst, r.Dport)
 }
 
 // dropStaleBypasses removes the rules and tables that crashed gateways have left in the calling
@@ -191,7 +154,7 @@ func dropStaleBypasses(kernel *routeSocket, listed []route) (all error) {
 
 		seen[r.table] = true
 		if _, err := handle.LinkByIndex(int(r.table - bypassTables)); errors.As(err, &netlink.LinkNotFoundError{}) {
-			all = errors.Join(all, bypass{handle, kernel, r.table}.apply(nil, nil))
+			all = errors.Join(all, bypass{kernel, r.table}.apply(nil, nil))
 		}
 	}
 	return all

@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 )
 
@@ -69,24 +68,23 @@ func (t *Interface) flowOfClient(client netip.Addr, server netip.AddrPort) (flow
 // address's IP version a table of their own, or discards them. The marks of wg-quick and Tailscale do not count, because
 // they only spare the VPN's own packets.
 func (t *Interface) hiddenSelectors(a netip.Addr) (selectors []flow, err error) {
-	rules, err := t.handle.RuleList(family(a))
-	isUsual := func(r netlink.Rule) bool { return r.Table == unix.RT_TABLE_MAIN || r.Table == unix.RT_TABLE_DEFAULT }
+	rules, err := t.kernel.listRules()
+	rules = slices.DeleteFunc(rules, func(r rule) bool { return r.family != family(a) })
+	isUsual := func(r rule) bool { return r.table == unix.RT_TABLE_MAIN || r.table == unix.RT_TABLE_DEFAULT }
 	for _, r := range rules {
 		// The kernel rejects the packets of a mark that only spares them if the usual tables have no route.
-		onlySpares := r.Table <= 0 && slices.ContainsFunc(rules, func(other netlink.Rule) bool {
-			return other.Mark == r.Mark && isUsual(other)
+		onlySpares := r.table == unix.RT_TABLE_UNSPEC && slices.ContainsFunc(rules, func(other rule) bool {
+			return other.mark == r.mark && isUsual(other)
 		})
-		if r.Invert || isUsual(r) || isSteeringRule(r) || isPinRule(r) {
+		if r.isInverted || isUsual(r) || r.isOwn() {
 			continue
 		}
 
 		var s flow
 		if !onlySpares {
-			s.mark = r.Mark
+			s.mark = r.mark
 		}
-		if r.UIDRange != nil {
-			s.user = r.UIDRange.End
-		}
+		s.user = r.users.last
 		if s != (flow{}) && !slices.Contains(selectors, s) {
 			selectors = append(selectors, s)
 		}

@@ -16,12 +16,17 @@ type Detour struct {
 	// Out is the interface by which the packets leave. It is empty if they are discarded.
 	Out   string
 	Table uint32
+	// Priority is that of the rule that discards the packets, or zero if it is not known.
+	Priority uint32
 	// Fix has the commands that add the rules to restore the route, separated by " && ".
 	Fix string
 
 	// mark is the firewall mark that the packets need, or zero.
 	mark uint32
 }
+
+// MayBeIntended reports whether a rule discards the packets of only some senders, as a filter does.
+func (d Detour) MayBeIntended() bool { return d.Out == "" && (d.In != "" || d.mark != 0) }
 
 // String describes the detour without its fix.
 func (d Detour) String() string {
@@ -33,7 +38,11 @@ func (d Detour) String() string {
 		packets += fmt.Sprintf(" with the firewall mark %#x", d.mark)
 	}
 
-	if d.Out == "" {
+	switch {
+	case d.Out == "" && d.Priority != 0:
+		return fmt.Sprintf("the ip rule with priority %d overrides the route for %v: %s are discarded",
+			d.Priority, d.Prefix, packets)
+	case d.Out == "":
 		return fmt.Sprintf("an ip rule overrides the route for %v: %s are discarded", d.Prefix, packets)
 	}
 	return fmt.Sprintf("an ip rule overrides the route for %v: %s leave by %s (table %d), outside the tunnel",

@@ -146,48 +146,38 @@ func (t *Interface) setDirectRules(server netip.AddrPort, direct directRules) er
 // with returns s with the given direct rules in place of the earlier ones.
 func (s steered) with(direct directRules, server netip.AddrPort) steered {
 	s.direct = direct
-	s.rules = slices.DeleteFunc(slices.Clone(s.rules), func(r steeringRule) bool { return r.action != actionSteer })
+	s.rules = slices.DeleteFunc(slices.Clone(s.rules), func(r rule) bool { return r.priority != SteeringPriority })
 
-	add := func(r steeringRule) {
-		r.table = s.route.table
-		r.to = server.Addr()
-		s.rules = append(s.rules, r)
-	}
-	only := func(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, a.BitLen()) }
+	add := func(r rule) { s.rules = append(s.rules, r) }
+	toAddress := steeringRule(s.route.table, server.Addr())
+	toServer := serverRule(s.route.table, server)
 
 	if direct.spared.IsValid() || direct.sparesLookUps || len(direct.clients) > 0 {
-		add(steeringRule{action: actionLand})
+		add(toAddress.asLanding())
 	}
 	for _, client := range direct.clients {
-		ports := portRange{client.Port(), client.Port()}
-		add(steeringRule{action: actionJump, from: only(client.Addr()), sourcePorts: ports, port: server.Port()})
+		from := onlyAddress(client.Addr())
+		add(toServer.withSource(from).withSourcePorts(onlyPort(client.Port())).asJump())
 		if redirectsClients {
 			// The look-up of a firewall's redirect has no source port, so it must leave the client's whole address alone.
 			// That address's new connections then reach the interface without the redirect.
-			add(steeringRule{action: actionJump, from: only(client.Addr()), mark: markOf(server)})
+			add(markRule(s.route.table, server).withSource(from).asJump())
 		}
 	}
 	if direct.spared.IsValid() {
-		add(steeringRule{action: actionJump, from: only(direct.spared), own: true, sourcePorts: directPorts})
+		add(toAddress.withSource(onlyAddress(direct.spared)).forOwnPackets().withSourcePorts(directPorts).asJump())
 	}
 	if direct.sparesLookUps {
-		add(steeringRule{action: actionJump, sourcePorts: portRange{lookUpPort, lookUpPort}})
+		add(toAddress.withSourcePorts(onlyPort(lookUpPort)).asJump())
 	}
 	for i, e := range direct.exits {
 		if e != (exit{}) {
-			add(steeringRule{
-				action:      actionExit,
-				exitTable:   e.table,
-				from:        only(e.source),
-				own:         true,
-				sourcePorts: exitPorts(i),
-				port:        server.Port(),
-			})
+			add(toServer.withSourcePorts(exitPorts(i)).asExit(e))
 		}
 	}
 	for _, e := range direct.answers {
 		if e != (exit{}) {
-			add(steeringRule{action: actionExit, exitTable: e.table, from: only(e.source), own: true, port: server.Port()})
+			add(toServer.asExit(e))
 		}
 	}
 	return s

@@ -10,6 +10,8 @@
 // [Interface.WatchPolicy] keeps other programs' policy rules from overriding the routes (pin.go). It reports
 // the rules that still do (policy.go),
 // and [Interface.Overridden] those that override the steering (override.go).
+// The bypass, the steering, its blocks and the pins each describe their rules as a ruleSet, which makes the kernel's
+// rules match (ruleset.go).
 //
 // With Config.Offload, the kernel may deliver TCP and UDP super-segments and partial checksums.
 // Read turns them into the packets that a network card would send (split.go). Write joins

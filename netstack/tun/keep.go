@@ -130,8 +130,8 @@ func (t *Interface) concerns(m syscall.NetlinkMessage) bool {
 		r, ok := parseRoute(m.Data)
 		return ok && t.mayReplace(r)
 	case unix.RTM_DELRULE:
-		r, ok := parseSteeringRule(m.Data)
-		return ok && r.table == t.steeringTable()
+		r, ok := parseRule(m.Data)
+		return ok && t.ownsSteeringRule(r)
 	}
 	return false
 }
@@ -148,7 +148,7 @@ func (t *Interface) concernsBypass(m syscall.NetlinkMessage) bool {
 	case unix.RTM_NEWRULE:
 		return false
 	case unix.RTM_DELRULE:
-		// setRules itself deletes rules that the kernel does not support, and reacting to that would loop.
+		// setRules itself deletes the rule with which it has tested the kernel, and reacting to that would loop.
 		t.routing.Lock()
 		defer t.routing.Unlock()
 		return !errors.Is(t.exempt.err, errNoPortRules)

@@ -8,7 +8,6 @@ import (
 	"os"
 	"slices"
 
-	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 )
 
@@ -22,12 +21,12 @@ func (t *Interface) Overridden(server netip.AddrPort) (clients []netip.Prefix, e
 		return nil, fmt.Errorf("TUN interface %s: %w", t.name, os.ErrClosed)
 	}
 
-	rules, err := t.handle.RuleList(family(server.Addr()))
+	rules, err := t.kernel.listRules()
 	if err != nil {
-		return nil, fmt.Errorf("listing the host's rules: %w", err)
+		return nil, err
 	}
-	rules = slices.DeleteFunc(rules, func(r netlink.Rule) bool {
-		return r.Priority > SteeringPriority || r.Table == unix.RT_TABLE_LOCAL || isSteeringRule(r) || isPinRule(r)
+	rules = slices.DeleteFunc(rules, func(r rule) bool {
+		return r.family != family(server.Addr()) || r.priority > SteeringPriority || r.table == unix.RT_TABLE_LOCAL || r.isOwn()
 	})
 	if len(rules) == 0 {
 		return nil, nil
@@ -55,14 +54,14 @@ func (t *Interface) Overridden(server netip.AddrPort) (clients []netip.Prefix, e
 }
 
 // partsOf returns a source, followed by the parts of it that a route or one of the rules singles out.
-func (t *Interface) partsOf(source netip.Prefix, rules []netlink.Rule) []netip.Prefix {
+func (t *Interface) partsOf(source netip.Prefix, rules []rule) []netip.Prefix {
 	parts := []netip.Prefix{source}
 	for r := range t.host.within(source) {
 		parts = append(parts, r.prefix)
 	}
 	for _, r := range rules {
-		if from := prefixOfNet(r.Src); from.Overlaps(source) && from.Bits() > source.Bits() {
-			parts = append(parts, from)
+		if r.from.Overlaps(source) && r.from.Bits() > source.Bits() {
+			parts = append(parts, r.from.Masked())
 		}
 	}
 

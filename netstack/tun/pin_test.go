@@ -4,6 +4,7 @@ package tun
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"net/netip"
 	"os/exec"
 	"strings"
@@ -48,23 +49,58 @@ func pinRules(t *testing.T) (lines string) {
 
 func TestPins(t *testing.T) {
 	const device, device6 = "10.2.0.9" + fromDevice4, "fd02::9" + fromDevice6
+	const filtered = "10.2.0.9 from 10.1.0.7 iif lan"
 	for name, test := range map[string]struct {
 		prefixes []string
 		commands string
 		// The first queries must lead into the tunnel, and the others must keep the result that they have without pins.
 		tunnelled, kept []string
 	}{
-		"source":           {commands: "rule add pref 2002 from 10.1.0.0/24 lookup 52", tunnelled: []string{device}, kept: []string{"10.3.0.9" + fromDevice4}},
-		"mark":             {commands: "rule add pref 2002 fwmark 0x200/0x3f00 lookup 52", tunnelled: []string{device + marked, "10.2.0.9" + marked}},
-		"IPv6":             {commands: "-6 rule add pref 2002 iif lan lookup 52", tunnelled: []string{device6}, kept: []string{"fd03::9" + fromDevice6}},
-		"early rule":       {commands: "rule add pref 100 lookup 52", tunnelled: []string{device, "10.2.0.9"}},
-		"earliest rule":    {commands: "rule add pref 3 lookup 52", tunnelled: []string{device}},
-		"no priority":      {commands: "rule add lookup 52;rule add iif lan lookup 52", tunnelled: []string{device}},
-		"wider route":      {commands: "route add 10.0.0.0/8 dev vpn table 54;rule add pref 5270 lookup 54", tunnelled: []string{device}},
-		"wider rule":       {commands: "rule add pref 5270 to 10.0.0.0/8 lookup 52", tunnelled: []string{device}},
-		"copied routes":    {commands: "route add 10.2.0.0/24 dev sheaf0 table 54;rule add pref 2001 lookup 52;rule add pref 2002 lookup 54", tunnelled: []string{device}},
-		"kill switch":      {commands: "rule add pref 2002 iif lan lookup 52;rule add pref 2003 iif lan prohibit", tunnelled: []string{device}},
-		"uplinks are down": {commands: "rule add pref 2062 fwmark 0x200 unreachable", tunnelled: []string{device + marked}},
+		"source":        {commands: "rule add pref 2002 from 10.1.0.0/24 lookup 52", tunnelled: []string{device}, kept: []string{"10.3.0.9" + fromDevice4}},
+		"mark":          {commands: "rule add pref 2002 fwmark 0x200/0x3f00 lookup 52", tunnelled: []string{device + marked, "10.2.0.9" + marked}},
+		"IPv6":          {commands: "-6 rule add pref 2002 iif lan lookup 52", tunnelled: []string{device6}, kept: []string{"fd03::9" + fromDevice6}},
+		"early rule":    {commands: "rule add pref 100 lookup 52", tunnelled: []string{device, "10.2.0.9"}},
+		"earliest rule": {commands: "rule add pref 3 lookup 52", tunnelled: []string{device}},
+		"no priority":   {commands: "rule add lookup 52;rule add iif lan lookup 52", tunnelled: []string{device}},
+		"wider route":   {commands: "route add 10.0.0.0/8 dev vpn table 54;rule add pref 5270 lookup 54", tunnelled: []string{device}},
+		"wider rule":    {commands: "rule add pref 5270 to 10.0.0.0/8 lookup 52", tunnelled: []string{device}},
+		"copied routes": {commands: "route add 10.2.0.0/24 dev sheaf0 table 54;rule add pref 2001 lookup 52;rule add pref 2002 lookup 54", tunnelled: []string{device}},
+		"kill switch":   {commands: "rule add pref 2002 iif lan lookup 52;rule add pref 2003 iif lan prohibit", tunnelled: []string{device}},
+		"narrower VPN": {
+			commands:  "rule add pref 2002 from 10.1.0.8/29 lookup 52;rule add pref 2003 iif lan prohibit",
+			tunnelled: []string{device}, kept: []string{filtered},
+		},
+		"two kill switches": {
+			commands: "rule add pref 2001 fwmark 0x200 lookup 54;rule add pref 2002 fwmark 0x200 unreachable;" +
+				"rule add pref 2003 iif lan lookup 52;rule add pref 2004 iif lan blackhole",
+			tunnelled: []string{device}, kept: []string{device + marked},
+		},
+		"kill switch in the table": {commands: "route add blackhole default metric 9 table 52;rule add pref 2002 iif lan lookup 52", tunnelled: []string{device}},
+
+		"VPN is down":      {commands: "rule add pref 2002 iif lan lookup 54;rule add pref 2003 iif lan prohibit", tunnelled: []string{"10.2.0.9"}, kept: []string{device}},
+		"uplinks are down": {commands: "rule add pref 2062 fwmark 0x200 unreachable", tunnelled: []string{device}, kept: []string{device + marked}},
+		"filter behind an empty table": {
+			commands:  "rule add pref 220 lookup 220;rule add pref 2000 from 10.1.0.7 to 10.0.0.0/8 prohibit",
+			tunnelled: []string{device}, kept: []string{filtered},
+		},
+		"filter behind a default route": {
+			commands:  "rule add pref 220 lookup 52;rule add pref 2000 from 10.1.0.7 to 10.0.0.0/8 prohibit",
+			tunnelled: []string{device}, kept: []string{filtered},
+		},
+		"filter in IPv6": {
+			commands:  "-6 rule add pref 220 lookup 220;-6 rule add pref 2000 from fd01::7 blackhole",
+			tunnelled: []string{device6}, kept: []string{"fd02::9 from fd01::7 iif lan"},
+		},
+		"filter in a table": {
+			commands:  "route add prohibit default table 54;rule add pref 2000 from 10.1.0.7 lookup 54",
+			tunnelled: []string{device}, kept: []string{filtered},
+		},
+		"table that discards one prefix": {
+			prefixes:  []string{"10.2.0.0/24", "192.168.2.0/24"},
+			commands:  "route add blackhole 10.0.0.0/8 table 52;rule add pref 2002 iif lan lookup 52",
+			tunnelled: []string{"192.168.2.9" + fromDevice4}, kept: []string{device},
+		},
+		"no room for shortcuts": {commands: "rule add pref 3 iif lan lookup 52;rule add pref 4 from 10.1.0.7 prohibit", tunnelled: []string{device}, kept: []string{filtered}},
 
 		"specific route":    {commands: "rule add pref 5270 lookup 53;rule add pref 5271 lookup 52", tunnelled: []string{device}, kept: []string{"10.2.0.10"}},
 		"specific in IPv6":  {commands: "-6 route add fd02::10 dev vpn table 52;-6 rule add pref 50 lookup 52", tunnelled: []string{device6}, kept: []string{"fd02::10"}},
@@ -234,24 +270,166 @@ func TestWiderExceptionReplacesNarrowerOne(t *testing.T) {
 	wantRoute(t, d.Name(), filtered)
 }
 
-func TestPinsAreBounded(t *testing.T) {
-	// The interface's subnet and the first prefix have a pin each.
+// wg-quick repeats this deletion until its own rule is gone.
+func TestWgQuickDeletesOnlyItsOwnRule(t *testing.T) {
+	for _, prefix := range nettest.Prefixes("10.2.0.0/24", "0.0.0.0/0") {
+		t.Run(prefix.String(), func(t *testing.T) {
+			d := openRouter(t, prefix)
+			ipCommand(t, "rule add not fwmark 51820 table 52", "rule add table main suppress_prefixlength 0")
+			repin(t, d)
+			before := pinRules(t)
+			ipCommand(t, "rule delete table main suppress_prefixlength 0")
+			if after := pinRules(t); after != before {
+				t.Errorf("the deletion has changed the pins from\n%s\nto\n%s", before, after)
+			}
+			wantRoute(t, d.Name(), "10.2.0.9"+fromDevice4)
+		})
+	}
+}
+
+// A crash removes the routes and leaves the pins.
+func TestPinWithoutARouteHasNoEffect(t *testing.T) {
+	for _, prefix := range nettest.Prefixes("10.3.0.0/24", "0.0.0.0/0") {
+		t.Run(prefix.String(), func(t *testing.T) {
+			must(t, openRouter(t, netip.MustParsePrefix("10.2.0.0/24")).Close())
+			d := openTestTUN(t, Config{Addresses: nettest.Prefixes("10.98.0.1/24")})
+			ipCommand(t, "route add default dev lan", "rule add pref 2002 lookup 52")
+			must(t, d.AddRoute(prefix))
+			repin(t, d)
+			wantRoute(t, d.Name(), "10.3.0.9")
+
+			must(t, d.device.Close())
+			wantRoute(t, "vpn", "10.3.0.9")
+		})
+	}
+}
+
+// manySubnet returns one of many subnets that have gaps between them.
+func manySubnet(i int) netip.Prefix {
+	return netip.PrefixFrom(netip.AddrFrom4([4]byte{10, byte(128 + i/100), byte(i % 100 * 2), 0}), 24)
+}
+
+func TestEverySubnetIsPinned(t *testing.T) {
+	const gap, otherLAN, otherVPN = "10.128.1.9", "10.128.3.9", "10.128.101.9"
+	for name, test := range map[string]struct {
+		subnets  int
+		commands string
+		maxPins  int
+	}{
+		// The interface's subnet has a pin too, in each address family.
+		"at the bound":   {subnets: maxExactPins - 1, maxPins: maxExactPins + 1},
+		"past the bound": {subnets: maxExactPins, maxPins: 20},
+		"large hub":      {subnets: 2000, maxPins: 20},
+		"wide blackhole": {subnets: 200, commands: "route add blackhole 10.0.0.0/8", maxPins: 202},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := openRouter(t, manySubnet(0))
+			ipCommand(t, "rule add pref 2001 lookup 53", "rule add pref 2002 lookup 52", "route add 10.0.0.0/9 dev lan",
+				"route add 10.128.0.0/9 dev lan", "route add 10.128.3.0/24 dev lan", "route add 10.128.101.0/24 dev lan table 53")
+			ipCommand(t, strings.FieldsFunc(test.commands, func(r rune) bool { return r == ';' })...)
+			for i := 1; i < test.subnets; i++ {
+				must(t, d.AddRoute(manySubnet(i)))
+			}
+			repin(t, d)
+
+			for i := range test.subnets {
+				if r, err := d.kernel.lookUp(manySubnet(i).Addr().Next(), flow{proto: unix.IPPROTO_TCP}); r.link != d.index {
+					t.Fatalf("%v: got the interface %d and %v, want the tunnel", manySubnet(i), r.link, err)
+				}
+			}
+			wantRoute(t, "vpn", gap, otherLAN)
+			wantRoute(t, "lan", otherVPN)
+			if got := strings.Count(pinRules(t), "lookup main"); got > test.maxPins {
+				t.Errorf("got %d pins, want at most %d", got, test.maxPins)
+			}
+
+			must(t, d.Close())
+			wantRoute(t, "refused", manySubnet(test.subnets-1).Addr().Next().String())
+		})
+	}
+}
+
+func TestExceptionsForRoutesAreBounded(t *testing.T) {
+	supernet := netip.MustParsePrefix("10.128.0.0/9")
+	routes := []route{
+		{prefix: supernet, table: unix.RT_TABLE_MAIN, link: 1, kind: unix.RTN_UNICAST},
+		{prefix: netip.MustParsePrefix("192.168.2.0/24"), table: unix.RT_TABLE_MAIN, link: 1, kind: unix.RTN_UNICAST},
+	}
+	hostRules := []rule{{family: unix.AF_INET, priority: 2002, action: unix.FR_ACT_TO_TBL, table: 52}}
+	for i := range maxForeignRanges + 1 {
+		routes = append(routes, route{prefix: manySubnet(i), table: 52, link: 2, kind: unix.RTN_UNICAST})
+	}
+
+	for foreign, want := range map[int]int{maxForeignRanges: maxForeignRanges + 3, maxForeignRanges + 1: 1} {
+		if got := planPins(routes[:2+foreign], hostRules, map[int]bool{1: true}); len(got) != want {
+			t.Errorf("%d routes inside a prefix: got %d rules, want %d", foreign, len(got), want)
+		}
+	}
+}
+
+// The kernel judges random lists of rules with and without the pins.
+func TestPinsLetNoDiscardedPacketThrough(t *testing.T) {
+	selectors := []string{
+		"", "iif lan", "iif lo", "from 10.1.0.7", "from 10.1.0.8/29", "fwmark 0x200", "not fwmark 0x200", "not from 10.1.0.7",
+		"to 10.0.0.0/8", "not to 192.168.0.0/16", "ipproto tcp dport 1883", "from 10.1.0.7 to 192.168.0.0/16",
+	}
+	actions := []string{
+		"prohibit", "blackhole", "unreachable", "lookup main", "goto 2004",
+		"lookup 52", "lookup 52 suppress_prefixlength 0", "lookup 60", "lookup 61", "lookup 62", "lookup 63", "lookup 64",
+	}
 	d := openRouter(t, netip.MustParsePrefix("10.2.0.0/24"))
-	ipCommand(t, "rule add pref 2002 lookup 52")
-	for i := range maxPinRules - 1 {
-		must(t, d.AddRoute(netip.MustParsePrefix(fmt.Sprintf("10.3.%d.0/25", i))))
-	}
-	repin(t, d)
+	must(t, d.AddRoute(netip.MustParsePrefix("192.168.2.0/24")))
+	ipCommand(t, "route add prohibit default table 61", "route add default dev vpn table 62", "route add throw 10.0.0.0/8 table 62",
+		"route add blackhole default table 63", "route add 10.0.0.0/8 dev vpn table 63",
+		"route add default dev vpn table 64", "route add throw 10.2.0.0/25 table 64")
+	lan, err := d.handle.LinkByName("lan")
+	must(t, err)
 
-	last, beyond := fmt.Sprintf("10.3.%d.9", maxPinRules-3), fmt.Sprintf("10.3.%d.9", maxPinRules-2)
-	wantRoute(t, d.Name(), last)
-	wantRoute(t, "vpn", beyond)
-	if found, _, err := FindDetours(d.Name(), d.Routes()); len(found) != 1 || err != nil {
-		t.Errorf("FindDetours gives %v, %v, want the prefix without a pin", found, err)
+	var flows []flow
+	for _, from := range []netip.Addr{{}, netip.MustParseAddr("10.1.0.7"), netip.MustParseAddr("10.1.0.9")} {
+		for _, f := range []flow{{port: 1883}, {port: 80}, {port: 1883, mark: 0x200}} {
+			f.proto = unix.IPPROTO_TCP
+			f.from = from
+			if from.IsValid() {
+				f.in = lan.Attrs().Index
+			}
+			flows = append(flows, f)
+		}
 	}
 
-	// One pin serves all prefixes inside a refused range.
-	must(t, d.Refuse(netip.MustParsePrefix("10.3.0.0/16")))
-	repin(t, d)
-	wantRoute(t, d.Name(), beyond)
+	type query struct {
+		to netip.Addr
+		flow
+	}
+	random := rand.New(rand.NewPCG(1, 2))
+	for range 100 {
+		var commands []string
+		for priority := 2000; priority < 2005; priority++ {
+			action := actions[random.IntN(len(actions))]
+			if priority == 2004 && strings.HasPrefix(action, "goto") {
+				action = "nop"
+			}
+			commands = append(commands, fmt.Sprintln("rule add pref", priority, selectors[random.IntN(len(selectors))], action))
+		}
+		must(t, ruleSet{owns: func(r rule) bool { return 0 < r.priority && r.priority < bypassPriority }}.update(d.kernel))
+		ipCommand(t, commands...)
+
+		unpinned := map[query]error{}
+		for _, to := range []netip.Addr{netip.MustParseAddr("10.2.0.9"), netip.MustParseAddr("192.168.2.9")} {
+			for _, f := range flows {
+				if r, err := d.kernel.lookUp(to, f); err != nil || r.link == d.index {
+					unpinned[query{to, f}] = err
+				}
+			}
+		}
+
+		d.updatePins()
+		must(t, d.pinErr)
+		for q, want := range unpinned {
+			if r, err := d.kernel.lookUp(q.to, q.flow); err != want || (err == nil && r.link != d.index) {
+				t.Fatalf("%+v: got the interface %d and %v, want the tunnel or %v as without pins\n%s\n%s",
+					q, r.link, err, want, strings.Join(commands, ""), pinRules(t))
+			}
+		}
+	}
 }

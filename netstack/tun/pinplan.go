@@ -3,12 +3,9 @@
 package tun
 
 import (
-	"cmp"
-	"net"
 	"net/netip"
 	"slices"
 
-	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"sheaf/internal/base/cidr"
@@ -19,11 +16,12 @@ const (
 	// pinPriority is that of the pins unless another program's rule comes earlier. The kernel puts a rule without a
 	// priority before all others, so the value leaves room for such rules behind those of steering.
 	pinPriority = 999
-	// minPinPriority keeps the exceptions behind the rule of the local table.
-	minPinPriority = 2
-	// maxPinRules bounds the pins and exceptions of one address family, because the kernel walks them for every packet.
-	// A prefix whose rules do not fit gets no pin, and [FindDetours] reports it if another rule takes its packets.
-	maxPinRules = 128
+	// maxExactPins is how many prefixes of one address family get a pin each. The kernel walks all rules for every
+	// packet, so more prefixes share their pins.
+	maxExactPins = 128
+	// maxForeignRanges bounds the exceptions for other programs' routes inside the prefixes of one address family.
+	// A prefix whose exceptions do not fit gets no pin, and [FindDetours] reports it if another rule takes its packets.
+	maxForeignRanges = 1024
 )
 
 // privateRanges are the parts of a default route that get pins. The host's rules still decide about the Internet,
@@ -40,14 +38,18 @@ var privateRanges = []netip.Prefix{
 type pinPlanner struct {
 	family int
 	// rules are the host's rules before that of the main table, without those of pins.
-	rules []netlink.Rule
-	// tunnelled has the gateways' prefixes in the main table. The value is false if one has only its fallback route.
-	tunnelled prefixtable.Table[bool]
-	// others are the routes that do not belong to a gateway.
+	rules []rule
+	// tunnelled has the gateways' prefixes in the main table.
+	tunnelled prefixtable.Table[tunnelRoutes]
+	// others are the routes that do not belong to a gateway, and tables has them by table.
 	others []route
+	tables routeTables
 	// tunnelAddresses are the addresses of the gateways' interfaces.
 	tunnelAddresses []netip.Addr
 }
+
+// tunnelRoutes says which of a gateway's routes a prefix has.
+type tunnelRoutes struct{ isInstalled, hasFallback bool }
 
 // planPins returns the rules that a host should have, in the order in which they must be added. tunnels has the
 // indexes of the gateways' interfaces. These packets still follow the host's own rules:
@@ -56,24 +58,21 @@ type pinPlanner struct {
 //     names such a destination.
 //   - The tunnel's own packets, and those of a socket that is bound to an interface for which a rule exists.
 //   - Those that the host sends from an uplink's IPv4 address, if a peer's supernet contains that address.
-//   - Those that a rule delivers to a transparent proxy, or discards. A rule that discards packets does not count if it
-//     selects a mark, or if it follows a rule that a pin overrides, as a VPN's kill switch does.
+//   - Those that a rule delivers to a transparent proxy, or that a rule or its table may discard.
 //   - Those for public addresses that only a peer's default route covers.
-//   - All packets on a host with VRFs, and those for the smallest subnets beyond maxPinRules.
-func planPins(routes []route, rules []netlink.Rule, tunnels map[int]bool) (planned []netlink.Rule) {
-	for _, af := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
-		p := pinPlanner{family: af}
-		hasPolicyRouting := false
-		for _, r := range rules {
-			hasPolicyRouting = hasPolicyRouting || r.Family == af
-			if r.Family == af && r.Priority <= bypassPriority && !isPinRule(r) {
-				p.rules = append(p.rules, r)
-			}
-		}
-		if !hasPolicyRouting {
+//   - All packets on a host with VRFs, and those for a prefix that exceeds maxForeignRanges.
+func planPins(routes []route, rules []rule, tunnels map[int]bool) (planned []rule) {
+	for _, af := range []int{unix.AF_INET, unix.AF_INET6} {
+		if !hasPolicyRouting(rules, af) {
 			continue
 		}
 
+		p := pinPlanner{family: af, tables: routeTables{}}
+		for _, r := range rules {
+			if r.family == af && r.priority <= bypassPriority && !r.belongsToPins() {
+				p.rules = append(p.rules, r)
+			}
+		}
 		for _, r := range routes {
 			if family(r.prefix.Addr()) == af {
 				p.insert(r, tunnels[r.link])
@@ -89,65 +88,54 @@ func (p *pinPlanner) insert(r route, isViaTunnel bool) {
 	case a.IsLinkLocalUnicast() || a.IsMulticast():
 	case !isViaTunnel && !r.isFallback():
 		p.others = append(p.others, r)
+		p.tables.insert(r)
 	case r.table == unix.RT_TABLE_MAIN: // A multi-WAN manager may have copied the route into its own tables.
-		isInstalled, _ := p.tunnelled.Get(r.prefix)
-		p.tunnelled.Insert(r.prefix, isInstalled || isViaTunnel)
+		has, _ := p.tunnelled.Get(r.prefix)
+		has.isInstalled = has.isInstalled || isViaTunnel
+		has.hasFallback = has.hasFallback || !isViaTunnel
+		p.tunnelled.Insert(r.prefix, has)
 	case r.kind == unix.RTN_LOCAL:
 		p.tunnelAddresses = append(p.tunnelAddresses, a)
 	}
 }
 
-func (p *pinPlanner) plan() []netlink.Rule {
+func (p *pinPlanner) plan() []rule {
 	prefixes := p.outermost()
-	respected, firstOverridden := p.classifyRules(prefixes)
-	priority := p.priorityBefore(firstOverridden)
-
-	var exceptions, pins []netlink.Rule
-	for _, r := range respected {
-		if r.Priority >= priority-1 { // An earlier rule gets its packets anyway.
-			exceptions = append(exceptions, exception(r, priority))
+	foreign := p.foreignRoutes()
+	candidates := prefixes
+	if len(prefixes) > maxExactPins {
+		var obstacles prefixtable.Set
+		for _, r := range foreign {
+			obstacles.Insert(r.prefix, struct{}{})
 		}
+		candidates = p.cover(prefixes, &obstacles)
 	}
 
-	foreign := p.foreignRanges()
-	for _, prefix := range prefixes {
-		ranges := overlapping(foreign, prefix)
-		if len(exceptions)+len(pins)+len(ranges) >= maxPinRules {
-			continue
+	var pinned, ranges []netip.Prefix
+	allRanges := p.foreignRanges(foreign)
+	for _, prefix := range candidates {
+		if inside := overlapping(allRanges, prefix); len(ranges)+len(inside) <= maxForeignRanges {
+			pinned = append(pinned, prefix)
+			ranges = append(ranges, inside...)
 		}
-		for _, to := range ranges {
-			exceptions = append(exceptions, exception(p.ruleFor(to), priority))
-		}
-		pins = append(pins, p.pin(prefix, priority))
+	}
+	if len(pinned) == 0 {
+		return nil
 	}
 
-	if len(pins) == 0 || len(exceptions) == 0 {
-		return pins
+	exceptions := p.classifyRules(prefixes, pinned)
+	for _, to := range ranges {
+		exceptions.addAhead(selector{to: to})
 	}
-	return slices.Concat([]netlink.Rule{p.landing(priority)}, widest(exceptions), pins)
+
+	priority, planned := exceptions.place(p.family, p.rules)
+	for _, prefix := range pinned {
+		planned = append(planned, p.pin(prefix, priority))
+	}
+	return planned
 }
 
-// widest leaves out each rule that only adds a source or a destination to another. The kernel would take the wider
-// rule for a duplicate of it.
-func widest(rules []netlink.Rule) []netlink.Rule {
-	exists := make(map[string]bool)
-	for _, r := range rules {
-		exists[pinKey(r)] = true
-	}
-
-	return slices.DeleteFunc(rules, func(r netlink.Rule) bool {
-		for _, ends := range [][2]*net.IPNet{{r.Src, nil}, {nil, r.Dst}, {nil, nil}} {
-			wider := r
-			wider.Src, wider.Dst = ends[0], ends[1]
-			if key := pinKey(wider); key != pinKey(r) && exists[key] {
-				return true
-			}
-		}
-		return false
-	})
-}
-
-// outermost returns the fewest prefixes that cover everything that needs a pin, the widest first.
+// outermost returns the fewest prefixes that cover everything that needs a pin, in the order of their addresses.
 func (p *pinPlanner) outermost() (prefixes []netip.Prefix) {
 	var all prefixtable.Set
 	for prefix := range p.tunnelled.All() {
@@ -167,109 +155,73 @@ func (p *pinPlanner) outermost() (prefixes []netip.Prefix) {
 			prefixes = append(prefixes, prefix)
 		}
 	}
-	slices.SortStableFunc(prefixes, func(a, b netip.Prefix) int { return cmp.Compare(a.Bits(), b.Bits()) })
 	return prefixes
 }
 
-// classifyRules returns the rules that must keep their packets, and the priority of the first rule that the pins for
-// the prefixes must override. That is bypassPriority if there is none.
-func (p *pinPlanner) classifyRules(prefixes []netip.Prefix) (respected []netlink.Rule, firstOverridden int) {
-	deliversLocally := map[int]bool{unix.RT_TABLE_LOCAL: true}
+// cover returns the fewest prefixes whose pins have the same effect as those of the given ones, which must be disjoint
+// and sorted. A wider pin leaves the addresses between the prefixes alone if its look-up finds no route for them.
+func (p *pinPlanner) cover(prefixes []netip.Prefix, foreign *prefixtable.Set) []netip.Prefix {
+	if len(prefixes) == 1 {
+		return prefixes
+	}
+
+	// lower becomes the lower half of the narrowest prefix around all of them.
+	lower := prefixes[0]
+	around := parentOf(lower)
+	for !around.Contains(prefixes[len(prefixes)-1].Addr()) {
+		lower = around
+		around = parentOf(lower)
+	}
+	if p.hasOnlyTunnelRoutes(around, foreign) {
+		return []netip.Prefix{around}
+	}
+
+	upper := slices.IndexFunc(prefixes, func(prefix netip.Prefix) bool { return !lower.Overlaps(prefix) })
+	return slices.Concat(p.cover(prefixes[:upper], foreign), p.cover(prefixes[upper:], foreign))
+}
+
+func parentOf(p netip.Prefix) netip.Prefix { return netip.PrefixFrom(p.Addr(), p.Bits()-1).Masked() }
+
+// hasOnlyTunnelRoutes reports whether a pin for a prefix would find no route but those of the gateways inside it.
+func (p *pinPlanner) hasOnlyTunnelRoutes(prefix netip.Prefix, foreign *prefixtable.Set) bool {
+	if prefix.Bits() < defaultBits {
+		return false
+	}
+	for range foreign.Subnets(prefix) {
+		return false
+	}
+	for range p.tunnelled.Supernets(prefix) { // This is a default route, whose public addresses get no pin.
+		return false
+	}
+	for r := range p.tables.around(unix.RT_TABLE_MAIN, prefix) {
+		if r.discards() { // No rule can suppress such a route in IPv4.
+			return false
+		}
+	}
+	return true
+}
+
+// foreignRoutes returns the routes of other programs in the tables that the host uses, except the default routes.
+func (p *pinPlanner) foreignRoutes() (foreign []route) {
+	isInUse := map[uint32]bool{unix.RT_TABLE_MAIN: true}
+	for _, r := range p.rules {
+		isInUse[r.table] = isInUse[r.table] || (r.table != unix.RT_TABLE_LOCAL && !r.isOwn())
+	}
+
 	for _, r := range p.others {
-		if r.kind == unix.RTN_LOCAL && r.prefix.Bits() < defaultBits {
-			deliversLocally[int(r.table)] = true
+		if isInUse[r.table] && r.prefix.Bits() >= defaultBits {
+			foreign = append(foreign, r)
 		}
 	}
-
-	firstOverridden = bypassPriority
-	for _, r := range p.rules {
-		to := prefixOfNet(r.Dst)
-		hasDestination := to.IsValid() && !r.Invert
-		// A rule that discards packets after an overridden rule is a VPN's kill switch, and one that selects a mark
-		// stands for an uplink that is down. Any other is a filter. The rule for VRFs is listed like one.
-		isFilter := r.Table == unix.RT_TABLE_UNSPEC && r.Goto < 0 && r.Mark == 0 && firstOverridden == bypassPriority
-
-		switch {
-		case r.Table == unix.RT_TABLE_MAIN, hasDestination && !slices.ContainsFunc(prefixes, to.Overlaps):
-			// The rule leads where the pins do, or has other packets.
-		case isSteeringRule(r):
-			// An adopted server may lie in a refused prefix. In a routed one, the pin leads to the interface too.
-			if isInstalled, _ := p.tunnelled.Lookup(to.Addr()); !isInstalled {
-				respected = append(respected, r)
-			}
-		case isBypassTable(uint32(r.Table)), // The tunnel's own packets must take the uplink that the host chooses.
-			hasDestination && cidr.AnyCovers(prefixes, to), // The rule is as specific as the pin.
-			deliversLocally[r.Table],                       // The packets are for a transparent proxy or the host.
-			r.OifName != "",                                // The sender has chosen its interface.
-			isFilter:
-			respected = append(respected, r)
-		default:
-			firstOverridden = min(firstOverridden, r.Priority)
-			respected = append(respected, p.uplinkReplies(r)...)
-		}
-	}
-	return respected, firstOverridden
-}
-
-// uplinkReplies returns the parts of a rule that let the host answer on the uplink to which the rule leads, if a
-// supernet or a default route contains that uplink's address. Such a prefix also contains the uplink's other hosts,
-// from which an operator may log in.
-//
-// IPv6 has no such exception. Its sockets repeat a failed look-up with the uplink's address, and would so evade the
-// fallback routes.
-func (p *pinPlanner) uplinkReplies(r netlink.Rule) (parts []netlink.Rule) {
-	if p.family != netlink.FAMILY_V4 || r.Invert {
-		return nil
-	}
-
-	uplinks := make(map[int]bool)
-	for _, other := range p.others {
-		if other.table == uint32(r.Table) && other.prefix.Bits() < defaultBits {
-			uplinks[other.link] = true
-		}
-	}
-
-	from := prefixOfNet(r.Src)
-	for _, own := range p.others {
-		a := own.prefix.Addr()
-		if own.kind != unix.RTN_LOCAL || !uplinks[own.link] || slices.Contains(p.tunnelAddresses, a) {
-			continue
-		}
-		if _, isCovered := p.tunnelled.Lookup(a); isCovered && (!from.IsValid() || from.Contains(a)) {
-			r.Src = &net.IPNet{IP: a.AsSlice(), Mask: net.CIDRMask(a.BitLen(), a.BitLen())}
-			parts = append(parts, r)
-		}
-	}
-	return parts
-}
-
-// priorityBefore returns the priority of the pins. No other rule has it or that of the exceptions, which would jump
-// over such a rule.
-func (p *pinPlanner) priorityBefore(overridden int) int {
-	isTaken := map[int]bool{SteeringPriority - 1: true, SteeringPriority: true, SteeringPriority + 1: true}
-	for _, r := range p.rules {
-		isTaken[r.Priority] = true
-	}
-
-	priority := min(pinPriority, overridden-1)
-	for priority > minPinPriority && (isTaken[priority] || isTaken[priority-1]) {
-		priority--
-	}
-	return max(priority, minPinPriority)
+	return foreign
 }
 
 // foreignRanges returns the parts of the gateways' prefixes for which another program has a route that is more
 // specific, or that is as specific and in another table.
-func (p *pinPlanner) foreignRanges() *prefixtable.Set {
-	isInUse := map[uint32]bool{unix.RT_TABLE_MAIN: true}
-	for _, r := range p.rules {
-		table := uint32(r.Table)
-		isInUse[table] = isInUse[table] || (table != unix.RT_TABLE_LOCAL && !isBypassTable(table) && !isSteeringRule(r))
-	}
-
+func (p *pinPlanner) foreignRanges(foreign []route) *prefixtable.Set {
 	ranges := new(prefixtable.Set)
-	for _, r := range p.others {
-		if !isInUse[r.table] || r.kind == unix.RTN_THROW || r.prefix.Bits() < defaultBits {
+	for _, r := range foreign {
+		if r.kind == unix.RTN_THROW {
 			continue
 		}
 		for around := range p.tunnelled.Supernets(r.prefix) { // The first is the longest.
@@ -312,45 +264,20 @@ func overlapping(set *prefixtable.Set, prefix netip.Prefix) (found []netip.Prefi
 	return found
 }
 
-// ruleFor returns a rule that selects a destination.
-func (p *pinPlanner) ruleFor(to netip.Prefix) netlink.Rule {
-	r := *netlink.NewRule()
-	r.Family = p.family
-	r.Protocol = fallbackProtocol
-	if to.IsValid() {
-		r.Dst = &net.IPNet{IP: to.Addr().AsSlice(), Mask: net.CIDRMask(to.Bits(), to.Addr().BitLen())}
+// pin returns the rule that looks up a prefix's packets in the main table, and accepts no route that is wider than the
+// gateway's own.
+func (p *pinPlanner) pin(to netip.Prefix, priority uint32) rule {
+	r := rule{family: p.family, priority: priority, action: unix.FR_ACT_TO_TBL, table: unix.RT_TABLE_MAIN, group: pinMarker}
+	r.to = to
+	r.minBits = to.Bits()
+	for around, has := range p.tunnelled.Supernets(to) { // The last is the widest.
+		r.minBits = around.Bits()
+
+		// wg-quick deletes every rule that ignores only default routes, because its own rule does. Half of a default
+		// route therefore ignores nothing, provided that its fallback route keeps the look-up from the host's default.
+		if r.minBits == 1 && has.hasFallback {
+			r.minBits = 0
+		}
 	}
-	return r
-}
-
-func (p *pinPlanner) pin(to netip.Prefix, priority int) netlink.Rule {
-	r := p.ruleFor(to)
-	r.Priority = priority
-	r.Table = unix.RT_TABLE_MAIN
-	r.SuppressPrefixlen = 0
-	r.SuppressIfgroup = pinMarker
-	return r
-}
-
-// landing returns a rule that does nothing, because the kernel can jump only to a rule that exists.
-func (p *pinPlanner) landing(priority int) netlink.Rule {
-	r := p.ruleFor(netip.Prefix{})
-	r.Priority = priority + 1
-	r.Table = pinMarker
-	r.Type = unix.FR_ACT_NOP
-	return r
-}
-
-// exception returns a rule with the selectors of r that jumps over the pins. Package netlink omits the selectors that
-// it does not know, so the exception may match more packets than r, but never fewer.
-func exception(r netlink.Rule, priority int) netlink.Rule {
-	r.Priority = priority - 1
-	r.Goto = priority + 1
-	r.Table = pinMarker
-	r.Protocol = fallbackProtocol
-	r.SuppressPrefixlen = -1
-	r.SuppressIfgroup = -1
-	r.Flow = -1
-	r.TunID = 0
 	return r
 }

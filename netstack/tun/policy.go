@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"encoding/binary"
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
 
@@ -50,12 +49,11 @@ type policy struct {
 	names  map[int]string
 
 	// foreign lists the rules that can select a table other than main, except the bypass's own.
-	foreign []netlink.Rule
+	foreign []rule
 	// pins lists the pins and their exceptions.
-	pins      []netlink.Rule
+	pins      []rule
 	hasBypass bool
-	// main holds the best route for each prefix of the main table.
-	main prefixtable.Table[route]
+	tables    routeTables
 	// narrow holds the destinations that foreign rules and their tables single out.
 	narrow prefixtable.Set
 	local  prefixtable.Set
@@ -77,23 +75,23 @@ type flow struct {
 
 // readPolicy takes a snapshot. Most hosts have no foreign rules, and it then reads nothing else.
 func readPolicy(kernel *routeSocket, handle *netlink.Handle, index int) (*policy, error) {
-	p := &policy{kernel: kernel, index: index, names: make(map[int]string)}
-	rules, err := listRules(handle)
+	p := &policy{kernel: kernel, index: index, names: make(map[int]string), tables: routeTables{}}
+	rules, err := kernel.listRules()
 	if err != nil {
 		return nil, err
 	}
 
 	for _, r := range rules {
-		switch table := uint32(r.Table); {
-		case isSteeringRule(r):
-		case isPinRule(r):
+		switch {
+		case r.belongsToSteering():
+		case r.belongsToPins():
 			p.pins = append(p.pins, r)
-		case isBypassTable(table):
+		case isBypassTable(r.table):
 			p.hasBypass = true
-		case table != unix.RT_TABLE_LOCAL && table != unix.RT_TABLE_MAIN && table != unix.RT_TABLE_DEFAULT:
+		case !r.looksUp(unix.RT_TABLE_LOCAL) && !r.looksUp(unix.RT_TABLE_MAIN) && !r.looksUp(unix.RT_TABLE_DEFAULT):
 			p.foreign = append(p.foreign, r)
-			if to := prefixOfNet(r.Dst); to.IsValid() {
-				p.narrow.Insert(to, struct{}{})
+			if r.to.IsValid() {
+				p.narrow.Insert(r.to.Masked(), struct{}{})
 			}
 		}
 	}
@@ -117,6 +115,7 @@ func readPolicy(kernel *routeSocket, handle *netlink.Handle, index int) (*policy
 }
 
 func (p *policy) insert(r route) {
+	p.tables.insert(r)
 	switch r.table {
 	case unix.RT_TABLE_LOCAL:
 		p.local.Insert(r.prefix, struct{}{})
@@ -124,9 +123,6 @@ func (p *policy) insert(r route) {
 			p.ownAddresses = append(p.ownAddresses, r.prefix.Addr())
 		}
 	case unix.RT_TABLE_MAIN:
-		if best, ok := p.main.Get(r.prefix); !ok || r.metric < best.metric {
-			p.main.Insert(r.prefix, r)
-		}
 		usesOtherLink := r.kind == unix.RTN_UNICAST && r.link != 0 && r.link != p.index
 		if usesOtherLink && r.prefix.Bits() >= defaultBits && r.prefix.Addr().IsGlobalUnicast() {
 			p.clientRoutes = append(p.clientRoutes, r)
@@ -148,23 +144,17 @@ func (p *policy) flows(af int) (flows []flow) {
 	}
 
 	for _, rule := range p.foreign {
-		if rule.Family != af {
+		if rule.family != af {
 			continue
 		}
 
 		f := flow{proto: unix.IPPROTO_TCP}
-		if rule.IPProto == ruleProtocol(unix.IPPROTO_UDP) {
+		if rule.proto == unix.IPPROTO_UDP {
 			f.proto = unix.IPPROTO_UDP
 		}
-		if rule.Dport != nil {
-			f.port = rule.Dport.Start
-		}
-		if !rule.Invert {
-			f.mark = rule.Mark
-		}
-		if rule.UIDRange != nil {
-			f.user = rule.UIDRange.Start
-		}
+		f.port = rule.ports.first
+		f.mark = rule.neededMark()
+		f.user = rule.users.first
 		add(f)
 
 		for _, f.from = range p.ownAddresses {
@@ -174,7 +164,7 @@ func (p *policy) flows(af int) (flows []flow) {
 		}
 
 		f.user = 0 // Forwarded packets have no user.
-		source := prefixOfNet(rule.Src)
+		source := rule.from.Masked()
 		for _, r := range p.clientRoutes {
 			clients := r.prefix
 			if source.Overlaps(clients) && source.Bits() > clients.Bits() {
@@ -227,20 +217,25 @@ func (p *policy) targets(prefix netip.Prefix) (targets []netip.Addr) {
 	}
 
 	return slices.DeleteFunc(targets, func(a netip.Addr) bool {
-		best, _ := p.main.Lookup(a)
+		best := p.tables.lookUp(unix.RT_TABLE_MAIN, a)
 		isForTunnel := best.link == p.index || best.isFallback()
 		return p.local.Contains(a) || !a.IsGlobalUnicast() || !isForTunnel
 	})
 }
 
-func (p *policy) firstDetour(targets []netip.Addr, flows []flow) (Detour, bool) {
+// firstDetour prefers a detour that cannot be intended, which a filter must not hide.
+func (p *policy) firstDetour(targets []netip.Addr, flows []flow) (filtered Detour, isFiltered bool) {
 	for _, to := range targets {
 		for _, f := range flows {
 			switch r, err := p.kernel.lookUp(to, f); {
 			case err != nil:
-				// Forwarded packets also fail for other reasons, such as rp_filter. A mark may exist only to discard them.
-				if best, _ := p.main.Lookup(to); f.in == 0 && f.mark == 0 && best.link == p.index && isDiscard(err) {
-					return Detour{To: to}, true
+				d, isReported := p.discard(to, f, err)
+				if isReported && !d.MayBeIntended() {
+					return d, true
+				}
+				if isReported && !isFiltered {
+					filtered = d
+					isFiltered = true
 				}
 			case r.link == p.index:
 			case r.kind == unix.RTN_LOCAL && f.mark != 0: // A transparent proxy marks the packets of its own sockets.
@@ -258,28 +253,23 @@ func (p *policy) firstDetour(targets []netip.Addr, flows []flow) (Detour, bool) 
 			}
 		}
 	}
-	return Detour{}, false
-}
-
-// isDiscard reports whether a look-up met an unreachable, prohibit or blackhole rule or route.
-func isDiscard(err error) bool {
-	return err == unix.ENETUNREACH || err == unix.EHOSTUNREACH || err == unix.EACCES || err == unix.EINVAL
+	return filtered, isFiltered
 }
 
 // fix returns the command that sends a prefix to the main table ahead of all foreign rules.
 func (p *policy) fix(prefix netip.Prefix) string {
 	ip := "ip"
-	first := bypassPriority
+	first := uint32(bypassPriority)
 	if prefix.Addr().Is6() {
 		ip = "ip -6"
 	}
 	for _, r := range slices.Concat(p.foreign, p.pins) {
-		if r.Family == family(prefix.Addr()) {
-			first = min(first, r.Priority)
+		if r.family == family(prefix.Addr()) {
+			first = min(first, r.priority)
 		}
 	}
 
-	add := fmt.Sprintf("%s rule add pref %d to %v", ip, max(first-1, 0), prefix)
+	add := fmt.Sprintf("%s rule add pref %d to %v", ip, max(first, 1)-1, prefix)
 	if p.hasBypass || IsCatchAll(prefix) {
 		// The tunnel's own packets must still meet the bypass rules. The kernel skips a goto
 		// while its target does not exist.
@@ -302,15 +292,6 @@ func samples(p netip.Prefix) []netip.Addr {
 		low = low.Next()
 	}
 	return []netip.Addr{low, high}
-}
-
-// prefixOfNet returns an invalid prefix for nil.
-func prefixOfNet(n *net.IPNet) netip.Prefix {
-	if n == nil {
-		return netip.Prefix{}
-	}
-	p, _ := netip.ParsePrefix(n.String())
-	return p.Masked()
 }
 
 // lookUp returns the route that the kernel selects for a packet, as "ip route get" does.

@@ -5,6 +5,7 @@ package tun
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -88,7 +89,7 @@ func (t *Interface) WatchPolicy(ctx context.Context, report func(fault string)) 
 	}
 }
 
-// describeDetours describes the first detour and counts the others.
+// describeDetours describes one detour and counts the others.
 func (t *Interface) describeDetours() (string, error) {
 	prefixes := t.Routes()
 	w := &t.policy
@@ -103,13 +104,19 @@ func (t *Interface) describeDetours() (string, error) {
 		return "", err
 	}
 
-	switch found, _ := p.detours(prefixes); len(found) {
-	case 0:
+	found, _ := p.detours(prefixes)
+	if len(found) == 0 {
 		return "", nil
-	case 1:
-		return fmt.Sprintf("%v; run: %s", found[0], found[0].Fix), nil
-	default:
-		return fmt.Sprintf(`%v; %d routes are affected, and "sheaf doctor" prints the rules that restore them`,
-			found[0], len(found)), nil
 	}
+
+	// A filter must not hide a detour that cannot be intended.
+	d := found[max(0, slices.IndexFunc(found, func(d Detour) bool { return !d.MayBeIntended() }))]
+	switch {
+	case len(found) > 1:
+		return fmt.Sprintf(`%v; %d routes are affected, and "sheaf doctor" prints the rules that restore them`,
+			d, len(found)), nil
+	case d.MayBeIntended():
+		return fmt.Sprintf("%v; unless you intend that, run: %s", d, d.Fix), nil
+	}
+	return fmt.Sprintf("%v; run: %s", d, d.Fix), nil
 }

@@ -56,29 +56,21 @@ func (t *Interface) ResetDirect(c DirectConn) error {
 }
 
 // prepareReset returns the rule that gives the host's own packets of a connection the route of its client.
-func (t *Interface) prepareReset(c DirectConn) (steeringRule, error) {
+func (t *Interface) prepareReset(c DirectConn) (rule, error) {
 	r, err := t.routeOfClient(c.Client, c.Server)
 	if err != nil {
-		return steeringRule{}, err
+		return rule{}, err
 	}
 	if !t.hasTaken(c, r) {
-		return steeringRule{}, errUnknownRoute
+		return rule{}, errUnknownRoute
 	}
 
 	source := c.Source.Addr()
 	if source != c.Client && !t.isOwnRoute(r, c.Server) {
 		err = t.routeAnswers(c.Server, exit{source: source, table: r.table})
 	}
-	return steeringRule{
-		action:      actionExit,
-		table:       t.steeringTable(),
-		exitTable:   r.table,
-		own:         true,
-		from:        netip.PrefixFrom(source, source.BitLen()),
-		sourcePorts: portRange{c.Source.Port(), c.Source.Port()},
-		to:          c.Server.Addr(),
-		port:        c.Server.Port(),
-	}, err
+	toServer := serverRule(t.steeringTable(), c.Server)
+	return toServer.withSourcePorts(onlyPort(c.Source.Port())).asExit(exit{source: source, table: r.table}), err
 }
 
 // routeOfClient returns the route that a client's packets would take to a steered server without steering.

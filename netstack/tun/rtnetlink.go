@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A routeSocket changes and lists routes (rtnetlink(7)). Package netlink allocates 64 kB for each
+// A routeSocket changes and lists routes and rules (rtnetlink(7)). Package netlink allocates 64 kB for each
 // reply and hides the port ID that identifies a socket's changes, which both matter with thousands
 // of routes. A routeSocket is not safe for concurrent use.
 type routeSocket struct {
@@ -95,22 +95,28 @@ func (s *routeSocket) remove(r route) error {
 const listAttempts = 8
 
 // list returns the IP routes of all tables. Those of one prefix are in order of precedence.
-func (s *routeSocket) list() (routes []route, err error) {
+func (s *routeSocket) list() ([]route, error) {
+	routes, err := dump(s, unix.RTM_GETROUTE, unix.SizeofRtMsg, parseRoute)
+	if err != nil {
+		return nil, fmt.Errorf("listing the host's routes: %w", err)
+	}
+	return routes, nil
+}
+
+// dump asks for all entries of one kind, and returns those that parse accepts.
+func dump[T any](s *routeSocket, kind uint16, headerSize int, parse func([]byte) (T, bool)) (all []T, err error) {
 	for range listAttempts {
-		routes = routes[:0]
-		err = s.request(unix.RTM_GETROUTE, unix.NLM_F_DUMP, make([]byte, unix.SizeofRtMsg), func(m []byte) {
-			if r, ok := parseRoute(m); ok {
-				routes = append(routes, r)
+		all = all[:0]
+		err = s.request(kind, unix.NLM_F_DUMP, make([]byte, headerSize), func(m []byte) {
+			if entry, ok := parse(m); ok {
+				all = append(all, entry)
 			}
 		})
 		if !errors.Is(err, netlink.ErrDumpInterrupted) {
 			break
 		}
 	}
-	if err != nil {
-		return nil, fmt.Errorf("listing the host's routes: %w", err)
-	}
-	return routes, nil
+	return all, err
 }
 
 // request sends a message and waits for its result. It passes each reply message to the function each, which

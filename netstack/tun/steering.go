@@ -24,15 +24,12 @@ import (
 // A steered holds the rules and the route for one server.
 type steered struct {
 	sources []netip.Prefix
-	rules   []steeringRule
+	rules   []rule
 	route   route
 	direct  directRules
 }
 
-var errNoSteering = errors.New("this needs Linux 4.17 or later with policy routing")
-
-// CanSteer returns why the kernel cannot steer the connections to an address, or nil. It adds a rule that matches
-// no packet, because an old kernel accepts a rule and ignores its port.
+// CanSteer returns why the kernel cannot steer the connections to an address, or nil.
 func (t *Interface) CanSteer(server netip.Addr) error {
 	t.routing.Lock()
 	defer t.routing.Unlock()
@@ -43,20 +40,9 @@ func (t *Interface) CanSteer(server netip.Addr) error {
 		return nil
 	}
 
-	inert := steeringRule{table: t.steeringTable(), to: netip.IPv6Loopback(), port: 1}
-	if server.Is4() {
-		inert.to = netip.AddrFrom4([4]byte{127, 0, 0, 1})
-	}
-	if err := t.kernel.addRule(inert); err != nil {
-		return fmt.Errorf("%w: %w", errors.Unwrap(err), errNoSteering)
-	}
-
-	listed, err := t.kernel.steeringRules()
-	if err == nil && !slices.Contains(listed, inert) {
-		err = errNoSteering
-	}
+	err := t.kernel.checkPortRules(steeringRule(t.steeringTable(), server))
 	t.steers[family(server)] = err == nil
-	return cmp.Or(err, t.kernel.removeRule(inert))
+	return err
 }
 
 // Steer sends the TCP connections from the sources to a server into the interface, or ends that if there are no
@@ -95,12 +81,9 @@ func (t *Interface) planSteering(server netip.AddrPort, sources []netip.Prefix, 
 		kind: unix.RTN_UNICAST, protocol: unix.RTPROT_STATIC, scope: unix.RT_SCOPE_LINK,
 	}
 
-	toServer := steeringRule{table: t.steeringTable(), to: to, port: server.Port()}
+	toServer := serverRule(t.steeringTable(), server)
 	for _, from := range sources {
-		r := toServer
-		if from.Bits() > 0 {
-			r.from = from.Masked()
-		}
+		r := toServer.withSource(from)
 		own := slices.IndexFunc(t.addresses, func(a netip.Prefix) bool { return from.Contains(a.Addr()) })
 		if own >= 0 && s.route.extra == "" {
 			s.route.extra = string(appendAttribute(nil, unix.RTA_PREFSRC, t.addresses[own].Addr().AsSlice()))
@@ -108,39 +91,43 @@ func (t *Interface) planSteering(server netip.AddrPort, sources []netip.Prefix, 
 		}
 		s.rules = append(s.rules, r)
 		if redirectsClients {
-			s.rules = append(s.rules, steeringRule{table: r.table, to: to, from: r.from, mark: markOf(server)})
+			s.rules = append(s.rules, markRule(r.table, server).withSource(from))
 		}
 	}
 
 	if s.route.extra != "" && to.Is4() { // A socket that has no address yet looks up its route with 0.0.0.0.
-		r := toServer
-		r.from = netip.PrefixFrom(netip.IPv4Unspecified(), 32)
-		s.rules = append(s.rules, r)
+		s.rules = append(s.rules, toServer.withSource(onlyAddress(netip.IPv4Unspecified())))
 	}
 	if allOwn {
-		r := toServer
-		r.own = true
-		s.rules = append(s.rules, r)
+		s.rules = append(s.rules, toServer.forOwnPackets())
 	}
 	return s
 }
 
-// markOf returns the firewall mark that stands for a server's port. A firewall rule can ask whether a packet will be
-// steered, but its look-up has no port. The rule puts the port into the mark instead.
-func markOf(server netip.AddrPort) uint32 { return uint32(server.Port()) << 16 }
+// steeringRules returns the rules of all steered servers.
+func (t *Interface) steeringRules() ruleSet {
+	set := ruleSet{owns: t.ownsSteeringRule}
 
-// installOrder lists the actions so that no packet is steered before the rule that exempts it works.
-var installOrder = [...]ruleAction{actionLand, actionJump, actionExit, actionSteer}
+	// No packet may be steered before the rule that exempts it works.
+	for _, priority := range []uint32{landingPriority, exemptPriority, SteeringPriority} {
+		for _, s := range t.steered {
+			for _, r := range s.rules {
+				if r.priority == priority {
+					set.wanted = append(set.wanted, r)
+				}
+			}
+		}
+	}
+	return set
+}
+
+func (t *Interface) ownsSteeringRule(r rule) bool { return r.owner() == t.steeringTable() }
 
 // applySteering makes the kernel's rules and routes match those that are wanted, and returns the first error.
 func (t *Interface) applySteering() (first error) {
-	wanted := map[steeringRule]bool{}
 	routes := map[netip.Prefix]route{}
 	for _, s := range t.steered {
 		routes[s.route.prefix] = s.route
-		for _, r := range s.rules {
-			wanted[r] = true
-		}
 	}
 
 	for _, r := range routes {
@@ -149,17 +136,7 @@ func (t *Interface) applySteering() (first error) {
 		}
 	}
 
-	listed, err := t.removeSteeringRules(wanted)
-	if err != nil {
-		return err
-	}
-	for _, action := range installOrder {
-		for r := range wanted {
-			if r.action == action && !slices.Contains(listed, r) {
-				first = cmp.Or(first, t.kernel.addRule(r))
-			}
-		}
-	}
+	first = cmp.Or(first, t.steeringRules().update(t.kernel))
 
 	for p, r := range t.steeringRoutes {
 		if _, needed := routes[p]; !needed {
@@ -168,23 +145,6 @@ func (t *Interface) applySteering() (first error) {
 	}
 	t.steeringRoutes = routes
 	return cmp.Or(first, t.applyBlocks())
-}
-
-// removeSteeringRules removes the interface's rules that are not wanted, and returns the remaining rules. It lists
-// them again after each round, because the kernel may have removed another rule than the one that was meant.
-func (t *Interface) removeSteeringRules(wanted map[steeringRule]bool) (listed []steeringRule, err error) {
-	for again := true; again && err == nil; {
-		before := len(listed)
-		listed, err = t.kernel.steeringRules()
-		again = false
-		for _, r := range listed {
-			if r.table == t.steeringTable() && !wanted[r] {
-				err = cmp.Or(err, t.kernel.removeRule(r))
-				again = len(listed) != before // A round that changed nothing ends the loop.
-			}
-		}
-	}
-	return listed, err
 }
 
 // checkSteered asks the kernel whether another program's rule takes the host's own packets for a steered server.
@@ -206,7 +166,7 @@ func (t *Interface) inspectSteering() (faults []Fault, err error) {
 		return nil, nil
 	}
 
-	rules, err := t.kernel.steeringRules()
+	rules, err := t.kernel.listRules()
 	if err != nil {
 		return nil, err
 	}
@@ -215,20 +175,14 @@ func (t *Interface) inspectSteering() (faults []Fault, err error) {
 		return nil, err
 	}
 
-	rules = slices.DeleteFunc(rules, func(r steeringRule) bool { return r.table != t.steeringTable() })
-	wanted := map[steeringRule]bool{}
-	intact := true
+	intact := t.steeringRules().isInEffect(rules)
 	for _, s := range t.steered {
 		intact = intact && slices.ContainsFunc(routes, func(r route) bool {
 			return r.table == s.route.table && r.prefix == s.route.prefix
 		})
-		for _, r := range s.rules {
-			wanted[r] = true
-			intact = intact && slices.Contains(rules, r)
-		}
 	}
 
-	if intact && len(rules) == len(wanted) {
+	if intact {
 		return nil, nil
 	}
 	return []Fault{{What: "the policy rules or routes of adopted servers have changed", repair: t.applySteering}}, nil
@@ -240,36 +194,34 @@ func (t *Interface) Unsteered() (servers []netip.AddrPort, err error) {
 	t.routing.Lock()
 	defer t.routing.Unlock()
 
-	stale, err := staleSteeringRules(t.kernel, t.handle)
-	for _, r := range stale {
-		if server := netip.AddrPortFrom(r.to, r.port); r.port != 0 && !slices.Contains(servers, server) {
+	rules, err := t.kernel.listRules()
+	isStale := staleSteering(t.handle)
+	for _, r := range rules {
+		if server := r.server(); isStale(r) && server.Port() != 0 && !slices.Contains(servers, server) {
 			servers = append(servers, server)
 		}
 	}
 	return servers, err
 }
 
-// staleSteeringRules returns the rules whose interface is gone.
-func staleSteeringRules(kernel *routeSocket, handle *netlink.Handle) ([]steeringRule, error) {
-	rules, err := kernel.steeringRules()
-	rules = slices.DeleteFunc(rules, func(r steeringRule) bool { return isBlockTable(r.table) })
+// staleSteering returns a test for the rules of steering whose interface is gone.
+func staleSteering(handle *netlink.Handle) func(rule) bool {
 	isStale := map[uint32]bool{}
-	for _, r := range rules {
-		if _, known := isStale[r.table]; !known {
-			_, missing := handle.LinkByIndex(int(r.table - steeringTables))
-			isStale[r.table] = errors.As(missing, &netlink.LinkNotFoundError{})
+	return func(r rule) bool {
+		table := r.owner()
+		if !isSteeringTable(table) || isBlockTable(table) {
+			return false
 		}
+
+		if _, known := isStale[table]; !known {
+			_, missing := handle.LinkByIndex(int(table - steeringTables))
+			isStale[table] = errors.As(missing, &netlink.LinkNotFoundError{})
+		}
+		return isStale[table]
 	}
-	return slices.DeleteFunc(rules, func(r steeringRule) bool { return !isStale[r.table] }), err
 }
 
 // dropStaleSteering removes the rules that killed gateways have left in the calling thread's network namespace.
-// The rules without a source go last, because the kernel would remove a narrower one in their place.
 func dropStaleSteering(kernel *routeSocket) error {
-	stale, err := staleSteeringRules(kernel, new(netlink.Handle))
-	slices.SortStableFunc(stale, func(a, b steeringRule) int { return b.from.Bits() - a.from.Bits() })
-	for _, r := range stale {
-		err = cmp.Or(err, kernel.removeRule(r))
-	}
-	return err
+	return ruleSet{owns: staleSteering(new(netlink.Handle))}.update(kernel)
 }

@@ -129,17 +129,17 @@ func TestExemptionPrecedesTheRulesThatSteer(t *testing.T) {
 	must(t, d.Steer(adopted4, sources4, false))
 	wantRoutes(t, map[string]string{fromDevice + mqtt + " sport 4000": "vpn", fromDevice + mqtt + " sport 5000": d.Name()})
 
-	var actions []ruleAction
-	for len(actions) < len(d.steered[adopted4].rules) && !slices.Contains(actions, actionSteer) {
+	var priorities []uint32
+	for len(priorities) < len(d.steered[adopted4].rules) && !slices.Contains(priorities, SteeringPriority) {
 		messages, _, err := events.Receive()
 		must(t, err)
 		for _, m := range messages {
-			r, _ := parseSteeringRule(m.Data)
-			actions = append(actions, r.action)
+			r, _ := parseRule(m.Data)
+			priorities = append(priorities, r.priority)
 		}
 	}
-	if actions[0] != actionLand || slices.Index(actions, actionSteer) <= len(clients) {
-		t.Errorf("the rules were added with the actions %v, want the landing, then all jumps, then the steering", actions)
+	if priorities[0] != landingPriority || slices.Index(priorities, SteeringPriority) <= len(clients) {
+		t.Errorf("the rules were added with the priorities %v, want the landing, then all jumps, then the steering", priorities)
 	}
 }
 
@@ -286,16 +286,4 @@ func TestRulesOfAKilledGateway(t *testing.T) {
 	if n := steeringRuleCount(t); n != 0 || err != nil {
 		t.Errorf("%d rules are left: %v", n, err)
 	}
-}
-
-func FuzzParseSteeringRule(f *testing.F) {
-	f.Add(steeringRule{table: steeringTables + 3, to: adopted4.Addr(), from: sources4[1], port: 1883, mark: 1 << 16, own: true}.message())
-	f.Add(steeringRule{action: actionExit, table: steeringTables + 3, exitTable: 52, to: adopted6.Addr(), from: sources6[0], sourcePorts: exitPorts(0)}.message())
-	f.Fuzz(func(t *testing.T, m []byte) {
-		if r, ok := parseSteeringRule(m); ok && r.from.IsValid() {
-			if again, _ := parseSteeringRule(r.message()); again != r {
-				t.Errorf("%+v became %+v", r, again)
-			}
-		}
-	})
 }

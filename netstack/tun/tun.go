@@ -213,7 +213,6 @@ func (t *Interface) open(cfg *Config) error {
 		return fmt.Errorf("TUN interface %s: %w", t.name, err)
 	}
 	t.index = t.link.Attrs().Index
-	t.bypass.handle = t.handle
 	t.bypass.table = bypassTables + uint32(t.index)
 
 	if err := t.handle.LinkSetAlias(t.link, tunnelAlias); err != nil {
@@ -430,7 +429,7 @@ func (t *Interface) Close() error {
 	t.exempt.covered = nil
 	t.updateBypass()
 	if t.steeringRoutes != nil {
-		_, _ = t.removeSteeringRules(nil) // A rule that stays is harmless, and the next start removes it.
+		_ = ruleSet{owns: t.ownsSteeringRule}.update(t.kernel) // A rule that stays is harmless, and the next start removes it.
 	}
 	if len(t.blocks) > 0 {
 		_ = t.applyBlocks() // This parks the blocks, which also work where they are.

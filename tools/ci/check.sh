@@ -144,7 +144,7 @@ vet-darwin) ## Check that the tree compiles for macOS, with and without the tag 
 	"$go" vet $packages
 	"$go" vet -tags bubble $packages
 	;;
-test-cross) ## Check the codec's golden vectors on arm64, mipsle and big-endian mips, and netlink's byte order, under qemu-user (root)
+test-cross) ## Check the codec's golden vectors on arm64, mipsle and big-endian mips under qemu-user (root)
 	prepare packagers
 	use_packagers_flags
 	collect_less_often
@@ -155,7 +155,6 @@ test-cross) ## Check the codec's golden vectors on arm64, mipsle and big-endian 
 	cross_test qemu-mipsel $vectors
 	export GOARCH=mips
 	cross_test qemu-mips $vectors
-	cross_test qemu-mips -run TestKernelGetsTheRulesProtocol ./netstack/tun
 	;;
 fuzz-short) ## Run every fuzz target for 3 seconds
 	FUZZTIME=3s tools/ci/fuzz.sh

@@ -88,8 +88,13 @@ func (d *doctor) checkPolicy() {
 	found, untested, err := d.host.detours(d.runningInterface(),
 		slices.SortedFunc(maps.Keys(prefixes), netip.Prefix.Compare))
 	for _, detour := range found {
-		d.fail(subjectIPRules, fixf("run this, and also add it to the saved network configuration: %s",
-			d.asRoot(strings.Split(detour.Fix, " && ")...)), "%v", detour)
+		commands := d.asRoot(strings.Split(detour.Fix, " && ")...)
+		if detour.MayBeIntended() {
+			d.caution(subjectIPRules,
+				fixf("unless you intend that, run this, and also add it to the saved network configuration: %s", commands), "%v", detour)
+			continue
+		}
+		d.fail(subjectIPRules, fixf("run this, and also add it to the saved network configuration: %s", commands), "%v", detour)
 	}
 	switch {
 	case err != nil:
