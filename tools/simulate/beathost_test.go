@@ -43,7 +43,8 @@ type beatHost struct {
 	askedAt                  time.Duration // askedAt is when the host has last read something other than an answer.
 	beatAt                   [beatLayers]time.Duration
 
-	// grace is added to the host's timeouts. margin is the least time that has been left of any of them.
+	// grace is added to the host's timeouts. margin is the least time that has been left of any of them. It is negative
+	// if the host has only just escaped an outage that is longer than a timeout.
 	grace, margin time.Duration
 	failure       error // failure is nil unless the host has ended in a way that it has not planned.
 	endedAt       time.Duration
@@ -257,7 +258,7 @@ func (h *beatHost) watchSilence() {
 
 func (h *beatHost) hearLocked() {
 	if h.silenceLimit > 0 && h.state == serving {
-		h.margin = min(h.margin, h.heardAt+h.silenceLimit-h.w.now())
+		h.margin = min(h.margin, h.heardAt+h.silenceLimit-h.latestArrival(h.w.now()))
 	}
 	h.heardAt = h.w.now()
 }
@@ -362,7 +363,7 @@ func (h *beatHost) takeAnswerLocked(layer beatLayer, payload string) error {
 	ping.isAnswered = true
 	h.pings[layer] = h.pings[layer][1:]
 	if h.state == serving {
-		h.margin = min(h.margin, ping.due-h.w.now())
+		h.margin = min(h.margin, ping.due-h.latestArrival(h.w.now()))
 	}
 	isBarrier := layer == webSocketLayer || h.library().protocol.isBarrier
 	if arrived := h.peer().received; isBarrier && arrived < ping.published {

@@ -65,3 +65,23 @@ func TestPlantedPongOfAFlush(t *testing.T) {
 		wantFinding(t, newSimulator(t).findingsOf(t, run, run.splitPlan()), falseConfirmation)
 	}
 }
+
+// An outage excuses only the bytes that the gateways' permitted delay could move into it.
+func TestOnlyANarrowEscapeCountsAsAnOutage(t *testing.T) {
+	const begin, length, rtt = minute, 13 * sec, 100 * ms
+	for _, test := range []struct {
+		kind     string
+		at, want time.Duration
+	}{
+		{"stall", begin - 3*rtt - ms, begin - 3*rtt - ms},
+		{"stall", begin - 3*rtt, begin + length},
+		{"blackout", begin + rtt, begin + length},
+		{"blackout-one-way", begin + rtt + ms, begin + rtt + ms},
+		{"loss", begin, begin},
+	} {
+		c := &beatCase{Link: newLink(rtt, 1e6), Faults: []faultSpec{{Kind: test.kind, At: begin, Length: length}}}
+		if got := c.latestArrival(test.at); got != test.want {
+			t.Errorf("beside a %s at %v, bytes of %v may arrive at %v, want %v", test.kind, begin, test.at, got, test.want)
+		}
+	}
+}

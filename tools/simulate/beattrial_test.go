@@ -299,6 +299,24 @@ func (c *beatCase) allowance() time.Duration {
 // lossAllowance is how long a lost packet may wait for its repair, by the manual.
 const lossAllowance = 10 * sec
 
+// latestArrival returns when bytes that arrive at a time over a plain link may arrive instead, before any allowance.
+//
+// By docs/reference/guarantees.md, each exchange can take a round trip longer. The connection's set-up and its login thus
+// shift a host's timers, and a ping is a third exchange. Bytes that have only just escaped an outage may then wait for
+// its end. That includes the bytes that were already on the link when it began.
+func (c *beatCase) latestArrival(at time.Duration) time.Duration {
+	const exchanges = 3
+	latest := at
+	for _, f := range c.Faults {
+		isOutage := f.Kind == "blackout" || f.Kind == "blackout-one-way" || f.Kind == "stall"
+		hasJustEscaped := at >= f.At-exchanges*c.Link.RTT() && at <= f.At+c.Link.RTT()
+		if isOutage && hasJustEscaped {
+			latest = max(latest, f.At+f.Length)
+		}
+	}
+	return latest
+}
+
 // compareWith makes the run comparable with a finished one without gateways. A host that has come closer to a timeout
 // there than the case's allowance gets the difference as grace. All others keep their library's timeouts.
 func (t *beatTrial) compareWith(plain *beatTrial) {

@@ -121,7 +121,7 @@
 //     before its goodbye, and each ping gets one answer.
 //   - A pong of NATS or WebSocket arrives only after the messages that precede its ping.
 //   - A connection that lasts without gateways also lasts with them. A host gets a longer timeout only if it has come
-//     closer to its own than the delay that the manual allows the gateways.
+//     closer to its own than the delay that the manual allows the gateways, or if that delay can move a beat into an outage.
 //   - A host whose timers can notice a frozen peer or a cut link does so within 15 minutes of the last session. If its
 //     own timeout is too long for that, it may notice a frozen peer two intervals later than without gateways.
 //
