@@ -2,6 +2,10 @@ module sheaf
 
 go 1.27.5
 
+// By default, crypto/tls puts P-384 before X25519, which takes a broker without ML-KEM three times the CPU time for each
+// connection. A tls.Config cannot change that order.
+godebug tlsdemote256ecc=0
+
 require (
 	github.com/alicebob/miniredis/v2 v2.41.0
 	github.com/cespare/xxhash/v2 v2.3.0
