@@ -6,7 +6,9 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"strings"
 
+	"sheaf/internal/base/boundedfile"
 	"sheaf/netstack/tun"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/base/machine"
@@ -14,6 +16,13 @@ import (
 )
 
 // This file chooses the addresses of the listener that a bridge's devices use.
+
+const (
+	// maxHostsFile leaves room for the lists with which some hosts block advertising.
+	maxHostsFile = 16 << 20
+	// maxLoopbackAddresses limits the listeners on loopback. The hosts file's first addresses get them.
+	maxLoopbackAddresses = 16
+)
 
 // HasListener reports whether the installed recipe has a listener for the devices.
 func (p *BridgePlan) HasListener() bool {
@@ -37,11 +46,25 @@ func (p *BridgePlan) LostAddresses(n *machine.Network) (lost []netip.Addr) {
 	return lost
 }
 
-// LoopbackAddresses returns the addresses that the name localhost can have on this host.
+// LoopbackAddresses returns the loopback addresses that have a name on this host. Debian, for example, resolves the
+// host's own name to 127.0.1.1.
 func (h *Host) LoopbackAddresses() []netip.Addr {
 	all := []netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1})}
 	if h.Sysctl("net/ipv6/conf/lo/disable_ipv6") == "0" {
 		all = append(all, netip.IPv6Loopback())
+	}
+
+	hosts, _ := boundedfile.Read(h.File("/etc/hosts"), maxHostsFile) // Without the file, localhost is the only name.
+	for line := range strings.Lines(string(hosts)) {
+		entry, _, _ := strings.Cut(line, "#")
+		words := strings.Fields(entry)
+		if len(words) < 2 {
+			continue
+		}
+		a, _ := netip.ParseAddr(words[0])
+		if a.Is4() && a.IsLoopback() && !slices.Contains(all, a) && len(all) < maxLoopbackAddresses {
+			all = append(all, a)
+		}
 	}
 	return all
 }

@@ -13,8 +13,8 @@ import (
 
 const fixListen = "repeat this command with --listen for each address that devices dial"
 
-// listenAddresses returns the addresses of the devices' listener, or nil for all. An installed listener keeps its
-// addresses, and a new one serves loopback and the site's LANs.
+// listenAddresses returns the addresses of the devices' listener, or nil for all. The listener serves loopback. An
+// installed one also keeps its addresses, and a new one serves the site's LANs.
 func (c *command) listenAddresses(s *site, plan *hostsetup.BridgePlan) ([]netip.Addr, error) {
 	named, err := parseListen(c.listen)
 	switch {
@@ -30,7 +30,10 @@ func (c *command) listenAddresses(s *site, plan *hostsetup.BridgePlan) ([]netip.
 				display.List(lost), fixListen)
 		}
 		c.warnOfUnservedLANs(s, plan.Previous.Listen)
-		return plan.Previous.Listen, nil
+		if plan.Previous.Listen == nil {
+			return nil, nil
+		}
+		named = plan.Previous.Listen
 	case len(named) == 0:
 		named = c.lanAddresses(s)
 		if len(named) == 0 {

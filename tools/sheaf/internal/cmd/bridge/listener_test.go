@@ -5,6 +5,7 @@ package bridge
 import (
 	"fmt"
 	"net/netip"
+	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -91,6 +92,42 @@ func TestInstalledListenerKeepsItsAddresses(t *testing.T) {
 	f.run("--install --listen 10.7.0.1", cli.ExitFailing)
 	f.run("--install --out a/#", cli.ExitFailing)
 	wantListeners(t, f.read(installed), "1883 127.0.0.1, 1883 10.7.0.1")
+}
+
+func TestListenerServesEveryNameOnLoopback(t *testing.T) {
+	const debianHosts = "127.0.0.1\tlocalhost\n127.0.1.1\tgateway.example.net gateway\n::1 ip6-localhost\n"
+	for name, c := range map[string]struct{ hosts, want string }{
+		"Debian":        {debianHosts, ", 1883 127.0.1.1"},
+		"several names": {"127.0.0.2 gateway # SUSE\n 127.0.0.2 broker\n127.1.2.3 mqtt", ", 1883 127.0.0.2, 1883 127.1.2.3"},
+		"no such name":  {"#127.0.1.1 old\n127.0.1.2 # unnamed\n0.0.0.0 ads.example\n192.168.8.100 gateway\nnonsense here\n", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			out := newRouter(t, files{"/etc/hosts": c.hosts}).run("", cli.ExitOK)
+			wantListeners(t, out, "1883 127.0.0.1"+c.want+", 1883 10.1.0.1")
+		})
+	}
+}
+
+func TestLoopbackListenersAreBounded(t *testing.T) {
+	const limit = 16
+	for _, count := range []int{limit, limit + 1} {
+		var hosts strings.Builder
+		for i := range count {
+			fmt.Fprintf(&hosts, "127.0.0.%d name%[1]d\n", i+1)
+		}
+		out := newRouter(t, files{"/etc/hosts": hosts.String()}).run("", cli.ExitOK)
+		if got := strings.Count(out, "listener 1883 127."); got != limit {
+			t.Errorf("%d addresses get %d listeners, want %d", count, got, limit)
+		}
+	}
+}
+
+func TestRepeatedInstallAddsANewNameOnLoopback(t *testing.T) {
+	f := newRouter(t, files{mosquitto.MainFile: debian, nonlocalBind: "0"})
+	f.run(firstInstall, cli.ExitFailing)
+	clitest.Must(t, os.WriteFile(f.host.File("/etc/hosts"), []byte("127.0.1.1 gateway\n"), 0o644))
+	f.run("--install", cli.ExitFailing)
+	wantListeners(t, f.read(installed), "1883 127.0.0.1, 1883 127.0.1.1, 1883 10.1.0.1")
 }
 
 func TestRepeatedInstallNoticesAChangedAddress(t *testing.T) {
