@@ -15,6 +15,7 @@ type network struct {
 	// It is nil for the host's network.
 	tunnel tunnel.Network
 	// local carries the forwards, the connections of [terminate] and their trials, the page and the metrics.
+	// It dials only for remote clients.
 	local localnet.Network
 	// resolver watches the names of the peers' endpoints while the tunnel is up. If it is nil, they are not watched.
 	resolver resolver
@@ -36,3 +37,11 @@ func networkFor(given tunnel.Network) network {
 
 // isHost reports whether the tunnel uses the host's network.
 func (n network) isHost() bool { return n.tunnel == nil }
+
+// toUpstreams returns the network for the backends of the [[tls]] and [[upstream]] tables.
+func (n network) toUpstreams() localnet.Network {
+	if n.isHost() {
+		return n.local
+	}
+	return localnet.On(n.tunnel)
+}

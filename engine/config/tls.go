@@ -29,6 +29,7 @@ type TLS struct {
 	CRL         string   `toml:"crl"`
 	ALPN        []string `toml:"alpn"`
 	Proxy       bool     `toml:"proxy"` // Proxy enables PROXY protocol v2.
+	Local       bool     `toml:"local"` // Local makes the connections to a backend on loopback come from loopback.
 
 	// Passthrough makes a site terminate only the clients that offer nothing but ALPN's protocols. The others
 	// reach the server undecrypted.
@@ -114,6 +115,7 @@ func (t *TLS) checkTermination(atSite bool) error {
 			"crl":         t.CRL != "",
 			"alpn":        len(t.ALPN) > 0,
 			"proxy":       t.Proxy,
+			"local":       t.Local,
 			"passthrough": t.Passthrough,
 		} {
 			if set {
@@ -129,6 +131,8 @@ func (t *TLS) checkTermination(atSite bool) error {
 		return errors.New("private_key is missing: set it to the path of the certificate's key")
 	case t.To != "" && !isServerAddress(t.To):
 		return fmt.Errorf("to = %q: expected HOST:PORT, for example 127.0.0.1:1883", t.To)
+	case t.Local && t.To == "":
+		return errors.New("local needs to: remove it, or set it in the server's [[upstream]] table")
 	case t.ClientCA == "" && t.ClientAuth != "" && !acceptsAnyIssuer:
 		return errors.New("client_auth needs client_ca, the CA that signs client certificates")
 	case t.Passthrough && !atSite:

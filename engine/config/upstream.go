@@ -31,6 +31,7 @@ type Upstream struct {
 	// Passthrough relays the clients' own TLS for the server's name. Only a client whose TLS a site has
 	// terminated gets the gateway's.
 	Passthrough bool `toml:"passthrough"`
+	Local       bool `toml:"local"` // Local makes the connections to a server on loopback come from loopback.
 }
 
 // Addresses returns the addresses that clients connect to. The table must be valid.
@@ -105,7 +106,7 @@ func (u *Upstream) check() error {
 		return fmt.Errorf("to = %q: expected HOST:PORT without a scheme, for example broker.example.com:8883", u.To)
 	case u.Plaintext && (u.Passthrough || len(u.ALPN) > 0 ||
 		cmp.Or(u.ServerName, u.CA, u.Certificate, u.PrivateKey, u.Identities) != ""):
-		return errors.New("plaintext turns TLS off: remove it, or keep only server and to")
+		return errors.New("plaintext turns TLS off: remove it, or keep only server, to and local")
 	case notIP != nil && strings.ContainsAny(u.ServerName, ":/ "):
 		return fmt.Errorf("server_name = %q: expected a host name without a port", u.ServerName)
 	case u.Identities != "" && u.Certificate != "":

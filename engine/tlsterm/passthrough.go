@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"sheaf/internal/base/dial"
 	"sheaf/netstack/tlsproxy"
 )
 
@@ -53,10 +52,7 @@ func (u *upstream) passThrough(name string) {
 }
 
 func (u *upstream) dial(ctx context.Context) (net.Conn, error) {
-	if u.relay.Dial != nil {
-		return u.relay.Dial(ctx, u.relay.Address)
-	}
-	return dial.TCP(ctx, u.relay.Address)
+	return u.relay.Dial(ctx, u.relay.Address)
 }
 
 func (u *upstream) countDialFailure(err error) {

@@ -11,10 +11,10 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/fleet/siteidentity"
+	"sheaf/engine/host/localnet"
 	"sheaf/engine/status"
 	"sheaf/netstack"
 	"sheaf/netstack/tlsproxy"
-	"sheaf/tunnel"
 )
 
 // Gateway is what the servers need from the rest of the gateway.
@@ -25,8 +25,8 @@ type Gateway struct {
 	Owner func(client netip.Addr) string
 	// Origin is called once for each connection to an upstream with TLS, before the broker is dialled. It may be nil.
 	Origin func(client, server netip.AddrPort) Origin
-	// Network, if it is set, replaces the host's network for connections to upstreams.
-	Network tunnel.Network
+	// Network leads to the upstreams. It must be one for remote clients.
+	Network localnet.Network
 	Log     *slog.Logger
 }
 
@@ -93,12 +93,9 @@ func Open(cfg *config.Config, g Gateway) (Servers, error) {
 	}
 
 	// Both kinds of table have added upstreams, and all of them must use the gateway's network.
-	if g.Network != nil {
-		for _, u := range all.upstreams {
-			u.relay.Dial = func(ctx context.Context, address string) (net.Conn, error) {
-				return g.Network.DialTCP(ctx, address, 0)
-			}
-		}
+	for _, u := range all.upstreams {
+		network := g.Network.To(localnet.BackendOf(cfg, u.addrs[0]))
+		u.relay.Dial = func(ctx context.Context, address string) (net.Conn, error) { return network.DialTCP(ctx, address) }
 	}
 
 	// A server's backend may come from either kind of table, so it can be looked up only now.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"syscall"
 
+	"sheaf/engine/config"
 	"sheaf/internal/base/dial"
 	"sheaf/tunnel"
 )
@@ -25,9 +26,32 @@ func On(injected tunnel.Network) Network { return Network{injected: injected} }
 
 // ForRemoteClients returns a Network that connects to the host's loopback from another address of the host, so that no
 // server takes the connection for a local client's. If that is impossible, it logs a warning and connects as n does.
-func (n Network) ForRemoteClients(log *slog.Logger) Network {
-	n.sources = &sourcePicker{log: log, probe: probeLoopback}
+// A connection is closed if the host loses its source address.
+func (n Network) ForRemoteClients(cfg *config.Config, log *slog.Logger) Network {
+	n.sources = newSourcePicker(cfg, log)
 	return n
+}
+
+// To returns the Network on which a Network for remote clients connects to a backend.
+func (n Network) To(b Backend) Network {
+	if b.IsLocal {
+		n.sources = nil
+	}
+	return n
+}
+
+// SourceFor returns the address from which n connects to a server on loopback. It is invalid if the kernel chooses.
+func (n Network) SourceFor(server netip.Addr) netip.Addr { return n.sources.sourceFor(server) }
+
+// PreferredTo returns the tunnel address that a Network for remote clients takes instead of another source whenever it
+// can. It returns that source if the tunnel has no address of its IP version.
+func (n Network) PreferredTo(source netip.Addr) netip.Addr {
+	for _, a := range n.sources.tunnel {
+		if a.Is4() == source.Is4() && isSuitable(a) {
+			return a
+		}
+	}
+	return source
 }
 
 // IsHost reports whether the sockets are the kernel's.
@@ -62,7 +86,11 @@ func (n Network) DialTCP(ctx context.Context, address string) (TCPConn, error) {
 	if !n.IsHost() {
 		return n.injected.DialTCP(ctx, address, 0)
 	}
-	c, err := dial.TCPFrom(ctx, address, n.sources.sourceFor)
+	if n.sources != nil {
+		return n.sources.dialTCP(ctx, address)
+	}
+
+	c, err := dial.TCP(ctx, address)
 	if err != nil {
 		return nil, err
 	}
@@ -90,8 +118,10 @@ func (n Network) RelayUDP(ctx context.Context, server netip.AddrPort) (net.Conn,
 		return n.DialUDP(ctx, netip.AddrPort{}, server)
 	}
 
-	source := n.sources.sourceFor(server.Addr())
+	server = netip.AddrPortFrom(dial.Destination(server.Addr()), server.Port())
+	source := n.SourceFor(server.Addr())
 	if !source.IsValid() {
+		n.sources.warnOfLocalClient(server.Addr())
 		dialer := net.Dialer{Control: dial.SpareDescriptors}
 		return dialer.DialContext(ctx, "udp", server.String())
 	}
@@ -102,7 +132,8 @@ func (n Network) RelayUDP(ctx context.Context, server netip.AddrPort) (net.Conn,
 		return nil, err
 	}
 	// A server that listens on all addresses answers from the one that the answer goes to.
-	return hostUDP{newConnectedUDP(c, server, netip.AddrPortFrom(source, server.Port())), c.(*net.UDPConn)}, nil
+	connected := newConnectedUDP(c, server, netip.AddrPortFrom(source, server.Port()))
+	return hostUDP{connected, c.(*net.UDPConn), n.sources.watch.add(source, c)}, nil
 }
 
 // A connectedUDP ignores the datagrams of everyone but its server.
@@ -144,8 +175,14 @@ func (c connectedUDP) Read(b []byte) (int, error) {
 
 func unmapped(a netip.AddrPort) netip.AddrPort { return netip.AddrPortFrom(a.Addr().Unmap(), a.Port()) }
 
-// A hostUDP is a connectedUDP whose reader can wait for a datagram without a buffer.
+// A hostUDP is a connectedUDP whose reader can wait for a datagram without a buffer. A sourceWatch may close it.
 type hostUDP struct {
 	connectedUDP
 	syscall.Conn
+	unwatch func()
+}
+
+func (c hostUDP) Close() error {
+	c.unwatch()
+	return c.connectedUDP.Close()
 }

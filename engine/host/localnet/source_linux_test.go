@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"sheaf/engine/config"
 	"sheaf/internal/testbed/logtest"
 	"sheaf/internal/testbed/sandboxed"
 )
@@ -34,6 +35,19 @@ func enterHost(t *testing.T, addresses ...string) {
 	for _, a := range addresses {
 		sh(t, "ip address add dev eth0 "+a)
 	}
+}
+
+// forRemoteClients returns the Network of a gateway with the given tunnel addresses. It closes no connection, because
+// its watch runs on another thread, which is outside the test's namespace.
+func forRemoteClients(log *slog.Logger, tunnel ...string) Network {
+	cfg := config.Config{TUN: new(config.TUN)}
+	for _, a := range tunnel {
+		cfg.TUN.Address = append(cfg.TUN.Address, config.Prefix{Prefix: netip.MustParsePrefix(a)})
+	}
+
+	n := Network{}.ForRemoteClients(&cfg, log)
+	n.sources.watch.isUsable = func(netip.Addr) bool { return true }
+	return n
 }
 
 func sh(t *testing.T, line string) {
@@ -82,6 +96,9 @@ func TestRemoteClientsDoNotComeFromLoopback(t *testing.T) {
 		"IPv6 server on loopback":      {dualStack, "::1", "::1", "fd00::7"},
 		"IPv6 server on all addresses": {dualStack, "", "::1", "fd00::7"},
 		"mapped address":               {dualStack, "127.0.0.1", "::ffff:127.0.0.1", "192.0.2.7"},
+		"host's own name":              {dualStack, "", "127.0.1.1", "192.0.2.7"},
+		"unspecified address":          {dualStack, "127.0.0.1", "0.0.0.0", "192.0.2.7"},
+		"unspecified IPv6 address":     {[]string{"fd00::7/64 nodad"}, "::1", "::", "fd00::7"},
 		"server elsewhere":             {[]string{"192.0.2.7/24", "198.51.100.7/24"}, "", "198.51.100.7", "198.51.100.7"},
 		"IPv4 link-local address":      {[]string{"169.254.7.7/16"}, "127.0.0.1", "127.0.0.1", "169.254.7.7"},
 		"no other address":             {nil, "127.0.0.1", "127.0.0.1", "127.0.0.1"},
@@ -91,7 +108,7 @@ func TestRemoteClientsDoNotComeFromLoopback(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			enterHost(t, test.addresses...)
 			var log logtest.Buffer
-			n := Network{}.ForRemoteClients(log.Logger())
+			n := forRemoteClients(log.Logger())
 			tcp, udp := seenOverTCP(t, n, test.listen, test.to), seenOverUDP(t, n, test.listen, test.to)
 			if tcp != test.want || udp != test.want {
 				t.Errorf("the server sees %s over TCP and %s over UDP, want %s", tcp, udp, test.want)
@@ -108,9 +125,80 @@ func TestRemoteClientsDoNotComeFromLoopback(t *testing.T) {
 	}
 }
 
+// The address :: stands for both loopback addresses, as the name localhost does, and IPv6 comes first.
+func TestLoopbackWithoutASourceIsTriedLast(t *testing.T) {
+	for listen, want := range map[string]string{"": "192.0.2.7", "::1": "::1"} {
+		t.Run(want, func(t *testing.T) {
+			enterHost(t, "192.0.2.7/24")
+			var log logtest.Buffer
+			got := seenOverTCP(t, forRemoteClients(log.Logger()), listen, "::")
+			hasWarned := strings.Contains(log.String(), localClientsWarning)
+			if got != want || hasWarned != (want == "::1") {
+				t.Errorf("the server sees %s, want %s, and a warning only for loopback; the log is:\n%s", got, want, log.String())
+			}
+		})
+	}
+}
+
+func TestTunnelAddressIsPreferred(t *testing.T) {
+	if _, err := exec.LookPath("nft"); err != nil {
+		t.Skip("needs nft")
+	}
+	for name, test := range map[string]struct{ tunnel, rule, want string }{
+		"usable":        {"10.99.0.1/16", "accept", "10.99.0.1"},
+		"absent":        {"10.98.0.1/16", "accept", "192.0.2.7"},
+		"other version": {"fd99::1/64", "accept", "192.0.2.7"},
+		"blocked":       {"10.99.0.1/16", "ip saddr 10.99.0.0/16 tcp flags == syn reject with tcp reset", "192.0.2.7"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			enterHost(t, "192.0.2.7/24", "10.99.0.1/16", "fd99::1/64 nodad")
+			sh(t, "nft 'table ip filter { chain input { type filter hook input priority 0; "+test.rule+"; }; }'")
+			n := forRemoteClients(slog.New(slog.DiscardHandler), test.tunnel)
+			if got := seenOverTCP(t, n, "127.0.0.1", "127.0.0.1"); got != test.want {
+				t.Errorf("the server sees %s, want %s", got, test.want)
+			}
+		})
+	}
+}
+
+func TestSocketsAreWatchedUntilTheyClose(t *testing.T) {
+	enterHost(t, "192.0.2.7/24")
+	n := forRemoteClients(slog.New(slog.DiscardHandler))
+	watch := n.sources.watch
+	source := netip.MustParseAddr("192.0.2.7")
+
+	seenOverTCP(t, n, "127.0.0.1", "127.0.0.1")
+	seenOverUDP(t, n, "127.0.0.1", "127.0.0.1")
+	if !watch.forgetIfUnused(source) {
+		t.Error("a closed socket is still watched")
+	}
+}
+
+func TestSocketsEndWithTheirSource(t *testing.T) {
+	enterHost(t, "192.0.2.7/24")
+	n := forRemoteClients(slog.New(slog.DiscardHandler))
+	l, err := net.Listen("tcp", "127.0.0.1:1883")
+	must(t, err)
+	defer l.Close()
+
+	tcp, err := n.DialTCP(t.Context(), "127.0.0.1:1883")
+	must(t, err)
+	defer tcp.Close()
+	udp, err := n.RelayUDP(t.Context(), netip.MustParseAddrPort("127.0.0.1:5683"))
+	must(t, err)
+	defer udp.Close()
+
+	n.sources.watch.closeAll(netip.MustParseAddr("192.0.2.7"))
+	for _, c := range []net.Conn{tcp, udp} {
+		if _, err := c.Write([]byte("message")); !errors.Is(err, net.ErrClosed) {
+			t.Errorf("a write over %s returns %v, want a closed socket", c.LocalAddr().Network(), err)
+		}
+	}
+}
+
 func TestSourceFollowsTheHostsAddresses(t *testing.T) {
 	enterHost(t)
-	n := Network{}.ForRemoteClients(slog.New(slog.DiscardHandler))
+	n := forRemoteClients(slog.New(slog.DiscardHandler))
 	for _, step := range [][2]string{
 		{"true", "127.0.0.1"},
 		{"ip address add 192.0.2.7/24 dev eth0", "192.0.2.7"},
@@ -132,7 +220,7 @@ func TestSourceIsGivenUpDespiteNonlocalBind(t *testing.T) {
 		t.Run(version, func(t *testing.T) {
 			enterHost(t)
 			sh(t, "echo 1 >/proc/sys/net/"+version+"/ip_nonlocal_bind")
-			n := Network{}.ForRemoteClients(slog.New(slog.DiscardHandler))
+			n := forRemoteClients(slog.New(slog.DiscardHandler))
 			for _, want := range []string{c.before, c.after} {
 				sh(t, "ip address flush dev eth0 && ip address add dev eth0 "+want+c.flags)
 				if got := n.sources.sourceFor(netip.MustParseAddr(c.loopback)); got.String() != want {
@@ -154,7 +242,7 @@ func TestFirewallBeforeLoopback(t *testing.T) {
 		t.Run(rule, func(t *testing.T) {
 			enterHost(t, "192.0.2.7/24")
 			sh(t, "nft 'table ip filter { chain input { type filter hook input priority 0; "+rule+"; }; }'")
-			n := Network{}.ForRemoteClients(slog.New(slog.DiscardHandler))
+			n := forRemoteClients(slog.New(slog.DiscardHandler))
 			if got := seenOverTCP(t, n, "127.0.0.1", "127.0.0.1"); got != want {
 				t.Errorf("the server sees %s, want %s", got, want)
 			}

@@ -11,7 +11,6 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
-	"slices"
 	"strings"
 
 	"sheaf/engine/config"
@@ -26,8 +25,6 @@ type Stack struct {
 	*netstack.Stack
 	// Vsock is nil unless the configuration needs vsock.
 	Vsock *vsock.Host
-	// Servers is the network on which the stack connects to the servers of [terminate].
-	Servers localnet.Network
 
 	cfg     *config.Config
 	network localnet.Network
@@ -38,7 +35,8 @@ type Stack struct {
 // GuestSource returns the IPv4 or IPv6 source address of the vsock guest at a port, if it has one.
 type GuestSource func(port string, is4 bool) netip.Addr
 
-// NewStack returns a stack that accepts no connections until Start is called. The pool may be nil.
+// NewStack returns a stack that accepts no connections until Start is called. The network must be one for remote
+// clients. The pool may be nil.
 func NewStack(
 	cfg *config.Config, network localnet.Network, pool *connmem.Pool, prober *localnet.Prober, log *slog.Logger,
 ) (*Stack, error) {
@@ -50,11 +48,7 @@ func NewStack(
 	if err != nil {
 		return nil, err
 	}
-	s := &Stack{Stack: stack, Servers: network, cfg: cfg, network: network, prober: prober, log: log}
-	// A PROXY header names the client itself, and its server may accept one only from loopback.
-	if t := cfg.Terminate; t != nil && !t.Local && !t.Proxy {
-		s.Servers = network.ForRemoteClients(log)
-	}
+	s := &Stack{Stack: stack, cfg: cfg, network: network, prober: prober, log: log}
 	if config.NeedsVsock(cfg) {
 		s.Vsock = vsock.NewHost(log)
 	}
@@ -100,34 +94,17 @@ func (s *Stack) terminate(t *config.Terminate, base netstack.TerminateConfig) er
 	base.Via = dialers
 	base.Map = func(a netip.AddrPort) netip.AddrPort { return cmp.Or(overTCP[a], a) }
 	base.Dial = s.dialServer
-	for server, u := range base.Upstreams {
-		if u.Dial == nil && !s.sendsTLSProxyHeader(server) {
-			u.Dial = s.dialUpstream
-		}
-	}
 	_, err = s.Terminate(base)
 	return err
 }
 
 // dialServer connects to a local server over "tcp" or "udp".
 func (s *Stack) dialServer(ctx context.Context, protocol string, server netip.AddrPort) (net.Conn, error) {
+	backend := localnet.Terminated(s.cfg, server.String())
 	if protocol == "udp" {
-		return s.Servers.RelayUDP(ctx, server)
+		return s.network.To(backend).RelayUDP(ctx, server)
 	}
-	return s.Servers.DialTCP(ctx, server.String())
-}
-
-// dialUpstream connects to the backend of a [[tls]] or [[upstream]] table, at HOST:PORT.
-func (s *Stack) dialUpstream(ctx context.Context, address string) (net.Conn, error) {
-	return s.Servers.DialTCP(ctx, address)
-}
-
-// sendsTLSProxyHeader reports whether a [[tls]] table gives the backend of a server a PROXY header.
-func (s *Stack) sendsTLSProxyHeader(server netip.AddrPort) bool {
-	return slices.ContainsFunc(s.cfg.TLS, func(t config.TLS) bool {
-		servers, _ := config.TLSServers(&t) // The table has been checked.
-		return t.Proxy && slices.Contains(servers, server)
-	})
+	return s.network.To(backend).DialTCP(ctx, backend.Address)
 }
 
 func (s *Stack) forward(f config.Forward, source GuestSource) error {

@@ -41,7 +41,7 @@ type Gateway struct {
 	// Stack is nil unless the gateway runs in userspace mode.
 	Stack  *userspace.Stack
 	HasTUN bool
-	// Network leads to the servers at this end.
+	// Network leads to the servers at this end, as it does for remote clients.
 	Network localnet.Network
 	// Bindings is the protocols key in effect.
 	Bindings []string
@@ -141,7 +141,10 @@ func (t *trial) tryHere(ctx context.Context) {
 		t.Outcome = status.OutcomeNoRoute
 		return
 	}
-	address, terminatesTLS := t.backend()
+	named := localnet.BackendOf(t.Config, t.Server)
+	address := named.Address
+	terminatesTLS := named.Table != localnet.TerminateTable
+	t.Network = t.Network.To(named)
 	for _, p := range t.Peers.Sorted() {
 		if backend, isAdopted := p.Adopted.Backend(t.Server); isAdopted {
 			t.Permitted++
@@ -169,7 +172,7 @@ func (t *trial) tryHere(ctx context.Context) {
 		return
 	}
 	t.Server = backend
-	t.dial(ctx, trialTimeout, func(ctx context.Context) error { return t.connectToBackend(ctx, backend) })
+	t.dial(ctx, trialTimeout, func(ctx context.Context) error { return t.connectToBackend(ctx, backend, terminatesTLS) })
 	if !terminatesTLS {
 		t.tryUDP(ctx, trialTimeout, netip.Addr{})
 	}
@@ -180,30 +183,6 @@ func (t *trial) tryHere(ctx context.Context) {
 	case t.Outcome != status.OutcomeRefused && at.Bits == 0 && !terminated && !terminatesTLS:
 		t.Outcome = status.OutcomeNoRoute // Only the default route leads there.
 	}
-}
-
-// backend returns where the gateway passes connections to the server. That need not be an IP address.
-func (t *trial) backend() (to string, terminatesTLS bool) {
-	cfg := t.Config
-	for i := range cfg.Upstreams {
-		if u := &cfg.Upstreams[i]; slices.Contains(u.Addresses(), t.Server) {
-			return u.To, true
-		}
-	}
-	for i := range cfg.TLS {
-		if servers, _ := config.TLSServers(&cfg.TLS[i]); cfg.TLS[i].Certificate != "" &&
-			slices.Contains(servers, t.Server) {
-			return cfg.TLS[i].To, true
-		}
-	}
-	if cfg.Terminate != nil {
-		for from, target := range cfg.Terminate.Map {
-			if a, _ := netip.ParseAddrPort(from); a == t.Server {
-				return target, false
-			}
-		}
-	}
-	return t.Server.String(), false
 }
 
 // dial makes one attempt and records its outcome.
@@ -235,9 +214,10 @@ func connectFromHost(ctx context.Context, source, to netip.AddrPort) error {
 	return err
 }
 
-// connectToBackend may use the host's last descriptors, because the clients of a TUN interface need none.
-func (t *trial) connectToBackend(ctx context.Context, backend netip.AddrPort) error {
-	if t.Network.IsHost() && t.Stack == nil {
+// connectToBackend may use the host's last descriptors, because the clients of a TUN interface need none unless the
+// gateway relays them.
+func (t *trial) connectToBackend(ctx context.Context, backend netip.AddrPort, isRelayed bool) error {
+	if t.Network.IsHost() && t.Stack == nil && !isRelayed {
 		return connectFromHost(ctx, netip.AddrPort{}, backend)
 	}
 	return t.connectByName(ctx, backend.String())
@@ -245,12 +225,7 @@ func (t *trial) connectToBackend(ctx context.Context, backend netip.AddrPort) er
 
 // connectByName connects to HOST:PORT as the gateway does for an upstream.
 func (t *trial) connectByName(ctx context.Context, address string) error {
-	network := t.Network
-	if t.Stack != nil {
-		network = t.Stack.Servers
-	}
-
-	c, err := network.DialTCP(ctx, address)
+	c, err := t.Network.DialTCP(ctx, address)
 	if err == nil {
 		c.Close()
 	}

@@ -2,6 +2,7 @@ package trial
 
 import (
 	"context"
+	"net"
 	"net/netip"
 	"os"
 	"time"
@@ -38,8 +39,16 @@ func (t *trial) tryUDP(ctx context.Context, timeout time.Duration, source netip.
 	start := time.Now()
 	// The source port tells the peer that this is no client.
 	err := localnet.FromOwnPort(func(port uint16) error {
-		return p.exchange(ctx, t.Network, timeout, netip.AddrPortFrom(source, port), t.Server)
+		c, err := t.Network.DialUDP(ctx, netip.AddrPortFrom(source, port), t.Server)
+		if err != nil {
+			return err
+		}
+		return p.exchange(ctx, c, timeout)
 	})
+	// The clients' datagrams may come from another address. That one is tried second, because its socket sees no refusal.
+	if err == nil && t.Network.SourceFor(t.Server.Addr()).IsValid() {
+		err = p.relay(ctx, t.Network, timeout, t.Server)
+	}
 	switch {
 	case err == nil:
 		t.Outcome = status.OutcomeConnected
@@ -56,14 +65,17 @@ func (t *trial) tryUDP(ctx context.Context, timeout time.Duration, source netip.
 	}
 }
 
-// exchange sends the ping until any datagram comes back.
-func (p ping) exchange(
-	ctx context.Context, network localnet.Network, timeout time.Duration, source, server netip.AddrPort,
-) error {
-	c, err := network.DialUDP(ctx, source, server)
+// relay pings a server in the way in which the gateway relays a client's datagrams.
+func (p ping) relay(ctx context.Context, network localnet.Network, timeout time.Duration, server netip.AddrPort) error {
+	c, err := network.RelayUDP(ctx, server)
 	if err != nil {
 		return err
 	}
+	return p.exchange(ctx, c, timeout)
+}
+
+// exchange sends the ping until any datagram comes back, and closes the socket.
+func (p ping) exchange(ctx context.Context, c net.Conn, timeout time.Duration) (err error) {
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { c.Close() })()
 	for range pingTries {

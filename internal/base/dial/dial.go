@@ -19,16 +19,59 @@ type dialFunc func(ctx context.Context, address string) (net.Conn, error)
 // TCP opens a TCP connection to HOST:PORT. It tries the host's addresses in parallel, each
 // attemptDelay after the last. net.Dialer would wait for a dead address for up to half its timeout.
 func TCP(ctx context.Context, address string) (net.Conn, error) {
-	return TCPFrom(ctx, address, func(netip.Addr) netip.Addr { return netip.Addr{} })
+	addrs, port, err := Lookup(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	return TCPFrom(ctx, addrs, port, nil)
 }
 
-// TCPFrom is like [TCP], but calls sourceFor with each address that it tries. The kernel chooses the source address if
-// the result is invalid.
-func TCPFrom(ctx context.Context, address string, sourceFor func(server netip.Addr) netip.Addr) (net.Conn, error) {
+// Lookup returns the addresses of HOST:PORT in the order in which to try them, and the port.
+func Lookup(ctx context.Context, address string) (addrs []netip.Addr, port string, err error) {
+	host, port, err := net.SplitHostPort(address)
+	if err != nil {
+		return nil, "", &net.OpError{Op: "dial", Net: "tcp", Err: err}
+	}
+
+	var found []netip.Addr
+	switch literal, notIP := netip.ParseAddr(host); {
+	case notIP == nil:
+		found = []netip.Addr{literal}
+	case host == "":
+		found = []netip.Addr{netip.IPv4Unspecified()}
+	default:
+		if found, err = net.DefaultResolver.LookupNetIP(ctx, "ip", host); err != nil {
+			return nil, "", &net.OpError{Op: "dial", Net: "tcp", Err: err}
+		}
+	}
+
+	for _, a := range found {
+		addrs = append(addrs, Destination(a))
+		if a == netip.IPv6Unspecified() { // As in package net, this address stands for both IP versions.
+			addrs = append(addrs, Destination(netip.IPv4Unspecified()))
+		}
+	}
+	return alternateFamilies(addrs), port, nil
+}
+
+// Destination returns the address that a socket reaches if it connects to a. For an unspecified address, that is loopback.
+func Destination(a netip.Addr) netip.Addr {
+	switch a = a.Unmap(); a {
+	case netip.IPv4Unspecified():
+		return netip.AddrFrom4([4]byte{127, 0, 0, 1})
+	case netip.IPv6Unspecified():
+		return netip.IPv6Loopback()
+	}
+	return a
+}
+
+// TCPFrom is like [TCP] for a result of [Lookup]. sources has the source address for each of addrs for which the kernel
+// must not choose one.
+func TCPFrom(ctx context.Context, addrs []netip.Addr, port string, sources map[netip.Addr]netip.Addr) (net.Conn, error) {
 	dial := func(ctx context.Context, address string) (net.Conn, error) {
 		dialer := net.Dialer{Control: SpareDescriptors}
 		server, _ := netip.ParseAddrPort(address) // The dialer reports an invalid address.
-		if source := sourceFor(server.Addr()); source.IsValid() {
+		if source := sources[server.Addr()]; source.IsValid() {
 			dialer.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(source, 0))
 			dialer.Control = func(network, address string, socket syscall.RawConn) error {
 				deferPort(socket)
@@ -37,15 +80,10 @@ func TCPFrom(ctx context.Context, address string, sourceFor func(server netip.Ad
 		}
 		return dialer.DialContext(ctx, "tcp", address)
 	}
-	host, port, err := net.SplitHostPort(address)
-	if _, notIP := netip.ParseAddr(host); err != nil || host == "" || notIP == nil {
-		return dial(ctx, address)
+	if len(addrs) == 1 {
+		return dial(ctx, net.JoinHostPort(addrs[0].String(), port))
 	}
-	addrs, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
-	if err != nil {
-		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err}
-	}
-	return dialFirst(ctx, dial, alternateFamilies(addrs), port)
+	return dialFirst(ctx, dial, addrs, port)
 }
 
 // alternateFamilies interleaves IPv4 and IPv6 addresses, starting with the family of the first one
