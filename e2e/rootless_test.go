@@ -95,14 +95,13 @@ func TestRootlessPage(t *testing.T) {
 func TestRootlessHubHidesLoopback(t *testing.T) {
 	site, hub := rootlessHosts(t)
 	gateway := followRootlessPage(t, site, hub, "gw.example.net")
-	const clients = "ss -Htn state established sport = :1883"
 	site.Start("exec mosquitto_sub -h 127.0.0.1 -p 1884 -t t")
-	hub.AwaitOutput(clients, `127\.0\.0\.1:1883 +(192|10)\.`)
+	hub.AwaitOutput(brokersClients, `127\.0\.0\.1:1883 +(192|10)\.`)
 
 	hub.Finish(gateway, true)
 	hub.Sh(asOrdinaryUser(`sed -i '/^\[terminate\]/a local = true' hub/sheaf.toml`))
 	startUp(hub, asOrdinaryUser("sheaf up -c hub/sheaf.toml"))
-	hub.AwaitOutput(clients, `127\.0\.0\.1:1883 +127\.`)
+	hub.AwaitOutput(brokersClients, `127\.0\.0\.1:1883 +127\.`)
 }
 
 // TestRootlessOnOneHost follows the page on one machine, which also has root's gateway.

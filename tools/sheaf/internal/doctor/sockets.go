@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"sheaf/engine/config"
+	"sheaf/engine/host/localnet"
 	"sheaf/internal/base/advice"
 	"sheaf/internal/base/system"
 	"sheaf/tools/sheaf/internal/base/display"
@@ -161,6 +162,9 @@ func (d *doctor) checkUserspace(ctx context.Context) {
 	}
 	for _, to := range slices.Compact(slices.Sorted(maps.Values(d.cfg.Terminate.Map))) {
 		if strings.HasPrefix(to, "vsock:") { // Only the gateway can reach guests.
+			continue
+		}
+		if d.reportLocalOnly(ctx, subjectTerminate, localnet.TerminateTable, to) {
 			continue
 		}
 		dialer := net.Dialer{Timeout: dialTimeout}

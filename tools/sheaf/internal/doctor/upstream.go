@@ -8,6 +8,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/fleet/siteidentity"
+	"sheaf/engine/host/localnet"
 	"sheaf/tools/sheaf/internal/brokercheck"
 	"sheaf/tools/sheaf/internal/view"
 )
@@ -54,6 +55,9 @@ func (d *doctor) checkUpstreams(ctx context.Context) {
 // checkUpstream checks that the gateway and the broker accept each other's certificates.
 func (d *doctor) checkUpstream(ctx context.Context, u *config.Upstream) {
 	if u.Plaintext && d.skipRemoteBackend(subjectUpstream, u.To) {
+		return
+	}
+	if d.reportLocalOnly(ctx, subjectUpstream, localnet.UpstreamTable, u.To) {
 		return
 	}
 	if u.Passthrough {
