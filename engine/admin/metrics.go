@@ -25,7 +25,7 @@ var (
 		"1 if the peer directory is unreadable or one of its files is not in effect.")
 	draining  = metric("draining", "1 while the hub is drained and refuses its sites.")
 	unhealthy = metric("unhealthy", "1 while the health check fails and the hub refuses its sites.")
-	tunFaults = metric("device_faults", "Problems with the state, addresses or routes of the TUN interface.")
+	tunFaults = metric("device_faults", "Problems with the state, addresses, routes or forwarding of the TUN interface.")
 	tunLost   = metric("device_lost_packets_total",
 		"Packets lost between the TUN interface and the gateway, by reason.", "reason")
 	tunJoined = metric("device_joined_packets_total",

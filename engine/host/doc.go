@@ -4,7 +4,8 @@
 //	localnet    opens the sockets to other programs, on the host's network or an injected one
 //	underlay    keeps the tunnel's sockets out of the tunnel's routes
 //	hostconns   lists the connections that the kernel knows
-//	forwarding  names the kernel settings for forwarding, and restores the saved ones
+//	hostnet     reads the interfaces, addresses and routes
+//	forwarding  keeps the host forwarding between the tunnel and the named LANs
 //	userspace   sets up a gateway that runs without a TUN interface or privileges
 //	vm          connects the host's virtual machines to the gateway
 package host

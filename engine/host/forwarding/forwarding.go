@@ -1,16 +1,26 @@
-// Package forwarding names the kernel settings with which a Linux host forwards the packets that arrive on single
-// interfaces, and restores those that the host's set-up has saved.
+// Package forwarding keeps a Linux host forwarding between the tunnel and the LANs that the configuration names, without
+// the global setting, which would also let the uplink's neighbours into those LANs.
 //
-// Such a setting lasts only as long as its interface. A gateway's TUN interface is new at each start, a LAN's interface
-// may appear after the host has applied its settings at boot, and a network manager may reset it. udev covers some of
-// these cases, but not every host has udev, so the gateway applies the saved settings too.
+// The set-up saves one kernel setting for each interface in [File], and those lines are the operator's consent. A setting
+// lasts only as long as its interface, a network manager may reset it, and a LAN may move to another interface. A [Keeper]
+// therefore works out from the host's present state which interfaces should forward:
 //
-// Limitations: IPv6 has such a setting only since Linux 6.17. The setting selects packets by the interface on which they
-// arrive, and not by their destination.
+//   - An interface that has a line does as that line says.
+//   - A bridge or bond that has a named LAN forwards if one of its ports has a line that says so.
+//   - Any other interface that has a named LAN forwards if some line is vacant, which means that its own interface has no
+//     such LAN. The line for [AnyLAN] is always vacant. Without that line, deleting a LAN's line turns the LAN off.
+//   - That does not hold for an uplink, a modem or a VPN, whose addresses may overlap a LAN by accident. An uplink takes
+//     the place of an interface that has gone only if there is a line for [AnyUplink].
+//
+// # Limitations
+//
+//   - IPv6 has such a setting only since Linux 6.17.
+//   - The setting selects packets by the interface on which they arrive, and not by their destination.
+//   - After a reboot, an interface without a line forwards only once the gateway has started.
+//   - The host applies a line by the interface's name, so an uplink that gets a LAN's former name forwards.
 package forwarding
 
 import (
-	"errors"
 	"io/fs"
 	"net/netip"
 	"os"
@@ -48,6 +58,13 @@ func (v Version) String() string { return v.name }
 // Has reports whether a prefix is of this version.
 func (v Version) Has(p netip.Prefix) bool { return p.Addr().Is4() == (v == IPv4) }
 
+func versionOf(p netip.Prefix) Version {
+	if IPv4.Has(p) {
+		return IPv4
+	}
+	return IPv6
+}
+
 // Setting returns the name of the setting for one interface.
 func (v Version) Setting(iface string) string { return v.prefix + iface + v.suffix }
 
@@ -63,55 +80,10 @@ func InterfaceOf(setting string) string {
 	return ""
 }
 
-// Saved returns the settings for single interfaces that the files below root turn on.
-func Saved(root string) (settings []string) {
-	for _, file := range []string{File, RuntimeFile} {
-		text, _ := boundedfile.Read(filepath.Join("/", root, file), MaxFileSize) // Most hosts have neither file.
-		settings = append(settings, parse(string(text))...)
-	}
-	return settings
-}
-
-// parse returns the settings for single interfaces whose last line turns them on.
-func parse(text string) (settings []string) {
-	for line := range strings.Lines(text) {
-		name, value, _ := strings.Cut(line, "=")
-		name = strings.TrimSpace(name)
-		if InterfaceOf(name) == "" {
-			continue
-		}
-		settings = slices.DeleteFunc(settings, func(s string) bool { return s == name })
-		if strings.TrimSpace(value) == "1" {
-			settings = append(settings, name)
-		}
-	}
-	return settings
-}
-
-// Restore turns the saved settings on, as far as their interfaces exist. It changes nothing unless one of them is for the
-// gateway's TUN interface, because they then belong to another gateway.
-func Restore(root, tunnel string) (all error) {
-	settings := Saved(root)
-	if !slices.ContainsFunc(settings, func(s string) bool { return InterfaceOf(s) == tunnel }) {
-		return nil
-	}
-
-	for _, s := range settings {
-		path := filepath.Join("/", root, "proc/sys", s)
-		if valueAt(path) != "0" {
-			continue
-		}
-		if err := os.WriteFile(path, []byte("1"), 0o644); !errors.Is(err, fs.ErrNotExist) {
-			all = errors.Join(all, err)
-		}
-	}
-	return all
-}
-
 // IsOn reports whether the host forwards any of the packets of an IP version that arrive on an interface.
 func (v Version) IsOn(root, iface string) bool {
 	return slices.ContainsFunc([]string{v.Global, v.Setting(iface)}, func(s string) bool {
-		value := valueAt(filepath.Join("/", root, "proc/sys", s))
+		value := valueAt(settingPath(root, s))
 		return value != "" && value != "0"
 	})
 }
@@ -126,6 +98,8 @@ func IsAnyOn(root string) bool {
 	}
 	return false
 }
+
+func settingPath(root, setting string) string { return filepath.Join("/", root, "proc/sys", setting) }
 
 // valueAt returns "" if the kernel has no such setting.
 func valueAt(path string) string {

@@ -10,7 +10,7 @@ import (
 	_ "sheaf/internal/testbed/testenv"
 )
 
-func TestRestore(t *testing.T) {
+func TestSavedLinesAreApplied(t *testing.T) {
 	lan, tunnel, uplink := IPv4.Setting("lan.7"), IPv6.Setting("sheaf0"), IPv4.Setting("wan")
 	both := lan + "=1\n " + tunnel + " = 1\r\n"
 	for name, c := range map[string]struct {
@@ -42,10 +42,10 @@ func TestRestore(t *testing.T) {
 		}
 		write(c.file, c.text)
 
-		err := Restore(root, "sheaf0")
+		faults := NewKeeper(KeeperConfig{Root: root, Tunnel: "sheaf0"}).Faults()
 		got := slices.DeleteFunc(settings, func(s string) bool { return valueAt(filepath.Join(root, "proc/sys", s)) == "0" })
-		if err != nil || !slices.Equal(got, c.want) {
-			t.Errorf("%s: turned on %q with the error %v, want %q", name, got, err, c.want)
+		if faults != nil || !slices.Equal(got, c.want) {
+			t.Errorf("%s: turned on %q with the faults %q, want %q", name, got, faults, c.want)
 		}
 		if got, want := IPv6.IsOn(root, "sheaf0"), len(c.want) > 0; got != want || IsAnyOn(root) != want {
 			t.Errorf("%s: the tunnel forwards: %v, and any interface: %v, want %v", name, got, IsAnyOn(root), want)
@@ -56,7 +56,9 @@ func TestRestore(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	f.Add("net/ipv4/conf/lan/forwarding=1\nnet/ipv4/conf/../forwarding=1\nnet/ipv6/conf/a/b/force_forwarding=1")
 	f.Fuzz(func(t *testing.T, text string) {
-		for _, s := range parse(text) {
+		var l lines
+		l.parse(text)
+		for _, s := range slices.Concat(l.on, l.off) {
 			if filepath.Clean(s) != s || strings.Count(s, "/") != 4 {
 				t.Errorf("%q is no setting of one interface", s)
 			}

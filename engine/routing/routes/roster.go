@@ -52,6 +52,13 @@ func NewRoster(cfg *config.Config, own tunnel.Fingerprint, log *slog.Logger) (*R
 // All returns the peers of the tables and the files. After Start, the caller holds mu.
 func (r *Roster) All() []config.Peer { return slices.Concat(r.cfg.Peers, r.dir.Peers()) }
 
+// Current returns the configuration and the peers that are in effect, which must not be modified.
+func (r *Roster) Current() (*config.Config, []config.Peer) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.cfg, r.All()
+}
+
 // Start configures the peers, which the tunnel must have been created with.
 func (r *Roster) Start(t *tunnel.Tunnel, set *peers.Set, editor *Editor, f *Failover) error {
 	r.mu.Lock()

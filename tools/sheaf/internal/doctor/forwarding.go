@@ -2,14 +2,12 @@ package doctor
 
 import (
 	"cmp"
-	"maps"
 	"net/netip"
 	"slices"
 	"strings"
 
-	"sheaf/engine"
 	"sheaf/engine/config"
-	"sheaf/engine/config/setkeys"
+	"sheaf/engine/config/configedit"
 	"sheaf/engine/host/forwarding"
 	"sheaf/internal/base/advice"
 	"sheaf/internal/base/cidr"
@@ -50,37 +48,19 @@ func (t *transit) unnamedVersions() (all []netip.Prefix) {
 
 // transit works out what this host must forward.
 func (d *doctor) transit() (t transit) {
-	peers := d.cfg.Peers
-	if d.cfg.Enrol != nil { // This peer stands for the sites that have yet to join.
-		peers = append(slices.Clone(peers), engine.Peer{Reach: d.cfg.Enrol.Reach})
+	var note *configedit.JoinNote
+	if invited, recorded := d.joinNote(); recorded {
+		note = &invited
 	}
-	invited, recorded := d.joinNote()
-	var unrestricted []config.Prefix
-	servers := map[netip.AddrPort]bool{}
-	for _, p := range peers {
-		reach, _ := config.ParseReach(setkeys.AccessOf(d.cfg, p.Site).Reach(p.Reach)) // The configuration is valid.
-		destinations := reach.Prefixes
-		for _, s := range reach.Services {
-			if !terminates(d.cfg, s) {
-				destinations = append(destinations, hostPrefix(s.Addr()))
-				servers[s] = true
-			}
-		}
-		if recorded { // The LANs' devices get their replies whatever reach says.
-			destinations = append(destinations, invited.LANs...)
-		} else if reach.Local {
-			unrestricted = append(unrestricted, p.Allowed...)
-			t.unknown = true
-		}
-		for _, lan := range destinations {
-			if !slices.Contains(t.lans, lan) && !d.isGatewayAddress(lan) && !d.belongsToGuests(lan) {
-				t.lans = append(t.lans, lan)
-				t.addVersionOf(lan)
-			}
-		}
+	named := forwarding.NamedBy(d.cfg, d.cfg.Peers, note, d.isGatewayAddress)
+
+	t.lans = named.LANs
+	t.servers = named.Servers
+	t.unknown = named.IsIncomplete
+	for _, lan := range t.lans {
+		t.addVersionOf(lan)
 	}
-	t.servers = slices.SortedFunc(maps.Keys(servers), netip.AddrPort.Compare)
-	d.guessTransit(&t, unrestricted)
+	d.guessTransit(&t, named.Unrestricted)
 	return t
 }
 
@@ -139,20 +119,8 @@ func (d *doctor) belongsToGuests(p netip.Prefix) bool {
 }
 
 // terminates reports whether the gateway itself accepts the connections to a server.
-func terminates(cfg *engine.Config, server netip.AddrPort) bool {
-	var servers []string
-	for _, t := range cfg.TLS {
-		if t.Certificate != "" {
-			servers = append(servers, t.Servers...)
-		}
-	}
-	for _, u := range cfg.Upstreams {
-		servers = append(servers, u.Servers...)
-	}
-	return slices.ContainsFunc(servers, func(text string) bool {
-		s, _ := netip.ParseAddrPort(text)
-		return s == server
-	})
+func terminates(cfg *config.Config, server netip.AddrPort) bool {
+	return forwarding.Terminates(cfg, server)
 }
 
 // checkForwarding checks whether the host forwards packets between its network
@@ -209,7 +177,12 @@ func (d *doctor) checkForwardingOf(v forwarding.Version, lans []netip.Prefix) {
 	f := d.host.setup().PlanForwarding(d.net, v, tunnel, d.forwardedLANs(v, lans))
 	switch closed := f.Closed(); {
 	case len(closed) > 0:
-		d.warn(subjectForwarding, d.fixForLANs(fixForwarding(f, "", closed...), lans...),
+		var condition string
+		if closed[0] != f.Interfaces[0] && slices.ContainsFunc(closed, d.isUplink) { // The set-up has left the uplink out.
+			condition = "if the uplink's addresses overlap a LAN by accident, connect that LAN; " +
+				"only if the devices are on the uplink, whose neighbours can then reach this host's other networks, "
+		}
+		d.warn(subjectForwarding, d.fixForLANs(fixForwarding(f, condition, closed...), lans...),
 			"%s is 0, and forwarding is off on %s, so packets from other hosts are dropped", global, strings.Join(closed, ", "))
 	case len(f.Unplaced) > 0:
 		fix := plain("connect that LAN, and run doctor again")
@@ -219,6 +192,11 @@ func (d *doctor) checkForwardingOf(v forwarding.Version, lans []netip.Prefix) {
 		}
 		d.warn(subjectForwarding, fix, "this host forwards only on %s, and has no address or route in %s",
 			strings.Join(f.Interfaces, ", "), display.List(f.Unplaced))
+	case len(f.Doubtful) > 0:
+		d.skip(subjectForwarding,
+			"not checked whether devices are on the uplink %s, which does not forward although its addresses overlap a LAN; %s",
+			strings.Join(f.Doubtful, ", "), fixForwarding(f, "only if they are, ", f.Doubtful...).Text)
+		d.checkUplinkForwarding(f, v)
 	default:
 		d.ok(subjectForwarding, "%v is forwarded on %s", v, strings.Join(f.Interfaces, ", "))
 		d.checkUplinkForwarding(f, v)

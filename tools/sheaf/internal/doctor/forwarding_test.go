@@ -70,6 +70,18 @@ func TestForwardingOnSingleInterfaces(t *testing.T) {
 	}
 }
 
+func TestOverlappingUplinkIsNotOpened(t *testing.T) {
+	x := &trial{T: t, fakeHost: newFakeHost(t)}
+	x.reaching("10.99.0.2", "reach = ['10.1.0.0/16']")
+	x.net.Interface("eth1").IsUp = true
+	x.net.Addresses = append(x.net.Addresses, machine.Entry{Prefix: netip.MustParsePrefix("10.1.7.1/16"), Interface: "eth1"})
+	x.set(t, "/proc/sys/net/ipv4/ip_forward", "0")
+	x.set(t, "/proc/sys/net/ipv4/conf/eth0/forwarding", "0")
+	x.set(t, "/proc/sys/net/ipv4/conf/eth1/forwarding", "1")
+	x.set(t, "/etc/sysctl.d/90-sheaf.conf", "net/ipv4/conf/sheaf0/forwarding=1")
+	clitest.WantWords(t, strings.Join(x.findings("forwarding"), " "), "skip forwarding not checked whether devices are on the uplink eth0")
+}
+
 func TestDirectPathNeedsTheUplinksReplies(t *testing.T) {
 	for uplinkForwards, want := range map[string]bool{"0": true, "1": false} {
 		x := &trial{T: t, fakeHost: newFakeHost(t)}

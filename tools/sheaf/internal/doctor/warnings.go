@@ -73,7 +73,7 @@ func (p problem) explains(w view.Warning) bool {
 		return true
 	case w.Topic == view.TopicInterface:
 		return p.isFailure &&
-			slices.Contains([]subject{subjectInterface, subjectAddress, subjectRoutes, subjectIPRules}, p.subject)
+			slices.Contains([]subject{subjectInterface, subjectAddress, subjectRoutes, subjectIPRules, subjectFirewall}, p.subject)
 	}
 	return p.isFailure && p.subject == topicSubjects[w.Topic]
 }

@@ -61,6 +61,10 @@ func TestInterfacesThatForward(t *testing.T) {
 		"one server":           {"10.2.0.10/32", []string{wan + " 10.0.0.0/8", "lan 10.2.0.1/24"}, "[sheaf0 lan] []"},
 		"several segments":     {"10.2.0.0/16", []string{wan, "a 10.2.0.1/24", "b 10.9.0.1/24 10.2.7.0/24"}, "[sheaf0 a b] []"},
 		"a modem's network":    {"10.2.0.0/24", []string{"wan 10.64.3.7/8 0.0.0.0/0", "lan 10.2.0.1/24"}, "[sheaf0 lan] []"},
+		"an uplink's lease":    {"10.2.0.0/24", []string{"wan 10.2.0.57/24 0.0.0.0/0", "lan 10.2.0.1/24"}, "[sheaf0 lan] []"},
+		"a lease in a range":   {"10.0.0.0/8", []string{"wan 10.64.3.7/24 0.0.0.0/0", "lan 10.2.0.1/24"}, "[sheaf0 lan] []"},
+		"a part of the uplink": {"192.0.2.0/24", []string{wan, "shim 192.0.2.192/27"}, "[sheaf0 wan shim] []"},
+		"a container's bridge": {"172.16.0.0/12", []string{"wan 172.31.0.5/20 0.0.0.0/0", "docker0 172.17.0.1/16"}, "[sheaf0 wan docker0] []"},
 		"a modem's address":    {"10.0.0.0/8", []string{"ppp 10.64.64.64/32 0.0.0.0/0", "lan 10.2.0.1/24"}, "[sheaf0 lan] []"},
 		"the Internet":         {"0.0.0.0/0", []string{"ppp 10.64.64.64/32 0.0.0.0/0"}, "[sheaf0 ppp] []"},
 		"a cloud's other zone": {"10.2.0.0/24", []string{wan}, "[sheaf0 wan] []"},
@@ -95,8 +99,8 @@ func TestForwardingIsSavedAndUndone(t *testing.T) {
 		text, _, err := h.prepare(t, "/data/sheaf.toml", true)
 		clitest.Must(t, err)
 		h.wantUplinkClosed(t)
-		if got := forwarding.Saved(h.Root); len(got) != 4 || !h.Has(file) || !forwarding.IPv6.IsOn(h.Root, "lan") {
-			t.Errorf("saved %q, want the LAN and the tunnel for each version in %s", got, file)
+		if got := forwarding.Saved(h.Root); len(got) != 6 || !h.Has(file) || !forwarding.IPv6.IsOn(h.Root, "lan") {
+			t.Errorf("saved %q, want the LAN, its stand-in and the tunnel for each version in %s", got, file)
 		}
 		if got, want := strings.Contains(text, "until the next reboot"), file != SysctlFile; got != want {
 			t.Errorf("with %s, got:\n%s", file, text)
@@ -123,6 +127,81 @@ func TestForwardingIsSavedAndUndone(t *testing.T) {
 		// The kernel still has the settings, but a reboot would lose them.
 		text, _, _ = h.prepare(t, "/data/sheaf.toml", false)
 		clitest.WantWords(t, text, "echo "+lanForwards+"=1")
+	}
+}
+
+func TestStandInsAreSavedOnlyWhereNeeded(t *testing.T) {
+	const tunnel, anyLAN, anyUplink = "net/ipv4/conf/sheaf0/forwarding=1\n", "sheaf0:lans", "sheaf0:uplink"
+	for name, c := range map[string]struct {
+		lan, saved string
+		want       []string
+	}{
+		"a router":              {"10.2.0.0/24", "", []string{anyLAN}},
+		"beside the router":     {"192.0.2.0/24", "", []string{anyLAN, anyUplink}},
+		"a further LAN":         {"10.2.0.0/24", tunnel, nil},
+		"a LAN that comes late": {"10.3.0.0/24", tunnel, []string{anyLAN}},
+	} {
+		h := newClosedHost(t, true, map[string]string{SysctlFile: c.saved})
+		enable, _ := h.forwarding(Gateway{LANs: []netip.Prefix{netip.MustParsePrefix(c.lan)}})
+		_, err := enable.apply()
+		clitest.Must(t, err)
+
+		var got []string
+		for _, s := range forwarding.Saved(h.Root) {
+			if strings.Contains(s, ":") {
+				got = append(got, forwarding.InterfaceOf(s))
+			}
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: saved the stand-ins %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestOverlappingUplinkIsNamed(t *testing.T) {
+	h := newClosedHost(t, true, map[string]string{})
+	h.connect("lan 10.2.0.1/24", "wan 10.2.0.57/24 0.0.0.0/0")
+	text, _, err := h.prepare(t, "/data/sheaf.toml", true)
+	clitest.Must(t, err)
+	h.wantUplinkClosed(t)
+	clitest.WantWords(t, text, "The uplink wan does not forward IPv4")
+}
+
+func TestPurgeNamesTheInterfaceToWhichALANHasMoved(t *testing.T) {
+	h := newClosedHost(t, true, map[string]string{SysctlFile: "net/ipv4/conf/sheaf0/forwarding=1\n"})
+	clitest.WriteText(t, h.File("/proc/sys/"+lanForwards), "1")
+	var out strings.Builder
+	former := Former{Tunnel: "sheaf0", OwnsSysctl: true, LANs: []netip.Prefix{netip.MustParsePrefix("10.2.0.0/24")}}
+	h.PlanUndo(t.Context(), former).Write(&out)
+	clitest.WantWords(t, out.String(), "sysctl -w "+lanForwards+"=0")
+}
+
+func TestRulesForALaterDocker(t *testing.T) {
+	const in, out = "-i sheaf0 -o lan0 -d 10.2.0.0/24 -j ACCEPT\n", "-i lan0 -o sheaf0 -s 10.2.0.0/24 -j ACCEPT\n"
+	for name, c := range map[string]struct {
+		key, value string
+		want       int // It counts the rules below the heading.
+	}{
+		"no firewall":      {"iptables-save", "", 2},
+		"an open chain":    {"iptables-save", "*filter\n:FORWARD ACCEPT\n", 2},
+		"pasted before":    {"iptables-save", "*filter\n:FORWARD ACCEPT\n-A FORWARD " + in + "-A FORWARD " + out, 0},
+		"a closed chain":   {"iptables-save", "*filter\n:FORWARD DROP\n", 0},
+		"ufw":              {"env LC_ALL=C ufw status", "Status: active", 0},
+		"forwards already": {"/proc/sys/" + forwarding.IPv4.Global, "1", 0},
+	} {
+		contents := map[string]string{"/proc/sys/" + forwarding.IPv4.Global: "0"}
+		contents[c.key] = c.value
+		var text strings.Builder
+		g := Gateway{Listen: 4747, LANs: []netip.Prefix{netip.MustParsePrefix("10.2.0.0/24")}}
+		_, forDocker := newFakeHost(t, contents).firewall(t.Context(), g)
+		forDocker.write(&text)
+
+		if len(forDocker.commands) != c.want {
+			t.Errorf("%s: got %q, want %d rules", name, forDocker.commands, c.want)
+		}
+		if want := "iptables -I FORWARD " + in + "    sudo iptables -I FORWARD " + out; c.want > 0 && !strings.HasSuffix(text.String(), want) {
+			t.Errorf("%s: got %q, want it to end in %q", name, &text, want)
+		}
 	}
 }
 

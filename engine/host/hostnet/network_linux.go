@@ -1,4 +1,4 @@
-package machine
+package hostnet
 
 import (
 	"encoding/binary"
@@ -19,11 +19,14 @@ func ReadNetwork() (*Network, error) {
 	links, linksErr := netlink.LinkList()
 	names := map[int]string{}
 	for _, l := range links {
+		names[l.Attrs().Index] = l.Attrs().Name
+	}
+	for _, l := range links {
 		a := l.Attrs()
-		names[a.Index] = a.Name
 		i := newInterface(a.Name, a.MTU, a.Flags)
 		i.LacksCarrier = a.RawFlags&unix.IFF_LOWER_UP == 0
 		i.IsTUN = l.Type() == "tuntap"
+		i.Master = names[a.MasterIndex]
 		n.Interfaces = append(n.Interfaces, i)
 	}
 	addresses, addressesErr := netlink.AddrList(nil, netlink.FAMILY_ALL)
