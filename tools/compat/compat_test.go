@@ -42,7 +42,7 @@ var checks = []check{
 	{"outputs", checkOutputs}, {"files", checkFiles}, {"fleet", checkFleet}, {"traffic", checkTraffic}, {"tls", checkTLS},
 	{"bills", checkBills}, {"addresses", checkAddresses}, {"subnets", checkSubnets},
 	{"settings", checkSettings}, {"split", checkSplit}, {"transfers", checkTransfers},
-	{"refusal", checkRefusal}, {"set", checkSet}, {"identities", checkIdentities}, {"note", checkJoinNote},
+	{"refusal", checkRefusal}, {"set", checkSet}, {"identities", checkIdentities},
 	{"stop", checkStop}, {"strict", checkStrictIdentities}, {"tls-site", checkTLSSite}, {"bridge", checkBridge},
 	{"facts", checkJoinFacts}, {"relay", checkBridgeRelay}, {"retained", checkRetained}, {"proofs", checkProofs},
 	{"logs", checkLogs}, {"init", checkInit}, {"leases", checkLeases}, {"replicas", checkReplicas}, {"rootless", checkRootless},

@@ -35,7 +35,6 @@
 //	identities  site identities, chosen by a device's certificate
 //	strict      strict identities
 //	tls-site    the peer file of a site that has joined with --tls
-//	note        the record that join writes for doctor
 //	facts       the file with the facts of a join
 //	bridge      the file that "sheaf bridge" writes for mosquitto (this and the next two need user namespaces)
 //	relay       the gateway's record of a bridge, and the bridge's traffic

@@ -75,7 +75,7 @@ func checkBills(t *testing.T, old, next *build) []string {
 	site.stop()
 	hub.stop()
 	f.requireFormat(t, "hub.bills", 1)
-	f.requireFormat(t, "peers/site.toml", 2)
+	f.requireFormat(t, "peers/site.toml", 3)
 
 	list := func(b *build) (l billList) {
 		defer f.start(t, b, "hub").stop()
@@ -180,29 +180,10 @@ tun = { address = "10.98.255.254/32" }
 enrol = { directory = "invitations", endpoint = "192.0.2.1:4747", pool = "10.98.0.0/17", routes = "10.2.0.0/24" }
 `
 
-// checkJoinNote requires the record that old's join has written for doctor to keep its meaning, and a repeated join
-// to leave it as it is.
-func checkJoinNote(t *testing.T, old, next *build) []string {
-	f := newFleet(t, old, next)
-	f.token = f.command(t, old, "invite", "depot", "--subnet", "192.168.78.0/24", "--reach", "10.2.0.10:1883")
-	f.start(t, old, "hub")
-	must(t, f.joiner(t, old)("depot"))
-	written := readFile(t, f.path("depot/sheaf.toml"))
-	if !strings.Contains(written, `"sheaf doctor" (version 1)`) {
-		t.Fatalf("the site has no record of format 1:\n%s", written)
-	}
-	var breaks report
-	note, _ := configedit.ParseJoinNote(written)
-	breaks.add("upgrade", difference("[192.168.78.0/24] [10.2.0.10:1883]", fmt.Sprint(note.LANs, note.Brokers)))
-	breaks.add("repeating the join", f.joiner(t, next)("depot"))
-	breaks.add("the file after that", difference(written, readFile(t, f.path("depot/sheaf.toml"))))
-	return breaks
-}
-
 var commentLine = regexp.MustCompile(`(?m)^#.*\n`)
 
 // checkJoinFacts requires each build to recognise a site that the other build has joined, by its stored facts alone.
-// The configuration loses its comments, which repeat those facts.
+// The configuration loses its comments.
 func checkJoinFacts(t *testing.T, old, next *build) []string {
 	var breaks report
 	f := newFleet(t, old, next)
