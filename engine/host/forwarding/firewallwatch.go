@@ -11,7 +11,7 @@ import (
 
 // firewallRestRatio is how many times as long as it has worked a FirewallWatch rests. Some hosts have large rulesets that
 // change all the time.
-const firewallRestRatio = 50
+const firewallRestRatio = 20
 
 // A FirewallWatch reports the LANs whose packets the host's firewall drops.
 type FirewallWatch struct {
