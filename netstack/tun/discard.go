@@ -24,7 +24,7 @@ func (p *policy) discard(to netip.Addr, f flow, err error) (Detour, bool) {
 	}
 
 	// Forwarded packets also fail for other reasons, such as rp_filter, and a plain filter deserves no lasting warning.
-	return d, !d.MayBeIntended() || (d.Priority != 0 && p.mayBeKillSwitch(culprit))
+	return d, !d.MayBeIntended() || (d.Priority != 0 && p.mayBeKillSwitch(culprit) && !p.needsMark(p.foreign[culprit]))
 }
 
 // mayBeKillSwitch reports whether the foreign rule with an index may discard packets only because a VPN or an uplink is
@@ -33,6 +33,20 @@ func (p *policy) mayBeKillSwitch(index int) bool {
 	r := p.foreign[index]
 	return slices.ContainsFunc(p.foreign[:index+1], func(other rule) bool {
 		return other.family == r.family && other.action == unix.FR_ACT_TO_TBL && other.neededMark() == r.neededMark()
+	})
+}
+
+// needsMark reports whether a rule discards only what the firewall has failed to mark for an earlier rule, as on GL.iNet's
+// routers. The flows without a mark then stand for no real packets. The marks of Tailscale and mwan3 do not count, because
+// each has a rule of its own that discards.
+func (p *policy) needsMark(r rule) bool {
+	if r.from.IsValid() || r.to.IsValid() || r.neededMark() != 0 {
+		return false
+	}
+	return slices.ContainsFunc(p.all, func(earlier rule) bool {
+		routesByMark := earlier.action == unix.FR_ACT_TO_TBL && earlier.neededMark() != 0 && !earlier.isOwn()
+		return routesByMark && earlier.family == r.family && earlier.priority < r.priority &&
+			!slices.ContainsFunc(p.foreign, func(other rule) bool { return other.discards() && other.neededMark() == earlier.mark })
 	})
 }
 

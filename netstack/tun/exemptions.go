@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"sheaf/internal/base/prefixtable"
 	"sheaf/parsers/ip"
@@ -176,22 +175,9 @@ func (t *Interface) updateBypass() {
 // keepBypass updates the bypass whenever the host's routes change, until done is closed. It uses at most a tenth
 // of a CPU.
 func (t *Interface) keepBypass(done <-chan struct{}) {
-	for rest := time.After(0); ; {
-		select {
-		case <-rest:
-		case <-done:
-			return
-		}
-		select {
-		case <-t.exempt.stale:
-		case <-done:
-			return
-		}
-
+	repeatWhenStale(done, t.exempt.stale, 0, func() {
 		t.routing.Lock()
-		began := time.Now()
+		defer t.routing.Unlock()
 		t.updateBypass()
-		t.routing.Unlock()
-		rest = time.After(9 * time.Since(began))
-	}
+	})
 }

@@ -25,7 +25,7 @@ import (
 func (t *Interface) Keep(report func(Repair)) {
 	changed := make(chan struct{}, 1)
 	go watchNetlink(t.events, changed, func(m syscall.NetlinkMessage) bool {
-		signal(t.policy.stale)
+		t.policy.invalidate()
 		if t.concernsBypass(m) {
 			signal(t.exempt.stale)
 		}
@@ -55,7 +55,7 @@ func (t *Interface) Keep(report func(Repair)) {
 				return
 			}
 			signal(t.exempt.stale) // Messages may have been lost.
-			signal(t.policy.stale)
+			t.policy.invalidate()
 			arm()
 		case <-t.failed:
 			arm()
@@ -113,6 +113,26 @@ func signal(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:
+	}
+}
+
+// repeatWhenStale calls update after each signal on stale, until done is closed. It rests in between for at least
+// minRest, and long enough to use at most a tenth of a CPU.
+func repeatWhenStale(done, stale <-chan struct{}, minRest time.Duration, update func()) {
+	for {
+		select {
+		case <-stale:
+		case <-done:
+			return
+		}
+
+		began := time.Now()
+		update()
+		select {
+		case <-time.After(max(minRest, 9*time.Since(began))):
+		case <-done:
+			return
+		}
 	}
 }
 

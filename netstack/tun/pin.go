@@ -88,5 +88,5 @@ func tunnelLinks(handle *netlink.Handle) (map[int]bool, error) {
 	return tunnels, nil
 }
 
-// belongsToPins reports whether a rule is a pin, an exception, a shortcut, or the rule at which the exceptions land.
+// belongsToPins reports whether a rule is a pin, or one of those in pinexceptions.go.
 func (r rule) belongsToPins() bool { return r.owner() == pinMarker }

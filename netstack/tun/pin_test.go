@@ -22,6 +22,9 @@ const (
 	marked      = " mark 0x200"
 )
 
+// prohibited is what routeOf returns for a packet that meets a barrier.
+const prohibited = "RTNETLINK answers: Permission denied\n"
+
 // repin does what WatchPolicy does after a change, and checks that a further update would change nothing.
 func repin(t *testing.T, d *Interface) {
 	t.Helper()
@@ -53,8 +56,8 @@ func TestPins(t *testing.T) {
 	for name, test := range map[string]struct {
 		prefixes []string
 		commands string
-		// The first queries must lead into the tunnel, and the others must keep the result that they have without pins.
-		tunnelled, kept []string
+		// The first queries must lead into the tunnel, and the second must keep the result that they have without pins.
+		tunnelled, kept, discarded []string
 	}{
 		"source":        {commands: "rule add pref 2002 from 10.1.0.0/24 lookup 52", tunnelled: []string{device}, kept: []string{"10.3.0.9" + fromDevice4}},
 		"mark":          {commands: "rule add pref 2002 fwmark 0x200/0x3f00 lookup 52", tunnelled: []string{device + marked, "10.2.0.9" + marked}},
@@ -68,12 +71,12 @@ func TestPins(t *testing.T) {
 		"kill switch":   {commands: "rule add pref 2002 iif lan lookup 52;rule add pref 2003 iif lan prohibit", tunnelled: []string{device}},
 		"narrower VPN": {
 			commands:  "rule add pref 2002 from 10.1.0.8/29 lookup 52;rule add pref 2003 iif lan prohibit",
-			tunnelled: []string{device}, kept: []string{filtered},
+			tunnelled: []string{device}, discarded: []string{filtered},
 		},
 		"two kill switches": {
 			commands: "rule add pref 2001 fwmark 0x200 lookup 54;rule add pref 2002 fwmark 0x200 unreachable;" +
 				"rule add pref 2003 iif lan lookup 52;rule add pref 2004 iif lan blackhole",
-			tunnelled: []string{device}, kept: []string{device + marked},
+			tunnelled: []string{device}, discarded: []string{device + marked},
 		},
 		"kill switch in the table": {commands: "route add blackhole default metric 9 table 52;rule add pref 2002 iif lan lookup 52", tunnelled: []string{device}},
 
@@ -85,11 +88,11 @@ func TestPins(t *testing.T) {
 		},
 		"filter behind a default route": {
 			commands:  "rule add pref 220 lookup 52;rule add pref 2000 from 10.1.0.7 to 10.0.0.0/8 prohibit",
-			tunnelled: []string{device}, kept: []string{filtered},
+			tunnelled: []string{device}, kept: []string{"10.3.0.9 from 10.1.0.7 iif lan"}, discarded: []string{filtered},
 		},
 		"filter in IPv6": {
 			commands:  "-6 rule add pref 220 lookup 220;-6 rule add pref 2000 from fd01::7 blackhole",
-			tunnelled: []string{device6}, kept: []string{"fd02::9 from fd01::7 iif lan"},
+			tunnelled: []string{device6}, discarded: []string{"fd02::9 from fd01::7 iif lan"},
 		},
 		"filter in a table": {
 			commands:  "route add prohibit default table 54;rule add pref 2000 from 10.1.0.7 lookup 54",
@@ -98,9 +101,37 @@ func TestPins(t *testing.T) {
 		"table that discards one prefix": {
 			prefixes:  []string{"10.2.0.0/24", "192.168.2.0/24"},
 			commands:  "route add blackhole 10.0.0.0/8 table 52;rule add pref 2002 iif lan lookup 52",
-			tunnelled: []string{"192.168.2.9" + fromDevice4}, kept: []string{device},
+			tunnelled: []string{"192.168.2.9" + fromDevice4}, discarded: []string{device},
 		},
-		"no room for shortcuts": {commands: "rule add pref 3 iif lan lookup 52;rule add pref 4 from 10.1.0.7 prohibit", tunnelled: []string{device}, kept: []string{filtered}},
+		"rules without room before them": {
+			commands: "rule add pref 1 iif lan lookup 54;rule add pref 2 iif lan prohibit;rule add pref 5000 oif vpn lookup 52;route add default dev vpn",
+			kept:     []string{device, "198.51.100.1" + fromDevice4},
+		},
+		"kill switch behind the earliest rule": {
+			commands:  "rule add pref 1 iif lo lookup 54;rule add pref 2002 iif lan lookup 52;rule add pref 2003 iif lan prohibit",
+			tunnelled: []string{device},
+		},
+		"numbered from one": {commands: "rule add pref 1 lookup 54;rule add pref 2 lookup 55;rule add pref 3 lookup 52", tunnelled: []string{device}},
+		"kill switch behind a goto": {
+			commands:  "rule add pref 2000 fwmark 7 goto 2002;rule add pref 2002 iif lan lookup 52;rule add pref 2003 iif lan prohibit",
+			tunnelled: []string{device},
+		},
+		"filter for one server": {commands: "rule add pref 2002 iif lan lookup 52;rule add pref 2003 to 10.2.0.10 prohibit", tunnelled: []string{device}, discarded: []string{"10.2.0.10" + fromDevice4}},
+		"default route for one source": {
+			commands:  "-6 route add default from fd01::8/125 dev vpn table 54;-6 rule add pref 2002 iif lan lookup 54;-6 rule add pref 2003 iif lan prohibit",
+			tunnelled: []string{device6}, kept: []string{"fd02::9 from fd01::7 iif lan"},
+		},
+		"guard for private ranges": {commands: "rule add pref 2002 iif lan lookup 52;rule add pref 2003 to 10.0.0.0/8 unreachable", tunnelled: []string{device}},
+		"kill switch and a thrown LAN": {
+			prefixes:  []string{"10.0.0.0/8", "fd02::/64"},
+			commands:  "route add throw 10.1.0.0/24 table 52;rule add pref 2002 lookup 52;rule add pref 2003 iif lan prohibit",
+			tunnelled: []string{device},
+		},
+		"filter with an exception": {
+			commands: "rule add pref 220 lookup 220;rule add pref 1999 from 10.1.0.7 to 10.2.0.10 lookup main;" +
+				"rule add pref 2000 from 10.1.0.7 to 10.0.0.0/8 prohibit",
+			tunnelled: []string{device, "10.2.0.10 from 10.1.0.7 iif lan"}, kept: []string{filtered},
+		},
 
 		"specific route":    {commands: "rule add pref 5270 lookup 53;rule add pref 5271 lookup 52", tunnelled: []string{device}, kept: []string{"10.2.0.10"}},
 		"specific in IPv6":  {commands: "-6 route add fd02::10 dev vpn table 52;-6 rule add pref 50 lookup 52", tunnelled: []string{device6}, kept: []string{"fd02::10"}},
@@ -149,6 +180,7 @@ func TestPins(t *testing.T) {
 			ipCommand(t, strings.Split(test.commands, ";")...)
 			repin(t, d)
 			wantRoute(t, d.Name(), test.tunnelled...)
+			wantRoute(t, prohibited, test.discarded...)
 
 			pinned := make(map[string]string)
 			for _, query := range test.kept {
@@ -272,19 +304,38 @@ func TestWiderExceptionReplacesNarrowerOne(t *testing.T) {
 
 // wg-quick repeats this deletion until its own rule is gone.
 func TestWgQuickDeletesOnlyItsOwnRule(t *testing.T) {
-	for _, prefix := range nettest.Prefixes("10.2.0.0/24", "0.0.0.0/0") {
-		t.Run(prefix.String(), func(t *testing.T) {
-			d := openRouter(t, prefix)
+	for name, test := range map[string]struct {
+		prefix   string
+		fallback uint32
+	}{
+		"subnet":                           {"10.2.0.0/24", testFallback},
+		"default route":                    {"0.0.0.0/0", testFallback},
+		"default route without a fallback": {"0.0.0.0/0", 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := openRouter(t, netip.MustParsePrefix(test.prefix))
+			must(t, d.SetFallback(test.fallback))
 			ipCommand(t, "rule add not fwmark 51820 table 52", "rule add table main suppress_prefixlength 0")
 			repin(t, d)
 			before := pinRules(t)
-			ipCommand(t, "rule delete table main suppress_prefixlength 0")
+			wantRoute(t, d.Name(), "10.2.0.9"+fromDevice4)
+			ipCommand(t, "rule delete table 52", "rule delete table main suppress_prefixlength 0")
 			if after := pinRules(t); after != before {
 				t.Errorf("the deletion has changed the pins from\n%s\nto\n%s", before, after)
 			}
 			wantRoute(t, d.Name(), "10.2.0.9"+fromDevice4)
 		})
 	}
+}
+
+// The pins of a stopped gateway do not follow the host's tables.
+func TestVPNThatComesUpLaterGetsNoPacket(t *testing.T) {
+	d := openRouter(t, netip.MustParsePrefix("10.2.0.0/24"))
+	ipCommand(t, "rule add pref 2002 iif lan lookup 54", "rule add pref 2003 iif lan prohibit")
+	must(t, d.Close())
+	ipCommand(t, "route add default dev vpn table 54")
+	wantRoute(t, prohibited, "10.2.0.9"+fromDevice4)
+	wantRoute(t, "vpn", "10.3.0.9"+fromDevice4)
 }
 
 // A crash removes the routes and leaves the pins.
@@ -414,21 +465,21 @@ func TestPinsLetNoDiscardedPacketThrough(t *testing.T) {
 		must(t, ruleSet{owns: func(r rule) bool { return 0 < r.priority && r.priority < bypassPriority }}.update(d.kernel))
 		ipCommand(t, commands...)
 
-		unpinned := map[query]error{}
+		isDiscarded := map[query]bool{}
 		for _, to := range []netip.Addr{netip.MustParseAddr("10.2.0.9"), netip.MustParseAddr("192.168.2.9")} {
 			for _, f := range flows {
-				if r, err := d.kernel.lookUp(to, f); err != nil || r.link == d.index {
-					unpinned[query{to, f}] = err
-				}
+				_, err := d.kernel.lookUp(to, f)
+				isDiscarded[query{to, f}] = err != nil
 			}
 		}
 
 		d.updatePins()
 		must(t, d.pinErr)
-		for q, want := range unpinned {
-			if r, err := d.kernel.lookUp(q.to, q.flow); err != want || (err == nil && r.link != d.index) {
-				t.Fatalf("%+v: got the interface %d and %v, want the tunnel or %v as without pins\n%s\n%s",
-					q, r.link, err, want, strings.Join(commands, ""), pinRules(t))
+		for q, mustDiscard := range isDiscarded {
+			r, err := d.kernel.lookUp(q.to, q.flow)
+			if err == nil && (mustDiscard || r.link != d.index) {
+				t.Fatalf("%+v: got the interface %d, want no leak, and a discard if there is one without pins (%v)\n%s\n%s",
+					q, r.link, mustDiscard, strings.Join(commands, ""), pinRules(t))
 			}
 		}
 	}

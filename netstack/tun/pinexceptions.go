@@ -11,49 +11,40 @@ import (
 	"sheaf/internal/base/cidr"
 )
 
-// A pin must not let a packet through that the host's rules discard, so each rule that discards has an exception.
-// A VPN's kill switch selects the same packets as the VPN's own rule before it, and discards none of them while the
-// VPN's table has a route. For that time, a shortcut takes those packets past the later exceptions to the pins:
+// A pin must not let a packet through that the host's rules discard. The rules before the pins therefore repeat the
+// host's decision, in the order of the host's rules. A packet that a rule discards jumps to a barrier, unless a
+// shortcut has found that an earlier rule would route it. A VPN's kill switch so applies only while the VPN is down:
 //
-//	996:  from 10.1.0.7 goto 1000  This is the exception for the filter.
-//	997:  iif lan goto 999         This shortcut exists while table 2 has a route for the pins' prefixes.
-//	998:  iif lan goto 1000        This is the exception for the kill switch.
+//	994:  from 10.1.0.7 goto 1000   This exception leaves the packets to the filter.
+//	995:  iif lan goto 999          This shortcut exists while table 2 has a route for the pins' prefixes.
+//	996:  iif lan goto 998          This stands for the kill switch.
+//	997:  goto 999
+//	998:  to 10.2.0.0/16 prohibit   This is the barrier.
 //	999:  to 10.2.0.0/16 lookup main suppress_prefixlength 15
 //	1000: nop
 //	2001: from 10.1.0.7 prohibit
 //	2002: iif lan lookup 2
 //	2003: iif lan prohibit
 //
-// The exceptions and shortcuts keep the order of the host's rules, so the kernel itself decides which comes first for
-// a packet.
+// An exception could not replace the barrier. If table 2 got its route while no gateway runs, the packets would take it.
 
 // pinExceptions collects the rules that stand before the pins of one address family.
 type pinExceptions struct {
-	// stages holds exceptions at the even indexes and shortcuts at the odd ones. Each stage gets a priority of its own,
-	// so the order within a stage does not matter.
-	stages [][]selector
 	// respected are the host's rules whose packets skip the pins, whichever rule comes before them.
 	respected []rule
+	// ranges are the destinations whose packets skip the pins.
+	ranges []netip.Prefix
+	// jumps are the shortcuts and the jumps to the barrier, in the order of the host's rules.
+	jumps []jump
 	// firstOverridden is the priority of the first rule that the pins must come before.
 	firstOverridden uint32
 }
 
-// addAhead adds an exception that comes before all shortcuts.
-func (e *pinExceptions) addAhead(s selector) { e.stages[0] = append(e.stages[0], s) }
-
-// addStage adds exceptions or shortcuts behind all earlier ones.
-func (e *pinExceptions) addStage(selectors []selector, areShortcuts bool) {
-	if len(selectors) == 0 {
-		return
-	}
-	if isShortcutStage(len(e.stages)-1) != areShortcuts {
-		e.stages = append(e.stages, nil)
-	}
-	last := len(e.stages) - 1
-	e.stages[last] = append(e.stages[last], selectors...)
+// A jump takes packets to the pins if their outcome is routed, and to the barrier if it is discarded.
+type jump struct {
+	selectors []selector
+	outcome   outcome
 }
-
-func isShortcutStage(index int) bool { return index%2 == 1 }
 
 // classifyRules returns what the host's rules need. prefixes are the gateways' own, and pinned are those of the pins.
 func (p *pinPlanner) classifyRules(prefixes, pinned []netip.Prefix) *pinExceptions {
@@ -64,41 +55,65 @@ func (p *pinPlanner) classifyRules(prefixes, pinned []netip.Prefix) *pinExceptio
 		}
 	}
 
-	e := &pinExceptions{stages: make([][]selector, 1), firstOverridden: bypassPriority}
-	mayBeSkipped := false
+	e := &pinExceptions{firstOverridden: bypassPriority}
+	var skippedUntil uint32 // A goto may take a packet past the rules before this priority.
+	firstFilter := 0        // A filter is inserted at this index of the jumps.
 	for _, r := range p.rules {
 		to := r.to.Masked()
 		hasDestination := to.IsValid() && !r.isInverted
+		isSpecific := hasDestination && cidr.AnyCovers(prefixes, to)
+		mayHaveShortcut := r.priority >= skippedUntil && !r.isPartial // It must select no more packets than the rule.
+		isPastAllRules := r.action == unix.FR_ACT_GOTO && r.target >= bypassPriority
 
 		switch {
-		case r.looksUp(unix.RT_TABLE_MAIN), hasDestination && !slices.ContainsFunc(prefixes, to.Overlaps):
-			// The rule leads where the pins do, or has other packets.
+		case r.action == unix.FR_ACT_NOP, hasDestination && !slices.ContainsFunc(prefixes, to.Overlaps):
+			// The rule has no effect on the pins' packets.
+		case r.looksUp(unix.RT_TABLE_MAIN), isPastAllRules:
+			// The rule leads where the pins do, so it admits its packets in spite of any later rule.
+			if mayHaveShortcut && r.minBits <= 1 && !r.isOwn() {
+				e.jumps = append(e.jumps, jump{[]selector{r.selector}, routed})
+				firstFilter = len(e.jumps)
+			}
 		case r.belongsToSteering():
 			// An adopted server may lie in a refused prefix. In a routed one, the pin leads to the interface too.
 			if has, _ := p.tunnelled.Lookup(to.Addr()); !has.isInstalled {
 				e.respected = append(e.respected, r)
 			}
-		case r.action == unix.FR_ACT_NOP:
-		case isBypassTable(r.table), // The tunnel's own packets must take the uplink that the host chooses.
-			hasDestination && cidr.AnyCovers(prefixes, to), // The rule is as specific as the pin.
-			hasDestination && r.discards(),                 // The rule is a filter, whatever comes before it.
-			deliversLocally[r.table],                       // The packets are for a transparent proxy or the host.
-			r.out != "",                                    // The sender has chosen its interface.
-			r.looksUp(unix.RT_TABLE_UNSPEC):                // This is the rule for VRFs.
-			e.respected = append(e.respected, r)
-		case r.discards() && e.firstOverridden == bypassPriority:
+		case r.discards() && e.firstOverridden != bypassPriority:
+			// A rule that names a peer's subnet, or both ends, is a filter and no kill switch. It also applies to the
+			// packets that a default route would take first.
+			at := len(e.jumps)
+			if isSpecific || (hasDestination && (r.from.IsValid() || r.in != "")) {
+				at = firstFilter
+			}
+			e.jumps = slices.Insert(e.jumps, at, jump{[]selector{r.selector}, discarded})
+		case r.discards(), // No earlier rule can take the packets out of the tunnel.
+			isBypassTable(r.table),          // The tunnel's own packets must take the uplink that the host chooses.
+			isSpecific,                      // The rule is as specific as the pin.
+			deliversLocally[r.table],        // The packets are for a transparent proxy or the host.
+			r.out != "",                     // The sender has chosen its interface.
+			r.looksUp(unix.RT_TABLE_UNSPEC): // This is the rule for VRFs.
 			e.respected = append(e.respected, r)
 		default:
 			e.firstOverridden = min(e.firstOverridden, r.priority)
 			e.respected = append(e.respected, p.uplinkReplies(r)...)
-			e.addStage(p.partsOf(r, pinned, discarded), false)
-			if !mayBeSkipped && !r.isPartial { // A shortcut must not select more packets than the rule routes.
-				e.addStage(p.partsOf(r, pinned, routed), true)
+			e.jumps = append(e.jumps, jump{p.partsOf(r, pinned, discarded), discarded})
+			if mayHaveShortcut {
+				e.jumps = append(e.jumps, jump{p.partsOf(p.forRoutedSenders(r), pinned, routed), routed})
 			}
+			skippedUntil = max(skippedUntil, r.target)
 		}
-		mayBeSkipped = mayBeSkipped || (r.action == unix.FR_ACT_GOTO && r.target < bypassPriority && !r.isOwn())
 	}
 	return e
+}
+
+// forRoutedSenders narrows a rule to the sources of its table's default route, which OpenWrt limits to its IPv6 prefix.
+func (p *pinPlanner) forRoutedSenders(r rule) rule {
+	defaultRoute := p.tables.lookUp(r.table, netip.IPv6Unspecified())
+	if senders := defaultRoute.senders(); !r.isInverted && (!r.from.IsValid() || cidr.Covers(r.from, senders)) {
+		return r.withSource(senders)
+	}
+	return r
 }
 
 // partsOf returns selectors for the packets to the pinned prefixes for which a rule has an outcome.
@@ -123,7 +138,7 @@ func (p *pinPlanner) partsOf(r rule, pinned []netip.Prefix, wanted outcome) (par
 		}
 	}
 
-	// A destination would be inverted with the rest of a rule. In that doubt, the packets follow the host's rules.
+	// A destination would be inverted with the rest of a rule. In that doubt, a rule that discards wins.
 	switch {
 	case len(parts) == 0, !isWhole && r.isInverted && wanted == routed:
 		return nil
@@ -163,74 +178,97 @@ func (p *pinPlanner) uplinkReplies(r rule) (parts []rule) {
 	return parts
 }
 
-// place returns the priority of the pins among the host's rules, and the rules that must be added before the pins.
-func (e *pinExceptions) place(af int, hostRules []rule) (priority uint32, placed []rule) {
-	if last := len(e.stages) - 1; isShortcutStage(last) { // These shortcuts would skip no exception.
-		e.stages = e.stages[:last]
-	}
-
-	priority, hasRoom := e.freePriority(hostRules)
-	if !hasRoom && len(e.stages) > 1 {
-		e.dropShortcuts()
-		priority, _ = e.freePriority(hostRules)
-	}
-
-	first := priority - uint32(len(e.stages))
-	for _, r := range e.respected {
-		if r.priority >= first { // An earlier rule gets its packets anyway.
-			e.addAhead(r.selector)
+// stages joins the jumps that follow one another with the same outcome. Each stage gets a priority of its own, so the
+// order within it does not matter. There are none if no rule discards, and otherwise the last one takes all packets.
+func (e *pinExceptions) stages() (stages []jump) {
+	for _, j := range e.jumps {
+		switch last := len(stages) - 1; {
+		case len(j.selectors) == 0:
+		case last >= 0 && stages[last].outcome == j.outcome:
+			stages[last].selectors = append(stages[last].selectors, j.selectors...)
+		default:
+			stages = append(stages, j)
 		}
 	}
 
-	// A shortcut is added before the exceptions that it skips.
-	for i, stage := range e.stages {
-		jump := rule{family: af, priority: first + uint32(i), action: unix.FR_ACT_GOTO, table: pinMarker, target: priority + 1}
-		if isShortcutStage(i) {
-			jump.target = priority
-		}
-		for _, s := range stage {
-			jump.selector = s.widened()
-			placed = append(placed, jump)
-		}
+	if last := len(stages) - 1; last >= 0 && stages[last].outcome == routed {
+		stages = stages[:last]
 	}
-	if len(placed) == 0 {
-		return priority, nil
+	if len(stages) == 0 {
+		return nil
 	}
-
-	// The kernel can jump only to a rule that exists.
-	landing := rule{family: af, priority: priority + 1, action: unix.FR_ACT_NOP, table: pinMarker}
-	return priority, append([]rule{landing}, placed...)
+	return append(stages, jump{[]selector{{}}, routed})
 }
 
-// freePriority returns the priority for the pins. If there is room, no other rule has that priority or one of the
-// stages', whose rules would jump over it.
-func (e *pinExceptions) freePriority(hostRules []rule) (priority uint32, hasRoom bool) {
+// place returns the priority of the pins among the host's rules, and the rules that jump. If hasBarrier is set, the
+// barrier's rules must have the priority before that of the pins.
+func (e *pinExceptions) place(af int, hostRules []rule) (priority uint32, placed []rule, hasBarrier bool) {
+	stages := e.stages()
+	before := uint32(1) // This many priorities come before that of the pins. The first is for the exceptions.
+	if len(stages) > 0 {
+		before += uint32(len(stages)) + 1
+	}
+
+	first, isAhead := e.freePriorities(hostRules, before+1)
+	jumpsOverPins := func(r rule) bool { return r.priority > 0 }
+	if !isAhead && len(stages) == 0 && len(e.ranges) == 0 && !slices.ContainsFunc(e.respected, jumpsOverPins) {
+		return minPinPriority, nil, false // Without a jump, the pins can share the priority of another rule.
+	}
+	priority = first + before
+
+	add := func(s selector, at uint32, action uint8, target uint32) {
+		placed = append(placed, rule{family: af, priority: at, selector: s.widened(), action: action, table: pinMarker, target: target})
+	}
+	for _, r := range e.respected {
+		if r.priority >= first { // An earlier rule gets its packets anyway.
+			add(r.selector, first, unix.FR_ACT_GOTO, priority+1)
+		}
+	}
+	for _, to := range e.ranges {
+		add(selector{to: to}, first, unix.FR_ACT_GOTO, priority+1)
+	}
+	if len(placed) > 0 { // The kernel can jump only to a rule that exists.
+		add(selector{}, priority+1, unix.FR_ACT_NOP, 0)
+	}
+
+	for i, stage := range stages {
+		target := priority
+		if stage.outcome == discarded {
+			target = priority - 1
+		}
+		for _, s := range stage.selectors {
+			add(s, first+1+uint32(i), unix.FR_ACT_GOTO, target)
+		}
+	}
+	return priority, placed, len(stages) > 0
+}
+
+// freePriorities returns the first of some consecutive priorities that no other rule has, because a jump would skip such
+// a rule. They come before the first overridden rule if there is room, and otherwise as soon after it as possible.
+func (e *pinExceptions) freePriorities(hostRules []rule, count uint32) (first uint32, isAhead bool) {
 	isTaken := map[uint32]bool{exemptPriority: true, SteeringPriority: true, landingPriority: true}
 	for _, r := range hostRules {
 		isTaken[r.priority] = true
 	}
-
-	// The search ends before the priority 0, which is that of the local table.
-	needed := uint32(len(e.stages) + 1)
-	free := uint32(0)
-	for next := min(pinPriority+1, e.firstOverridden); next > 1; next-- {
-		free++
-		if isTaken[next-1] {
-			free = 0
+	areFree := func(first uint32) bool {
+		for i := range count {
+			if isTaken[first+i] {
+				return false
+			}
 		}
-		if free == needed {
-			return next + needed - 2, true
+		return true
+	}
+
+	for end := min(pinPriority+1, e.firstOverridden); end > count; end-- { // The local table has the priority 0.
+		if areFree(end - count) {
+			return end - count, true
 		}
 	}
-	return needed, false
-}
-
-// dropShortcuts leaves one stage, with all exceptions.
-func (e *pinExceptions) dropShortcuts() {
-	for i := 2; i < len(e.stages); i += 2 {
-		e.stages[0] = append(e.stages[0], e.stages[i]...)
+	first = 1
+	for !areFree(first) {
+		first++
 	}
-	e.stages = e.stages[:1]
+	return first, false
 }
 
 // widened returns a selector that can be added to the kernel. It may match more packets than s, but never fewer.

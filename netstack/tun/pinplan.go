@@ -16,6 +16,8 @@ const (
 	// pinPriority is that of the pins unless another program's rule comes earlier. The kernel puts a rule without a
 	// priority before all others, so the value leaves room for such rules behind those of steering.
 	pinPriority = 999
+	// minPinPriority is that of the pins if the host's rules leave no room before them.
+	minPinPriority = 2
 	// maxExactPins is how many prefixes of one address family get a pin each. The kernel walks all rules for every
 	// packet, so more prefixes share their pins.
 	maxExactPins = 128
@@ -41,8 +43,9 @@ type pinPlanner struct {
 	rules []rule
 	// tunnelled has the gateways' prefixes in the main table.
 	tunnelled prefixtable.Table[tunnelRoutes]
-	// others are the routes that do not belong to a gateway, and tables has them by table.
+	// others are the routes that do not belong to a gateway.
 	others []route
+	// tables has those of the others that can apply to the pins' packets.
 	tables routeTables
 	// tunnelAddresses are the addresses of the gateways' interfaces.
 	tunnelAddresses []netip.Addr
@@ -58,7 +61,7 @@ type tunnelRoutes struct{ isInstalled, hasFallback bool }
 //     names such a destination.
 //   - The tunnel's own packets, and those of a socket that is bound to an interface for which a rule exists.
 //   - Those that the host sends from an uplink's IPv4 address, if a peer's supernet contains that address.
-//   - Those that a rule delivers to a transparent proxy, or that a rule or its table may discard.
+//   - Those that a rule delivers to a transparent proxy. Those that a rule or its table may discard are discarded.
 //   - Those for public addresses that only a peer's default route covers.
 //   - All packets on a host with VRFs, and those for a prefix that exceeds maxForeignRanges.
 func planPins(routes []route, rules []rule, tunnels map[int]bool) (planned []rule) {
@@ -88,7 +91,6 @@ func (p *pinPlanner) insert(r route, isViaTunnel bool) {
 	case a.IsLinkLocalUnicast() || a.IsMulticast():
 	case !isViaTunnel && !r.isFallback():
 		p.others = append(p.others, r)
-		p.tables.insert(r)
 	case r.table == unix.RT_TABLE_MAIN: // A multi-WAN manager may have copied the route into its own tables.
 		has, _ := p.tunnelled.Get(r.prefix)
 		has.isInstalled = has.isInstalled || isViaTunnel
@@ -102,6 +104,13 @@ func (p *pinPlanner) insert(r route, isViaTunnel bool) {
 func (p *pinPlanner) plan() []rule {
 	prefixes := p.outermost()
 	foreign := p.foreignRoutes()
+	allRanges := p.foreignRanges(foreign)
+	for _, r := range p.others {
+		if !slices.Contains(overlapping(allRanges, r.prefix), r.prefix) {
+			p.tables.insert(r)
+		}
+	}
+
 	candidates := prefixes
 	if len(prefixes) > maxExactPins {
 		var obstacles prefixtable.Set
@@ -112,7 +121,6 @@ func (p *pinPlanner) plan() []rule {
 	}
 
 	var pinned, ranges []netip.Prefix
-	allRanges := p.foreignRanges(foreign)
 	for _, prefix := range candidates {
 		if inside := overlapping(allRanges, prefix); len(ranges)+len(inside) <= maxForeignRanges {
 			pinned = append(pinned, prefix)
@@ -124,15 +132,31 @@ func (p *pinPlanner) plan() []rule {
 	}
 
 	exceptions := p.classifyRules(prefixes, pinned)
-	for _, to := range ranges {
-		exceptions.addAhead(selector{to: to})
-	}
+	exceptions.ranges = ranges
+	priority, planned, hasBarrier := exceptions.place(p.family, p.rules)
 
-	priority, planned := exceptions.place(p.family, p.rules)
+	// A jump has no effect until its target exists, and the barrier must not stop the packets that are to jump over it.
 	for _, prefix := range pinned {
-		planned = append(planned, p.pin(prefix, priority))
+		if pin := p.pin(prefix, priority); hasBarrier || !p.hasSameAsPin(pin, exceptions.firstOverridden) {
+			planned = append(planned, pin)
+		}
+	}
+	if hasBarrier {
+		for _, prefix := range pinned {
+			barrier := rule{family: p.family, priority: priority - 1, action: unix.FR_ACT_PROHIBIT, table: pinMarker}
+			barrier.to = prefix
+			planned = append(planned, barrier)
+		}
 	}
 	return planned
+}
+
+// hasSameAsPin reports whether a rule of the host does the work of a pin for all packets, before a priority.
+// wg-quick has such a rule, and would delete the pin together with it.
+func (p *pinPlanner) hasSameAsPin(pin rule, before uint32) bool {
+	return pin.minBits == 1 && slices.ContainsFunc(p.rules, func(r rule) bool {
+		return r.priority < before && r.looksUp(unix.RT_TABLE_MAIN) && r.minBits == 1 && r.selector == selector{}
+	})
 }
 
 // outermost returns the fewest prefixes that cover everything that needs a pin, in the order of their addresses.
@@ -194,7 +218,7 @@ func (p *pinPlanner) hasOnlyTunnelRoutes(prefix netip.Prefix, foreign *prefixtab
 		return false
 	}
 	for r := range p.tables.around(unix.RT_TABLE_MAIN, prefix) {
-		if r.discards() { // No rule can suppress such a route in IPv4.
+		if r.discards() && p.family == unix.AF_INET { // No rule can suppress such a route.
 			return false
 		}
 	}

@@ -50,6 +50,8 @@ type policy struct {
 
 	// foreign lists the rules that can select a table other than main, except the bypass's own.
 	foreign []rule
+	// all lists the rules of all programs.
+	all []rule
 	// pins lists the pins and their exceptions.
 	pins      []rule
 	hasBypass bool
@@ -81,6 +83,7 @@ func readPolicy(kernel *routeSocket, handle *netlink.Handle, index int) (*policy
 		return nil, err
 	}
 
+	p.all = rules
 	for _, r := range rules {
 		switch {
 		case r.belongsToSteering():

@@ -49,6 +49,7 @@ func TestFindDetours(t *testing.T) {
 		{"10.2.0.0/24", "rule add pref 99 lookup 54;rule add pref 100 from 10.1.0.77 prohibit", "priority 100 overrides the route for 10.2.0.0/24: packets from 10.1.0.77 on lan"},
 		{"10.2.0.0/24", "rule add pref 99 lookup 54;rule add pref 100 from 10.1.0.77 prohibit;rule add pref 101 fwmark 7 lookup 52", "leave by vpn"},
 		{"10.2.0.0/24", "rule add pref 99 lookup 54;rule add pref 100 fwmark 7 blackhole", ""},
+		{"10.2.0.0/24", "rule add pref 98 lookup 54;rule add pref 99 fwmark 7 lookup main;rule add pref 100 iif lan blackhole", ""},
 		{"10.2.0.0/24", "rule add pref 99 fwmark 7 lookup 54;rule add pref 100 fwmark 7 blackhole", "with the firewall mark 0x7 are discarded"},
 		{"10.2.0.0/24", "route add unreachable default table 54;rule add pref 100 iif lan lookup 54", "priority 100 overrides"},
 		{"10.2.0.0/24", "rule add pref 100 from 203.0.113.0/24 lookup 52", ""},

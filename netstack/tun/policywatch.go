@@ -17,8 +17,9 @@ import (
 // A policyWatch keeps the result of the last search for detours. A search can take thousands of
 // look-ups, so it has its own sockets and runs without the interface's routing lock.
 type policyWatch struct {
-	stale chan struct{} // stale asks for a new search.
-	fault atomic.Pointer[string]
+	stale     chan struct{} // stale asks for a new search.
+	pinsStale chan struct{} // pinsStale asks for an update of the pins, which must not wait for a long search.
+	fault     atomic.Pointer[string]
 
 	mu     sync.Mutex // mu guards the sockets.
 	kernel *routeSocket
@@ -30,6 +31,7 @@ const policyRest = 250 * time.Millisecond
 
 func (w *policyWatch) open() (err error) {
 	w.stale = make(chan struct{}, 1)
+	w.pinsStale = make(chan struct{}, 1)
 	if w.kernel, err = openRouteSocket(); err != nil {
 		return err
 	}
@@ -49,6 +51,12 @@ func (w *policyWatch) close() {
 	w.handle = nil
 }
 
+// invalidate reports a change of the host's routes or rules.
+func (w *policyWatch) invalidate() {
+	signal(w.pinsStale)
+	signal(w.stale)
+}
+
 // current returns the description of the detours, or "" if there are none.
 func (w *policyWatch) current() string {
 	if fault := w.fault.Load(); fault != nil {
@@ -58,16 +66,24 @@ func (w *policyWatch) current() string {
 }
 
 // WatchPolicy updates the pins (pin.go) and searches for a [Detour] around the added routes after each change that
-// [Interface.Keep] sees, until ctx ends. It uses at most a tenth of a CPU. When the result changes,
+// [Interface.Keep] sees, until ctx ends. Each uses at most a tenth of a CPU. When the result changes,
 // it calls report with a description, which is empty once no detour remains. [Interface.Faults]
 // includes that description.
 func (t *Interface) WatchPolicy(ctx context.Context, report func(fault string)) {
-	for w := &t.policy; ; {
-		began := time.Now()
+	w := &t.policy
+	updatePins := func() {
 		t.routing.Lock()
+		defer t.routing.Unlock()
 		t.updatePins()
-		t.routing.Unlock()
+	}
 
+	var pins sync.WaitGroup
+	defer pins.Wait()
+	pins.Go(func() { repeatWhenStale(ctx.Done(), w.pinsStale, policyRest, updatePins) })
+
+	signal(w.stale)
+	repeatWhenStale(ctx.Done(), w.stale, policyRest, func() {
+		updatePins() // The search must not report a rule that the pins are about to override.
 		switch fault, err := t.describeDetours(); {
 		case err != nil: // A concurrent change can interrupt a listing.
 			signal(w.stale)
@@ -75,18 +91,7 @@ func (t *Interface) WatchPolicy(ctx context.Context, report func(fault string)) 
 			w.fault.Store(&fault)
 			report(fault)
 		}
-
-		select {
-		case <-time.After(max(policyRest, 9*time.Since(began))):
-		case <-ctx.Done():
-			return
-		}
-		select {
-		case <-w.stale:
-		case <-ctx.Done():
-			return
-		}
-	}
+	})
 }
 
 // describeDetours describes one detour and counts the others.

@@ -120,9 +120,17 @@ type routeKey struct {
 func (r route) key() routeKey { return routeKey{r.prefix, r.table, r.metric, r.link, r.kind} }
 
 // source returns the address that the host's own packets get on the route, or the zero value.
-func (r route) source() (a netip.Addr) {
+func (r route) source() netip.Addr { return r.address(unix.RTA_PREFSRC) }
+
+// senders returns the sources to which an IPv6 route is limited. It is invalid for a route that has no such limit.
+func (r route) senders() netip.Prefix {
+	return netip.PrefixFrom(r.address(unix.RTA_SRC), int(r.sourceBits))
+}
+
+// address returns the value of an attribute in extra, or the zero value.
+func (r route) address(attribute uint16) (a netip.Addr) {
 	for kind, value := range attributes([]byte(r.extra)) {
-		if kind == unix.RTA_PREFSRC {
+		if kind == attribute {
 			a, _ = netip.AddrFromSlice(value)
 		}
 	}

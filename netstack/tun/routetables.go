@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"sheaf/internal/base/cidr"
 	"sheaf/internal/base/prefixtable"
 )
 
@@ -65,7 +66,7 @@ func (t routeTables) outcomeOf(r rule, to netip.Prefix) outcome {
 
 	for best := range t.around(r.table, to) {
 		isSuppressed := best.prefix.Bits() < r.minBits
-		isForAllSenders := best.sourceBits == 0 && best.tos == 0
+		isForAllSenders := best.tos == 0 && (best.sourceBits == 0 || cidr.Covers(best.senders(), r.from) && !r.isInverted)
 		switch {
 		case best.discards() && (!isSuppressed || r.family == unix.AF_INET): // IPv4 suppresses no such route.
 			return discarded

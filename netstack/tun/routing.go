@@ -217,7 +217,7 @@ func (t *Interface) sortedRoutes() []netip.Prefix {
 }
 
 func (t *Interface) putRoute(r route) error {
-	defer signal(t.policy.stale) // Keep does not see the interface's own changes.
+	defer t.policy.invalidate() // Keep does not see the interface's own changes.
 
 	flags := uint16(unix.NLM_F_EXCL)
 	if t.standby { // The host may have a route with the same metric, and this one must go before it.
@@ -234,7 +234,7 @@ func (t *Interface) putRoute(r route) error {
 }
 
 func (t *Interface) dropRoute(r route) error {
-	defer signal(t.policy.stale)
+	defer t.policy.invalidate()
 	if err := t.kernel.remove(r); err != nil {
 		return fmt.Errorf("route %s: interface %s: removing it: %w", r.prefix, t.name, err)
 	}
