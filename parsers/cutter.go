@@ -316,6 +316,7 @@ func (whole *Span) piece(sp *Span, at, n int) {
 	sp.Class = whole.Class
 	sp.Encrypted = whole.Encrypted
 	sp.Retained = whole.Retained
+	sp.MayHaveToken = whole.MayHaveToken
 	sp.Front = whole.Front
 	sp.Key = whole.Key
 	sp.Body = min(max(whole.Body-at, 0), n)

@@ -8,6 +8,9 @@
 // the next sequence number and, once the protocol is recognised, its Scanner. A Registry lists the protocols that
 // can be recognised. Each protocol has its own package, and package builtin registers them.
 //
+// A TCP flow may begin with a header of the PROXY protocol, in version 1 or 2. Stream.Scan makes that an opaque span,
+// and recognises the protocol by the bytes after it.
+//
 // Most TCP protocols use a Cutter as their Scanner. It follows a message across segments and buffers a split
 // header, while the protocol's Framer parses the message. AMQP 0-9-1, whose messages consist of frames that can be
 // interleaved, and RESP, whose values must be walked from their first byte, have scanners of their own.

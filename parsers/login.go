@@ -42,7 +42,7 @@ func (reg *Registry) ReadLogin(id ProtocolID, b []byte, l *Login) Outcome {
 			continue
 		}
 
-		*l = Login{Bytes: b, Secrets: l.Secrets[:0]}
+		*l = Login{Bytes: b, Protocol: ProtocolID(i), Secrets: l.Secrets[:0]}
 		if v := reg.protocols[i].Logins.Read(l); v != Invalid {
 			return v
 		}
@@ -55,6 +55,8 @@ func (reg *Registry) ReadLogin(id ProtocolID, b []byte, l *Login) Outcome {
 type Login struct {
 	Bytes []byte // Bytes is borrowed from the caller of ReadLogin.
 	At    int    // At is the offset of the next field.
+
+	Protocol ProtocolID // Protocol is the one that reads the message.
 
 	User    []byte   // User is the name to which the secrets belong, or nil. It is a part of Bytes.
 	Secrets []Secret // Secrets are in order and do not overlap.

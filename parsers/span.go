@@ -21,6 +21,9 @@ type Span struct {
 	Holes     [MaxHoles]Hole
 	NumHoles  int
 
+	// MayHaveToken is set if the message may carry a credential, although its type does not say so.
+	MayHaveToken bool
+
 	// isUnfinished is set in the span with a message's topic if a Cutter expects more of that message.
 	isUnfinished bool
 

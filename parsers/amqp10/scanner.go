@@ -88,6 +88,7 @@ func (fr *framer) link(b []byte, hdr *header, whole *parsers.Span) {
 			fr.links.detach(hdr.channel, hdr.handle)
 		}
 	}
+	whole.MayHaveToken = hdr.name == Transfer && mayCarryToken(b, hdr, topic, whole.OtherEvent)
 	if len(topic) == 0 {
 		topic = nil
 		if hdr.handle < maxLinks {

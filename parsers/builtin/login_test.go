@@ -65,6 +65,8 @@ func FuzzReadLogin(f *testing.F) {
 		f.Add([]byte(sample.Login))
 	}
 	f.Add([]byte("AUTH eyJhbGciOiJFUzI1NiJ9.eyJpYXQiOjE3MDAwMDAwMDAsImF1ZCI6InBsYW50In0.c2ln\r\n"))
+	request := parsertest.AMQP10Request("/queues/a", "b")
+	f.Add([]byte("AMQP\x00\x01\x00\x00" + request + strings.Repeat(parsertest.AMQP10Request("/auth/tokens", "c"), 2) + request))
 	reg := Registry()
 	f.Fuzz(func(t *testing.T, b []byte) {
 		for id := range reg.Names() {

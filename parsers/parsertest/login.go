@@ -2,6 +2,7 @@ package parsertest
 
 import (
 	"encoding/binary"
+	"strconv"
 	"strings"
 )
 
@@ -12,6 +13,25 @@ type LoginSample struct {
 	Greeting string // Greeting precedes the login in a segment of its own, unless it is empty.
 	Login    string
 	IsFramed bool // IsFramed is set if Login is a masked frame of WebSocket.
+}
+
+// ProxyHeaders returns a PROXY header of each version and family for a client, whose number has one digit. The last
+// one is that of two proxies.
+func ProxyHeaders(client int) []string {
+	const signature = "\r\n\r\n\x00\r\nQUIT\n\x21"
+	const ports = "\xc3\x51\x07\x5b"
+	digit := strconv.Itoa(client)
+	host := string(rune(client))
+	prefix := "\xfd" + strings.Repeat("\x00", 14)
+	text := "PROXY TCP4 192.168.1." + digit + " 192.168.1.254 50001 1883\r\n"
+	ipv4 := signature + "\x11" + sized(2, "\xc0\xa8\x01"+host+"\xc0\xa8\x01\xfe"+ports)
+	return []string{
+		text,
+		"PROXY TCP6 fd00::" + digit + " fd00::fe 50001 1883\r\n",
+		ipv4,
+		signature + "\x21" + sized(2, prefix+host+prefix+"\xfe"+ports+"\x04"+sized(2, strings.Repeat("\x00", 300))),
+		ipv4 + text,
+	}
 }
 
 // sized prefixes s with its length in the given number of bytes.
@@ -28,10 +48,14 @@ func upgrade(target, protocol, fields string) string {
 		protocol + "\r\n\r\n"
 }
 
-// maskedFrame returns a client's frame of fewer than 126 bytes.
-func maskedFrame(payload string) string {
+// MaskedFrame returns a client's frame of WebSocket, whose payload has less than 64 KiB.
+func MaskedFrame(payload string) string {
 	const key = "\x11\x22\x33\x44"
-	b := append([]byte{0x82, 0x80 | byte(len(payload))}, key...)
+	b := []byte{0x82, 0x80 | byte(min(len(payload), 126))}
+	if len(payload) >= 126 {
+		b = binary.BigEndian.AppendUint16(b, uint16(len(payload)))
+	}
+	b = append(b, key...)
 	for i := range len(payload) {
 		b = append(b, payload[i]^key[i%len(key)])
 	}
@@ -42,10 +66,30 @@ func amqpMethod(method, arguments string) string {
 	return "\x01\x00\x00" + sized(4, "\x00\x0a\x00"+method+arguments) + "\xce"
 }
 
+func amqp10List(descriptor string, fields ...string) string {
+	return "\x00\x53" + descriptor + "\xc0" + sized(1, string(rune(len(fields)))+strings.Join(fields, ""))
+}
+
 func amqp10Frame(kind, performative string, fields []string, payload string) string {
-	list := "\x00\x53" + performative + "\xc0" + sized(1, string(rune(len(fields)))+strings.Join(fields, ""))
-	rest := "\x02" + kind + "\x00\x00" + list + payload
+	rest := "\x02" + kind + "\x00\x00" + amqp10List(performative, fields...) + payload
 	return string(binary.BigEndian.AppendUint32(nil, uint32(4+len(rest)))) + rest
+}
+
+// amqp10Link returns the start of a connection that attaches a link to a target.
+func amqp10Link(address string) string {
+	target := amqp10List("\x29", "\xa1"+sized(1, address))
+	fields := []string{"\xa1\x01a", "\x43", "\x42", "\x40", "\x40", "\x40", target}
+	return "AMQP\x00\x01\x00\x00" + amqp10Frame("\x00", "\x12", fields, "")
+}
+
+func amqp10Transfer(message string) string {
+	return amqp10Frame("\x00", "\x14", []string{"\x43", "\x43"}, message)
+}
+
+// AMQP10Request returns the frame of a request to RabbitMQ's node for management.
+func AMQP10Request(target, body string) string {
+	properties := amqp10List("\x73", "\x53\x01", "\x40", "\xa1"+sized(1, target), "\xa1\x03PUT", "\xa1\x03$me")
+	return amqp10Transfer(properties + "\x00\x53\x77\xb0" + sized(4, body))
 }
 
 // LoginSamples returns a login for each place in which the built-in protocols carry a secret. The secret must have 20
@@ -65,9 +109,8 @@ func LoginSamples(secret string) []LoginSample {
 	nats := `CONNECT {"verbose":false,"user":"a\"b", "pass" : "` + secret + `","lang":"go"}` + "\r\n"
 	stomp := "CONNECT\nhost:/\nlogin:user\npasscode:" + secret + "\nheart-beat:0,0\n\n\x00"
 	sasl := amqp10Frame("\x01", "\x41", []string{"\xa3\x05PLAIN", "\xa0" + sized(1, plain)}, "")
-	target := "\x00\x53\x29\xc0" + sized(1, "\x01\xa1\x04$cbs")
-	attach := amqp10Frame("\x00", "\x12", []string{"\xa1\x01a", "\x43", "\x42", "\x40", "\x40", "\x40", target}, "")
 	token := "\x00\x53\x74\xc1" + sized(1, "\x02\xa1\x09operation\xa1\x09put-token") + "\x00\x53\x77\xa1" + sized(1, secret)
+	setToken := amqp10List("\x73", "\x40", "\x40", "\x40", "\xa1\x09set-token") + "\x00\x53\x77\xa1" + sized(1, secret)
 	kafkaHandshake := sized(4, "\x00\x11\x00\x00"+kafkaClient+sized(2, "PLAIN"))
 	zmtp := "\xff\x00\x00\x00\x00\x00\x00\x00\x01\x7f\x03\x01PLAIN" + strings.Repeat("\x00", 47)
 
@@ -90,7 +133,9 @@ func LoginSamples(secret string) []LoginSample {
 		{"AMQP new secret", 5672, amqpGreeting, amqpMethod("\x46", sized(4, secret)+"\x01r"), false},
 		{"AMQP 1.0", 5672, saslGreeting, sasl, false},
 		{"AMQP 1.0 response", 5672, saslGreeting, amqp10Frame("\x01", "\x43", []string{"\xa0" + sized(1, secret)}, ""), false},
-		{"AMQP 1.0 token", 5672, "AMQP\x00\x01\x00\x00" + attach, amqp10Frame("\x00", "\x14", []string{"\x43", "\x43"}, token), false},
+		{"AMQP 1.0 token", 5672, amqp10Link("$cbs"), amqp10Transfer(token), false},
+		{"AMQP 1.0 token of OASIS", 5672, amqp10Link("$cbs"), amqp10Transfer(setToken), false},
+		{"AMQP 1.0 token of RabbitMQ", 5672, amqp10Link("/management"), AMQP10Request("/auth/tokens", secret), false},
 		{"Kafka", 9092, kafkaHandshake, sized(4, "\x00\x24\x00\x01"+kafkaClient+sized(4, plain)), false},
 		{"Kafka compact", 9092, kafkaHandshake, sized(4, "\x00\x24\x00\x02"+kafkaClient+"\x00\x1b"+plain+"\x00"), false},
 		{"Kafka bare token", 9092, kafkaHandshake, sized(4, plain), false},
@@ -100,9 +145,9 @@ func LoginSamples(secret string) []LoginSample {
 		{"WebSocket field", 80, "", upgrade("/", "chat", "Authorization: Bearer "+secret+"\r\n"), false},
 		{"WebSocket cookie", 9001, "", upgrade("/", "mqtt", "cookie: id="+secret+"\r\n"), false},
 		{"WebSocket subprotocol", 80, "", upgrade("/", "mqtt, "+secret, ""), false},
-		{"MQTT in WebSocket", 80, upgrade("/", "mqtt", ""), maskedFrame(connect), true},
-		{"NATS in WebSocket", 80, upgrade("/", "nats", ""), maskedFrame(nats), true},
-		{"STOMP in WebSocket", 80, upgrade("/", "v12.stomp", ""), maskedFrame(stomp), true},
-		{"AMQP 1.0 in WebSocket", 80, upgrade("/", "amqp", "") + maskedFrame(saslGreeting), maskedFrame(sasl), true},
+		{"MQTT in WebSocket", 80, upgrade("/", "mqtt", ""), MaskedFrame(connect), true},
+		{"NATS in WebSocket", 80, upgrade("/", "nats", ""), MaskedFrame(nats), true},
+		{"STOMP in WebSocket", 80, upgrade("/", "v12.stomp", ""), MaskedFrame(stomp), true},
+		{"AMQP 1.0 in WebSocket", 80, upgrade("/", "amqp", "") + MaskedFrame(saslGreeting), MaskedFrame(sasl), true},
 	}
 }

@@ -34,7 +34,8 @@ func IsPublishing(protocol, kind string) bool { return slices.Contains(publishin
 // MayBeLoginTopic reports whether the messages on a topic may carry credentials for a broker.
 func MayBeLoginTopic(protocol, topic string) bool {
 	// The scanner numbers the links whose address it has not seen, and a client renews its token on an old link.
-	if protocol == "amqp10" && (topic == "" || topic[0] == '#') {
+	// RabbitMQ takes that token on the link for management.
+	if protocol == "amqp10" && (topic == "" || topic[0] == '#' || topic == "/management") {
 		return true
 	}
 	return slices.ContainsFunc(loginTopics, func(prefix string) bool { return strings.HasPrefix(topic, prefix) })

@@ -103,6 +103,7 @@ func TestLoginsAreHiddenAndMessagesShown(t *testing.T) {
 			amqp10Frame("\x01", amqp10List("\x41", "\xa3\x05PLAIN", "\xa0"+sized(1, plain))), amqp10Publish("temp", sensorReading),
 		},
 		"AMQP 1.0 token":  {5672, "AMQP\x00\x01\x00\x00", amqp10Publish("$cbs", password), ""},
+		"RabbitMQ token":  {5672, "AMQP\x00\x01\x00\x00", amqp10Publish("/management", password), ""},
 		"Kafka":           {9092, "", sized(4, "\x00\x24\x00\x01"+kafkaClient+sized(4, plain)), ""},
 		"Kafka raw token": {9092, sized(4, "\x00\x11\x00\x00"+kafkaClient+sized(2, "PLAIN")), sized(4, plain), ""},
 		"ZeroMQ":          {5556, zmtpGreeting, "\x04" + sized(1, "\x05HELLO\x04user"+sized(1, password)), zmtpPublish("temp", sensorReading)},
