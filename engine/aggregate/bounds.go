@@ -41,6 +41,10 @@ func (m *Merger) full() bool {
 // counts once, and each packet as one more byte.
 func (m *Merger) Content() int { return len(m.pending.store) + m.scheduler.Packets() }
 
+// Fills reports whether a frame whose Content the caller limits should end. The pieces of a long password or token do
+// not count while one is missing, because only a frame with all of them can refer to an earlier login's.
+func (m *Merger) Fills(limit int) bool { return m.Content()-m.pending.cutLogins.allowance() >= limit }
+
 // fold merges a segment's spans beyond the codec's limit into one opaque span.
 func fold(spans []parsers.Span) []parsers.Span {
 	if len(spans) <= codec.MaxSpans {

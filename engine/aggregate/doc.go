@@ -17,7 +17,7 @@
 //	mask.go       removes WebSocket masks
 //	validate.go   checks the spans that a protocol parser returns
 //	isolation.go  decides which flows may be compared
-//	secrets.go    gives passwords and tokens spans of their own; loginwatch.go finds them
+//	secrets.go    gives passwords and tokens spans of their own; loginwatch.go and partiallogin.go find them
 //	groups.go     finds a group of equal payloads
 //	retained.go   keeps retained messages on one topic in order
 //	schedule.go   describes the packet to the scheduler
@@ -36,5 +36,11 @@
 // flow's context belongs to one lane. Memory is bounded by wire.Limits and by Config.MaxIdle.
 //
 // Only the credentials that [parsers.Logins] describes are kept from other devices, and only in TCP segments. A login
-// is not recognised if it follows a PROXY header in the same segment, or if its start is late on an unknown port.
+// is not recognised if its start is late on an unknown port. Nor is a token that AMQP 1.0 renews inside WebSocket, if
+// its frame begins in a later segment than the message, or if the Merger has missed the connection's login. On a link
+// whose attach it has missed, the frame's first segment must have the operation.
+//
+// A secret that lies in several segments is shortened if one frame has all of them, and if they are cut as in one of the
+// account's last four logins that differed. The login may have 16 KiB, or 4 KiB in STOMP over TCP. In packet mode, a
+// host that waits for an acknowledgement in between, as Nagle's algorithm can, pays for the earlier segments each time.
 package aggregate

@@ -30,11 +30,31 @@ func (m *Merger) cutSecrets(f *flow, payload []byte, opened bool) []parsers.Span
 	if opened {
 		stream = &f.records.inner
 	}
-	secrets := c.find(&f.logins, watchedSegment{&m.seg, payload, m.spans, stream.Expected()})
+	secrets := c.find(&f.logins, watchedSegment{&m.seg, payload, m.spans, stream.Expected(), f.proxiedClient()})
 	if len(secrets) == 0 {
 		return m.spans
 	}
+
+	m.pending.cutLogins.add(&f.logins, secrets)
 	return c.cut(m.spans, secrets)
+}
+
+// proxiedClient tells apart the devices that share a proxy's address. The PROXY header may lie before or inside TLS.
+func (f *flow) proxiedClient() uint64 {
+	client := uint64(f.stream.ProxiedClient())
+	if f.records != nil {
+		client |= uint64(f.records.inner.ProxiedClient()) << 32
+	}
+	return client
+}
+
+// secrecy describes a secret to the encoder.
+func (s *secret) secrecy() codec.Secrecy {
+	secrecy := codec.Secrecy{IsSecret: true, Account: s.account}
+	if s.pieceOf != nil {
+		secrecy.Whole = &s.pieceOf.digest
+	}
+	return secrecy
 }
 
 // cut divides spans at the edges of their secrets. Each secret lies within one span.
@@ -57,7 +77,7 @@ func (c *secretCutter) cut(spans []parsers.Span, secrets []secret) []parsers.Spa
 		for ; len(secrets) > 0 && secrets[0].from < start+sp.Len; secrets = secrets[1:] {
 			if s := secrets[0]; hasRoom {
 				add(s.from-start, codec.Secrecy{})
-				add(s.to-start, codec.Secrecy{IsSecret: true, Account: s.account})
+				add(s.to-start, s.secrecy())
 			} else {
 				add(sp.Len, codec.Secrecy{IsSecret: true})
 			}

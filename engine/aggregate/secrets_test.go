@@ -186,33 +186,40 @@ func TestSecretShortensNothingInItsFrame(t *testing.T) {
 	})
 }
 
+// decrypted opens a TLS connection on the lane, and returns it once it has sent a record for each piece that is not empty.
+func (l *tlsLane) decrypted(seed byte, pieces ...string) *sealtest.Conn {
+	c := sealtest.New(seal.Suite(0x1301), seed, func(int) int { return 0 })
+	l.logs[sealtest.Client].Add(c.Random, c.Secrets, 0)
+	c.Handshake()
+	for _, piece := range pieces {
+		if piece != "" {
+			c.Data(sealtest.Client, []byte(piece))
+		}
+	}
+	return c
+}
+
 func TestDecryptedSecretChangesNoLaterFrame(t *testing.T) {
 	eachLogin(t, func(t *testing.T, sample int, s parsertest.LoginSample) {
-		for _, cut := range []int{0, len(s.Login) - 10} {
-			var frames [2][]byte
-			for i, secret := range []string{rightSecret, wrongSecret} {
-				l := newTLSLane(t, Config{}, 4)
-				l.cfg.Registry.Bind(parsers.Binding{Name: protocolOf(t, s), Port: 1883})
-				c := sealtest.New(seal.Suite(0x1301), 1, func(int) int { return 0 })
-				l.logs[sealtest.Client].Add(c.Random, c.Secrets, 0)
-				c.Handshake()
-				s := parsertest.LoginSamples(secret)[sample]
-				for _, piece := range []string{s.Greeting, s.Login[:cut], s.Login[cut:]} {
-					if piece != "" {
-						c.Data(sealtest.Client, []byte(piece))
+		for _, header := range []string{"", parsertest.ProxyHeaders(1)[0]} {
+			for _, cut := range []int{0, len(s.Login) - 10} {
+				var frames [2][]byte
+				for i, secret := range []string{rightSecret, wrongSecret} {
+					l := newTLSLane(t, Config{}, 4)
+					l.cfg.Registry.Bind(parsers.Binding{Name: protocolOf(t, s), Port: 1883})
+					s := parsertest.LoginSamples(secret)[sample]
+					l.pass(1, l.decrypted(1, afterHeader(header, s.Greeting, s.Login[:cut], s.Login[cut:])...).Segments(true, false))
+					if l.records() == 0 {
+						t.Fatal("no record was decrypted")
 					}
-				}
-				l.pass(1, c.Segments(true, false))
-				if l.records() == 0 {
-					t.Fatal("no record was decrypted")
-				}
 
-				l.late = false
-				l.sendFrame(guesses(sample)...)
-				frames[i] = l.frame
-			}
-			if !bytes.Equal(frames[0], frames[1]) {
-				t.Errorf("cut at %d: another device's frame has %d bytes and not %d", cut, len(frames[0]), len(frames[1]))
+					l.late = false
+					l.sendFrame(guesses(sample)...)
+					frames[i] = l.frame
+				}
+				if !bytes.Equal(frames[0], frames[1]) {
+					t.Errorf("%q, cut at %d: another device's frame has %d bytes and not %d", header, cut, len(frames[0]), len(frames[1]))
+				}
 			}
 		}
 	})
@@ -262,8 +269,8 @@ func TestLongLoginIsKeptWithinBounds(t *testing.T) {
 		add(t, m, 0, d.dial()[0])
 		for piece := range slices.Chunk([]byte(mqttLogin("meter", "user", password)), 1000) {
 			marked += strings.Count(markedBytes(t, m, d.packet(parsers.FlagACK, string(piece)))[0], "z")
-			if b := m.flows.all[0].logins.begun; b != nil && len(*b) > maxLoginBytes {
-				t.Fatalf("%d bytes of a login are kept", len(*b))
+			if b := m.flows.all[0].logins.begun; b != nil && len(b.bytes) > maxLoginBytes {
+				t.Fatalf("%d bytes of a login are kept", len(b.bytes))
 			}
 		}
 		after := markedBytes(t, m, d.packet(parsers.FlagACK, string(codectest.Publish("a/b", "21.5", 0))))

@@ -150,7 +150,7 @@ func (m *Merger) open(r *tlsRecords, payload []byte) (b []byte, ok bool) {
 		m.piece(r, p, b)
 	}
 	if rest := len(b) - at; rest > 0 && at > 0 {
-		m.spans = append(m.spans, framingSpan(rest))
+		m.spans = append(m.spans, parsers.FramingSpan(rest))
 	}
 
 	// A ClientHello can refer to a session ticket that the lane has already carried. All flows share those
@@ -208,7 +208,7 @@ func (m *Merger) piece(r *tlsRecords, p *seal.Piece, b []byte) {
 	switch {
 	case len(b) == 0 && p.Plain: // The piece consists only of markers.
 	case p.Closing:
-		m.spans = append(m.spans, framingSpan(len(b)))
+		m.spans = append(m.spans, parsers.FramingSpan(len(b)))
 	case messages:
 		m.spans = r.messages.Cut(m.tls, b, m.spans)
 		if t := r.messages.Ticket; t[1] > 0 {
@@ -219,6 +219,7 @@ func (m *Merger) piece(r *tlsRecords, p *seal.Piece, b []byte) {
 	case r.conn.Out.Again:
 		m.spans = r.inner.RescanInner(b, m.spans)
 	default:
+		m.spans, b = r.inner.SkipProxyHeader(m.spans, b)
 		m.spans = r.inner.ScanInner(m.cfg.Registry, &m.seg.Key, b, m.spans)
 	}
 	if p.Cut { // The message's end was omitted, so parsing restarts with the next record.
@@ -229,7 +230,7 @@ func (m *Merger) piece(r *tlsRecords, p *seal.Piece, b []byte) {
 		return
 	}
 	if first == len(m.spans) {
-		m.spans = append(m.spans, framingSpan(prefix))
+		m.spans = append(m.spans, parsers.FramingSpan(prefix))
 		return
 	}
 
@@ -240,13 +241,6 @@ func (m *Merger) piece(r *tlsRecords, p *seal.Piece, b []byte) {
 	for k := range s.NumHoles {
 		s.Holes[k].Off += prefix
 	}
-}
-
-// framingSpan returns a span of n bytes that belong to the records, and not to the messages in them.
-func framingSpan(n int) parsers.Span {
-	s := parsers.OpaqueSpan(n)
-	s.Lead = n
-	return s
 }
 
 // noteClose tells the TLS connection if the current segment has FIN or RST.

@@ -85,7 +85,7 @@ func (f *framer) limit(g grant, used int) int {
 func (f *framer) full(limit int) bool {
 	_, why, pending := f.merger.Deadline()
 	codecFull := pending && why == aggregate.FlushFull
-	return codecFull || f.merger.Content() >= limit
+	return codecFull || f.merger.Fills(limit)
 }
 
 // hasPromptPackets reports whether the frame has packets other than responses, and is not being held

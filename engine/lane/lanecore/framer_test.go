@@ -2,6 +2,7 @@ package lanecore
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -9,6 +10,8 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
 	"sheaf/engine/aggregate"
+	"sheaf/engine/aggregate/codec/codectest"
+	"sheaf/parsers"
 	"sheaf/tunnel"
 )
 
@@ -76,5 +79,23 @@ func TestSparseSegmentsHaveTheirOwnFrameBehindAPolicer(t *testing.T) {
 		if !slices.Equal(s.log, want) {
 			t.Errorf("with Policed = %v, the frames are %q, want %q", isPoliced, s.log, want)
 		}
+	}
+}
+
+// The codec can refer to an earlier login's token only if one frame has all of its pieces.
+func TestLongTokenStaysInOneFrameOnASlowLink(t *testing.T) {
+	const size, segments = 1400, 4
+	login := []byte(`CONNECT {"auth_token":"` + strings.Repeat("a", segments*size-100) + "\"}\r\n")
+	s := newScript(t, func(c *Config) { c.Datagrams, c.Path, c.Stall = false, slowPath, 0 })
+	seq := uint32(0)
+	for piece := range slices.Chunk(login, size) {
+		segment := codectest.Segment{Seq: seq, Flags: parsers.FlagACK, Payload: piece}
+		s.queues[a].packets = append(s.queues[a].packets, Packet{s.now, segment.Packet()})
+		seq += size
+	}
+
+	s.poll(a)
+	if want := []string{"0s a: 4 by stream"}; !slices.Equal(s.log, want) {
+		t.Errorf("the frames are %q, want %q", s.log, want)
 	}
 }

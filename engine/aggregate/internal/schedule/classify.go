@@ -10,7 +10,7 @@ import (
 // A rule says how one packet may wait. The table in doc.go lists the cases.
 type rule struct {
 	class parsers.Class
-	// limit is the longest wait. Urgent packets and messages have none, because theirs depends on the frame.
+	// limit is the longest wait. Messages and most urgent packets have none, because theirs depends on the frame.
 	limit    time.Duration
 	needsAck bool // See [Scheduler.NeedsAck].
 }
@@ -85,6 +85,10 @@ func (s *Scheduler) message(now time.Duration, p *Packet, f *Flow, old bool) rul
 	f.slack = 0
 	if class == parsers.ClassData && !old {
 		s.batch.add(now)
+	}
+	// The server cannot answer before it has the rest, and a secret is shortened only if one frame has all of it.
+	if class == parsers.ClassUrgent && p.EndsInSecret && s.cfg.Window > 0 {
+		return rule{class: class, limit: burstWindow, needsAck: true}
 	}
 	if class != parsers.ClassAck {
 		return rule{class: class, needsAck: true}

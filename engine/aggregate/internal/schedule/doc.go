@@ -8,6 +8,7 @@
 //	----------------------------  -----------------------------  --------------------------------------
 //	SYN, FIN, RST, ICMP, connect  nothing; in a burst of them,
 //	                              1 ms to half a window
+//	connect that ends in a token  25 ms                          the rest of the token has arrived
 //	message                       Window (5 ms), at most 25 ms   no other message is expected in time
 //	copy of a fan-out             the same                       all expected copies have arrived, or
 //	                                                             the copies pause for Quiet (1 ms)

@@ -19,6 +19,9 @@ type Packet struct {
 	Classes  Classes // Classes holds the classes of the messages in the payload.
 	Topic    uint16  // Topic is a hash of the first message's topic or type.
 
+	// EndsInSecret is set if the payload ends inside a password or a token.
+	EndsInSecret bool
+
 	// Interactive is set if the flow is not known to be pub-sub, so that it may be an exchange.
 	Interactive bool
 
@@ -35,7 +38,7 @@ const minFullSegment = 536 - 40
 // continued reports whether the packet is part of a longer write, whose rest is about to follow.
 func (p *Packet) continued() bool {
 	const psh = 0x08
-	return p.TCP && p.Flags&psh == 0 && p.Len >= minFullSegment
+	return p.EndsInSecret || (p.TCP && p.Flags&psh == 0 && p.Len >= minFullSegment)
 }
 
 // Classes is a set of message classes.

@@ -216,7 +216,11 @@ func (s *Scheduler) add(now time.Duration, r rule, g *Group) {
 	fr.needsAck = fr.needsAck || r.needsAck
 	switch r.class {
 	case parsers.ClassUrgent:
-		fr.urgent.by(now)
+		if r.limit > 0 {
+			fr.blocked.by(now + r.limit)
+		} else {
+			fr.urgent.by(now)
+		}
 	case parsers.ClassPing:
 		fr.pings.by(now + r.limit)
 	case parsers.ClassPong:
