@@ -285,6 +285,9 @@ func (t *Terminator) setUp(r Request) (client, server relay.End, err error) {
 		return nil, nil, err
 	}
 
+	if rate := backend.PublishRate(); rate > 0 {
+		server = relay.Pace(server, rate, t.stack.memory)
+	}
 	return relay.StreamEnd{Stream: stream}, server, nil
 }
 
@@ -316,6 +319,8 @@ func (t *Terminator) acceptTLS(r Request, stream Stream, b backend) (*tlsproxy.S
 type backend interface {
 	// Establish returns the end to splice. The session is nil if the client does not use TLS.
 	Establish(context.Context, *tlsproxy.Session) (relay.End, error)
+	// PublishRate is [tlsproxy.Connection.PublishRate].
+	PublishRate() int
 	Reset()
 	Close()
 }
@@ -329,6 +334,8 @@ func (b socketBackend) Establish(_ context.Context, session *tlsproxy.Session) (
 	}
 	return b.Socket, session.SendProxyHeader(b.Socket)
 }
+
+func (socketBackend) PublishRate() int { return 0 }
 
 // dialBackend connects to the server that stands behind the address that the client asked for.
 func (t *Terminator) dialBackend(r Request) (backend, error) {

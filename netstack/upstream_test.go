@@ -3,6 +3,7 @@
 package netstack
 
 import (
+	"bufio"
 	"bytes"
 	"crypto/rand"
 	"crypto/tls"
@@ -68,6 +69,23 @@ func TestUpstreamCarriesData(t *testing.T) {
 		}
 		if len(outcomes) != 1 || <-outcomes != nil {
 			t.Error("the connection was not reported once as a success")
+		}
+	}
+}
+
+// A ping overtakes only messages that wait for a quota.
+func TestUpstreamIsPacedByItsServerName(t *testing.T) {
+	const ping = "\xc0\x00"
+	sent := "\x10\x00" + strings.Repeat("\x30\x01x", 100) + ping
+	for name, wantPaced := range map[string]bool{"a.emqxsl.com": true, "a.emqxcloud.com": false} {
+		ca := certtest.NewCA(t, "upstream")
+		server := &tls.Config{Certificates: []tls.Certificate{ca.Issue(t, certtest.Leaf{Hosts: []string{name}})}}
+		ft, _ := newUpstream(t, &tls.Config{ServerName: name, RootCAs: ca.Pool()}, tlsEcho(server))
+		c, _ := ft.dial(t, ft.client())
+		io.WriteString(c, sent)
+		got, err := bufio.NewReader(c).ReadString(ping[0])
+		if isPaced := len(got) < len(sent)-1; err != nil || isPaced != wantPaced {
+			t.Errorf("%s: the ping came after %d of %d bytes (%v), want pacing to be %t", name, len(got), len(sent), err, wantPaced)
 		}
 	}
 }

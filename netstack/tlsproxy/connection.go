@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"sheaf/internal/base/brokeraddr"
 	"sheaf/internal/base/dial"
 	"sheaf/netstack/internal/relay"
 )
@@ -260,6 +261,15 @@ func (c *Connection) Establish(ctx context.Context, session *Session) (relay.End
 		c.upstream.report(describeClose(err))
 	}
 	return end, err
+}
+
+// PublishRate returns how many MQTT messages the server of an established connection takes in a second, or 0 if no
+// quota is known. The server name of TLS decides, because a provider's private endpoint can have any address.
+func (c *Connection) PublishRate() int {
+	if c.secured == nil {
+		return 0
+	}
+	return brokeraddr.PublishRate(c.secured.conn.ConnectionState().ServerName)
 }
 
 func (c *Connection) establish(ctx context.Context, session *Session) (relay.End, error) {

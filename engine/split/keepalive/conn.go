@@ -353,8 +353,8 @@ func (c *Conn) complete(now time.Duration, sender Host, f *framer) {
 			c.owed = 0
 		}
 	case name == mqtt.PUBLISH:
-		if own && f.header[0]&maskQoS != 0 {
-			c.publish(now, f.header[0]&flagDup != 0)
+		if own && f.packets.First()&maskQoS != 0 {
+			c.publish(now, f.packets.First()&flagDup != 0)
 		}
 	case (name == mqtt.PUBACK || name == mqtt.PUBREC) && !own:
 		c.inFlight = max(c.inFlight-1, 0)

@@ -9,48 +9,23 @@ import (
 // bytes, so after a longer one they agree to let the pings cross.
 const maxHandshake = 16 << 10
 
-// A framer finds the boundaries of MQTT packets in one direction of a connection. The zero value is
-// at a boundary.
+// A framer follows one direction of a connection, and can keep a packet. The zero value is at a boundary.
 type framer struct {
-	// header holds the first headerLen bytes of the current packet's fixed header.
-	header    [1 + mqttpacket.MaxVarintSize]byte
-	headerLen uint8
-	inBody    bool
-	remaining int
+	packets mqttpacket.Framer
 	// kept collects the current packet if keep is set. It is owned.
 	kept []byte
 	keep bool
 }
 
-func (f *framer) atBoundary() bool { return f.headerLen == 0 }
+func (f *framer) atBoundary() bool { return f.packets.AtBoundary() }
 
-func (f *framer) name() mqtt.Name { return mqtt.Name(f.header[0] >> 4) }
+func (f *framer) name() mqtt.Name { return mqtt.Name(f.packets.First() >> 4) }
 
-// advance consumes the bytes of b that belong to the current packet, and returns their number. The
-// packet is complete if the framer is then at a boundary. It fails if the bytes cannot be followed, and the
-// framer must then be discarded.
+// advance is [mqttpacket.Framer.Advance]. It also fails if a packet that must be kept is too long.
 func (f *framer) advance(b []byte) (n int, ok bool) {
-	for ; n < len(b) && !f.inBody; n++ {
-		f.header[f.headerLen] = b[n]
-		f.headerLen++
-		length, _, err := mqttpacket.ParseVarint(f.header[1:f.headerLen])
-		if err == mqttpacket.ErrLongVarint {
-			return n, false
-		}
-		f.remaining = length
-		f.inBody = err == nil
-	}
-	if f.keep && len(f.kept)+n+f.remaining > maxHandshake {
+	n, ok = f.packets.Advance(b)
+	if !ok || (f.keep && len(f.kept)+n+f.packets.Remaining() > maxHandshake) {
 		return n, false
-	}
-	if f.inBody {
-		body := min(f.remaining, len(b)-n)
-		n += body
-		f.remaining -= body
-		if f.remaining == 0 {
-			f.headerLen = 0
-			f.inBody = false
-		}
 	}
 	if f.keep {
 		f.kept = append(f.kept, b[:n]...)

@@ -70,26 +70,40 @@ func IsRemote(a netip.Addr) bool { return a.Zone() == "" && a.Unmap().IsGlobalUn
 // MaxAdopted limits the servers that a site adopts, each of which costs it several policy rules.
 const MaxAdopted = 16
 
-// providers has the names of the managed brokers whose addresses change and are shared among customers.
-var providers = []struct{ pattern, name string }{
-	{"*.iot.*.amazonaws.com", "AWS IoT Core"},
-	{"*.iot.*.amazonaws.com.cn", "AWS IoT Core"},
-	{"*.iot.*.api.aws", "AWS IoT Core"},
-	{"*.azure-devices.*", "Azure IoT Hub"},
-	{"*.eventgrid.azure.net", "Azure Event Grid"},
-	{"*.hivemq.cloud", "HiveMQ Cloud"},
-	{"*.emqxsl.com", "EMQX Serverless"},
-	{"*.emqxsl.cn", "EMQX Serverless"},
+// A provider is a managed broker whose addresses change and are shared among customers.
+type provider struct {
+	pattern, name string
+	// publishRate is the quota of messages that one connection may publish in a second, or 0 if there is none.
+	publishRate int
+}
+
+// providers has only the quotas that no customer can raise. The quota of Azure IoT Hub depends on the tier, and applies
+// to all connections together. EMQX's dedicated plans have other names.
+var providers = []provider{
+	{"*.iot.*.amazonaws.com", "AWS IoT Core", 100},
+	{"*.iot.*.amazonaws.com.cn", "AWS IoT Core", 100},
+	{"*.iot.*.api.aws", "AWS IoT Core", 100},
+	{"*.azure-devices.*", "Azure IoT Hub", 0},
+	{"*.eventgrid.azure.net", "Azure Event Grid", 1000},
+	{"*.hivemq.cloud", "HiveMQ Cloud", 0},
+	{"*.emqxsl.com", "EMQX Serverless", 10},
+	{"*.emqxsl.cn", "EMQX Serverless", 10},
 }
 
 // Provider returns the cloud service to which a host name belongs, if its addresses are known to change.
 // Otherwise it returns "".
-func Provider(host string) string {
+func Provider(host string) string { return providerOf(host).name }
+
+// PublishRate returns how many MQTT messages the [Provider] of a host name takes from one connection in a second.
+// It returns 0 if no such quota is known.
+func PublishRate(host string) int { return providerOf(host).publishRate }
+
+func providerOf(host string) provider {
 	host = strings.TrimSuffix(strings.ToLower(host), ".")
 	for _, p := range providers {
 		if matches, _ := path.Match(p.pattern, host); matches { // The patterns are valid.
-			return p.name
+			return p
 		}
 	}
-	return ""
+	return provider{}
 }

@@ -59,6 +59,21 @@ func TestProvider(t *testing.T) {
 	}
 }
 
+func TestPublishRate(t *testing.T) {
+	for host, want := range map[string]int{
+		"a1b2.ala.eu-central-1.emqxsl.com":      10,
+		"a1b2.ala.dedicated.aws.emqxcloud.com":  0,
+		"a1b2-ats.iot.eu-west-1.amazonaws.com":  100,
+		"a.westeurope-1.ts.eventgrid.azure.net": 1000,
+		"fleet.azure-devices.net":               0,
+		"":                                      0,
+	} {
+		if got := PublishRate(host); got != want {
+			t.Errorf("%q: got %d, want %d", host, got, want)
+		}
+	}
+}
+
 func FuzzCanonical(f *testing.F) {
 	for text := range spellings {
 		f.Add(text)

@@ -3,6 +3,7 @@
 //
 // Each connection is an [End]. [Socket] is the end for a socket of the host, and [StreamEnd] is the
 // end for a [Stream], which is the tunnel side of a connection. An idle end holds no buffer.
+// [Pace] makes an end keep to the quota of an MQTT broker.
 //
 // The package does not know what carries a stream. The gVisor stack and split mode both
 // provide them.

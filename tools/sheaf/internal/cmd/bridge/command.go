@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"sheaf/internal/base/brokeraddr"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/hostsetup"
@@ -150,6 +152,7 @@ func (c *command) run(broker string) error {
 	}
 	if servers := c.host.Resolve(c.Context(), r.Address); len(servers) > 0 && !slices.ContainsFunc(servers, s.carries) {
 		c.warn("%s is not known to be behind the hub, so the bridge may not use the tunnel", r.Address)
+		c.warnOfQuota(r.Address)
 	}
 	c.adviseCertificate(s, r)
 	for _, hazard := range plan.Hazards() {
@@ -160,6 +163,15 @@ func (c *command) run(broker string) error {
 	}
 	c.warnOfLimits(r, plan.Setting)
 	return c.print(r.Render(plan.Setting), r.Password != "")
+}
+
+// warnOfQuota says what a bridge risks if it dials a managed broker itself, so that no hub paces its messages.
+func (c *command) warnOfQuota(address string) {
+	host, _, _ := net.SplitHostPort(address) // The recipe's address is valid.
+	if rate := brokeraddr.PublishRate(host); rate > 0 {
+		c.warn("%s takes %d messages a second, so a backlog can lose messages unless the hub makes the connection; see docs/cloud.md",
+			brokeraddr.Provider(host), rate)
+	}
 }
 
 // warnOfLimits says what a bridge cannot do with this host's mosquitto.
