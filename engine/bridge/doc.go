@@ -46,12 +46,16 @@
 //   - Server Keep Alive: The relay passes on a shorter interval, and ignores a longer one.
 //   - Message Expiry: The relay counts the time that a message has waited, and does not send one that has expired.
 //   - Topic Alias: The relay turns aliases off, because a dropped message could define one.
+//   - Overlapping filters: A broker sends a message once for each filter that it matches, and the relay passes on only
+//     the first copy. It knows the copies of a command by their Subscription Identifiers, and counts the site's
+//     (duplicates.go).
 //
 // The relay also keeps each broker's copies of retained messages from replacing the other broker's newer messages
 // (retained.go). It keeps mosquitto 2.0 from stalling on expired messages (prompter.go).
 //
 // The gateway stores no message, and never reports a device's message as delivered unless the central broker has
-// acknowledged it. The only messages that the relay acknowledges itself are the site's copies of retained commands.
+// acknowledged it. The only messages that the relay acknowledges itself are the site's copies of retained commands, and
+// the duplicates of a message that it has passed on.
 //
 // When the relay drops a message, it answers mosquitto with an error code, and doctor names the topic and the broker
 // that refuses it.
@@ -61,6 +65,9 @@
 //   - A bridge with TLS is not relayed. The hub learns of its delays only if the gateway can decrypt its connection.
 //   - MQTT 3.1.1 has no way to refuse a message. If a broker closes the connection without a refusal or a reason code,
 //     the relay drops no message, so the message that has caused the close blocks the queue.
+//   - If filters overlap in both directions, the relay relies on the record for the number of the site's copies. If
+//     mosquitto's file has been edited, or its queue has messages from other settings, the relay can therefore take a
+//     message for a duplicate if it equals the previous one.
 //   - A stall is noticed only after the site's broker has accepted another message at QoS 1 or 2.
 //   - Until a new connection has caught up, a device's retained message is taken for a copy if it equals an earlier
 //     command on the same topic. It then counts as dropped (witness.go).

@@ -104,6 +104,8 @@ func (r *relay) accept(offered mqttpacket.Properties, roundTrip time.Duration) {
 		lacksWildcards: offered.IsZero(mqttpacket.WildcardsAvailable),
 		lacksSharing:   offered.IsZero(mqttpacket.SharingAvailable),
 	}
+	hasIdentifiers := r.isLevel5() && !offered.IsZero(mqttpacket.SubscriptionIDsAvailable)
+	r.identifiesSubscriptions = hasIdentifiers && mqttpacket.Overlapping(r.record.In) != nil
 	r.centre.maxPacket = int(min(offered.Number(mqttpacket.MaximumPacketSize), math.MaxInt32))
 	r.centre.lacksRetain = offered.IsZero(mqttpacket.RetainAvailable)
 	if r.isLevel5() { // MQTT 3.1.1 has no way to refuse a message.

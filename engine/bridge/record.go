@@ -33,6 +33,8 @@ type Record struct {
 	ClientID string `json:"client_id"`
 	// In holds the filters of the topics that come in. The bridge does not forward what arrives on them.
 	In []string `json:"in"`
+	// Out holds the filters of the topics that go out, if the site's broker sends a message once for each that matches.
+	Out []string `json:"out,omitempty"`
 	// Relay is nil if mosquitto dials the central broker itself.
 	Relay *RelayLimits `json:"relay,omitempty"`
 }

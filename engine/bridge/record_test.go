@@ -15,7 +15,7 @@ const format1 = `{"version": 1, "port": 18830, "broker": "h:1883", "client_id": 
 
 func TestRecord(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "sheaf.bridge")
-	want := &Record{18830, "h:1883", "plant-7", []string{"cmd/#"}, &RelayLimits{5, 9000}}
+	want := &Record{18830, "h:1883", "plant-7", []string{"cmd/#"}, nil, &RelayLimits{5, 9000}}
 	for _, r := range []*Record{nil, want, nil} {
 		if err := WriteRecord(path, r); err != nil {
 			t.Fatal(err)

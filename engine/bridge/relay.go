@@ -75,6 +75,8 @@ type relay struct {
 	connectedAt time.Time
 	// firstCrossing is the serial number that the first new entry in retained gets during this connection.
 	firstCrossing uint64
+	// identifiesSubscriptions is set if the relay gives each subscription an identifier (duplicates.go).
+	identifiesSubscriptions bool
 	// prompter is nil unless the site's broker needs one.
 	prompter *prompter
 
@@ -88,6 +90,8 @@ type relay struct {
 	// returned holds the topics on which the central broker has sent a device's own message back.
 	// Only readCentre uses it.
 	returned map[fingerprint]bool
+	// Only forward uses siteRuns, and only readCentre uses centreRuns.
+	siteRuns, centreRuns runs
 	// hasCaughtUp is set once both brokers have sent the retained messages that they repeat on a new connection.
 	hasCaughtUp atomic.Bool
 }

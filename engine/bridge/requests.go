@@ -43,6 +43,9 @@ func (r *relay) forwardMessage(h mqttpacket.Header, arrival time.Time) error {
 	q := newRequest(p)
 	q.isState = r.expectsState
 	r.expectsState = false
+	if r.isDuplicateMessage(p, q) { // The first copy stays in the site's queue until the central broker has answered.
+		return skip(r.queue, r.site.side, p, q, 0)
+	}
 	if r.isReturning(p, q, fromCentre) {
 		return r.discardCopy(p, q)
 	}
@@ -87,12 +90,11 @@ func (r *relay) passCommand(h mqttpacket.Header) error {
 		return err
 	}
 	q := newRequest(p)
+	if r.isDuplicateCommand(&p, q) {
+		return skip(r.centre.side, r.centre.side, p, q, 0)
+	}
 	if code := r.object(&r.site, p, &q); code != 0 {
-		if _, err := r.centre.r.Discard(p.Unread); err != nil {
-			return err
-		}
-		answer(r.centre.side, h, q, code)
-		return nil
+		return skip(r.centre.side, r.centre.side, p, q, code)
 	}
 	// The bridge's subscription brings a device's own retained message back to the site,
 	// where it must not replace a newer one.
@@ -195,6 +197,15 @@ func (r *relay) answerSite(h mqttpacket.Header, q request, code uint8) {
 	answer(r.site.side, h, q, code)
 }
 
+// skip discards the rest of a message, which is read from the side from, and answers its sender with a code.
+func skip(from, sender *side, p mqttpacket.Publish, q request, code uint8) error {
+	if _, err := from.r.Discard(p.Unread); err != nil {
+		return err
+	}
+	answer(sender, p.Header(), q, code)
+	return nil
+}
+
 // answer sends the answer that a message's QoS calls for.
 func answer(sender *side, h mqttpacket.Header, q request, code uint8) {
 	switch h.QoS() {
@@ -252,6 +263,9 @@ func (r *relay) forwardSubscription(h mqttpacket.Header) error {
 		return io.ErrClosedPipe
 	}
 	r.centre.flight.add(q)
+	if h.Type == mqttpacket.SUBSCRIBE && r.identifiesSubscriptions {
+		body = withSubscriptionID(body, s.Filter)
+	}
 	return r.queue.pass(mqttpacket.Append(nil, h.Type, h.Flags, body...), 0)
 }
 

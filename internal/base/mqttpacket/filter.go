@@ -28,6 +28,16 @@ func AnyCovers(filters []string, other string) bool {
 	return slices.ContainsFunc(filters, func(filter string) bool { return Covers(filter, other) })
 }
 
+// Overlapping returns two of the filters that a topic can both match, or nil.
+func Overlapping(filters []string) []string {
+	for i, a := range filters {
+		if k := slices.IndexFunc(filters[:i], func(b string) bool { return Overlap(a, b) }); k >= 0 {
+			return []string{filters[k], a}
+		}
+	}
+	return nil
+}
+
 // Overlap reports whether some topic matches both filters.
 func Overlap(a, b string) bool {
 	if strings.HasPrefix(a, "$") != strings.HasPrefix(b, "$") {

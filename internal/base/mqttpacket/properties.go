@@ -10,16 +10,18 @@ type PropertyID uint8
 
 // These are the properties that sheaf reads or changes.
 const (
-	MessageExpiry      PropertyID = 0x02
-	SessionExpiry      PropertyID = 0x11
-	ServerKeepalive    PropertyID = 0x13
-	ReceiveMaximum     PropertyID = 0x21
-	TopicAliasMaximum  PropertyID = 0x22
-	MaximumQoS         PropertyID = 0x24
-	RetainAvailable    PropertyID = 0x25
-	MaximumPacketSize  PropertyID = 0x27
-	WildcardsAvailable PropertyID = 0x28
-	SharingAvailable   PropertyID = 0x2a
+	MessageExpiry            PropertyID = 0x02
+	SubscriptionID           PropertyID = 0x0b
+	SessionExpiry            PropertyID = 0x11
+	ServerKeepalive          PropertyID = 0x13
+	ReceiveMaximum           PropertyID = 0x21
+	TopicAliasMaximum        PropertyID = 0x22
+	MaximumQoS               PropertyID = 0x24
+	RetainAvailable          PropertyID = 0x25
+	MaximumPacketSize        PropertyID = 0x27
+	WildcardsAvailable       PropertyID = 0x28
+	SubscriptionIDsAvailable PropertyID = 0x29
+	SharingAvailable         PropertyID = 0x2a
 )
 
 // A Property is one of the properties of a CONNECT, a CONNACK or a PUBLISH. Its value is borrowed.
@@ -80,16 +82,18 @@ func ParseProperties(b []byte) (all Properties, n int, err error) {
 	return all, end, nil
 }
 
-// valueLen returns the length of the value that b begins with, or 0 for an unknown property. A subscription
-// identifier counts as unknown, because a bridge asks for none.
+// valueLen returns the length of the value that b begins with, or 0 for an unknown property.
 func valueLen(id PropertyID, b []byte) int {
 	switch id {
-	case 0x01, 0x17, 0x19, MaximumQoS, RetainAvailable, WildcardsAvailable, 0x29, SharingAvailable:
+	case 0x01, 0x17, 0x19, MaximumQoS, RetainAvailable, WildcardsAvailable, SubscriptionIDsAvailable, SharingAvailable:
 		return 1
 	case ServerKeepalive, ReceiveMaximum, TopicAliasMaximum, 0x23:
 		return 2
 	case MessageExpiry, SessionExpiry, MaximumPacketSize:
 		return 4
+	case SubscriptionID:
+		_, n, _ := ParseVarint(b) // n is 0 after an error.
+		return n
 	case 0x03, 0x08, 0x09, 0x12, 0x15, 0x16, 0x1a, 0x1c, 0x1f:
 		return stringLen(b)
 	case 0x26: // A user property has a name and a value.

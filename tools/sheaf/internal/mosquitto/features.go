@@ -27,24 +27,20 @@ func (r Recipe) IsRelayed(s Setting) bool { return s.GatewayPort != 0 && !r.TLS 
 // UsesMQTT5 reports whether the bridge can use MQTT 5 without losing or blocking commands. mosquitto 2.0 cannot keep a
 // session in MQTT 5, and no release refuses a large command in a way that other brokers accept, so commands need the
 // relay. A managed broker may hang up, and would override the limit on messages in flight.
+//
+// In MQTT 5, mosquitto sends a message once for each filter that it matches. The site's broker is spared that with
+// MQTT 3.1.1. A central mosquitto 2.1 does so in any case, and only MQTT 5 lets the relay recognise its duplicates.
 func (r Recipe) UsesMQTT5(s Setting) bool {
-	_, in := r.Topics()
+	out, in := r.Topics()
 	keepsLimits := s.Release.Major != 0 && !s.Release.OutrunsInflightLimit() && !s.hasOwnInflight()
-	return !r.Managed && !r.Refused.MQTT5 && r.Overlapping() == nil && (r.IsRelayed(s) || (len(in) == 0 && keepsLimits))
+	avoidsDuplicates := mqttpacket.Overlapping(out) != nil && mqttpacket.Overlapping(r.Arriving()) == nil
+	return !r.Managed && !r.Refused.MQTT5 && !avoidsDuplicates && (r.IsRelayed(s) || (len(in) == 0 && keepsLimits))
 }
 
-// Overlapping returns two filters of one direction that a topic can both match, or nil. In MQTT 5, mosquitto would
-// send such a message once for each filter.
-func (r Recipe) Overlapping() []string {
+// sendsOverlapping reports whether a device's message can match two of the filters that go out.
+func (r Recipe) sendsOverlapping(s Setting) bool {
 	out, _ := r.Topics()
-	for _, filters := range [][]string{out, r.Arriving()} {
-		for i, a := range filters {
-			if k := slices.IndexFunc(filters[:i], func(b string) bool { return mqttpacket.Overlap(a, b) }); k >= 0 {
-				return []string{filters[k], a}
-			}
-		}
-	}
-	return nil
+	return mqttpacket.Overlapping(slices.Concat(out, r.Renamed(s))) != nil
 }
 
 // IsGuarded reports whether the gateway keeps the site's copies of retained commands from
@@ -145,6 +141,9 @@ func (r Recipe) Record(s Setting) *bridge.Record {
 	record := &bridge.Record{Port: s.GatewayPort, Broker: r.Address, ClientID: r.Identifier(), In: r.Arriving()}
 	if !r.IsRelayed(s) {
 		return record
+	}
+	if out, _ := r.Topics(); r.UsesMQTT5(s) && mqttpacket.Overlapping(out) != nil {
+		record.Out = out
 	}
 	inflight := s.Own.number("max_inflight_messages")
 	switch {

@@ -20,7 +20,7 @@ func TestFeatures(t *testing.T) {
 		"guarded":           {Recipe{Retired: []string{"a"}}, Setting{Release: debian, GatewayPort: port, GatewayGuards: true}, "MQTT5 state keeps-names relay{0 2000000}"},
 		"guarded, TLS":      {Recipe{TLS: true}, Setting{Release: newer, GatewayPort: port, GatewayGuards: true}, "state"},
 		"overlap out":       {Recipe{Out: []string{"a/+/c", "x", "a/b/#"}}, Setting{Release: newer, GatewayPort: port}, "state relay{0 2000000}"},
-		"overlap in":        {Recipe{In: []string{"$share/g/+/b", "a/+"}}, Setting{Release: newer, GatewayPort: port}, "state relay{0 2000000}"},
+		"overlap in":        {Recipe{In: []string{"$share/g/+/b", "a/+"}}, Setting{Release: newer, GatewayPort: port}, "MQTT5 state relay{0 2000000}"},
 		"no overlap":        {Recipe{Out: []string{"#", "$a/#"}, In: []string{"a/+", "b/+"}}, Setting{Release: newer, GatewayPort: port}, "MQTT5 state relay{0 2000000}"},
 		"printed":           {Recipe{}, Setting{Release: newer}, "state"},
 		"TLS":               {Recipe{TLS: true}, Setting{Release: newer, GatewayPort: port}, "state"},
@@ -58,6 +58,30 @@ func TestFeatures(t *testing.T) {
 		}
 		if got := strings.Join(got, " "); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestOverlappingFiltersMakeNoDuplicates(t *testing.T) {
+	overlapping := []string{"a/#", "+/b"}
+	for name, c := range map[string]struct {
+		recipe                             Recipe
+		usesMQTT5, hasOption, countsCopies bool
+	}{
+		"none":          {Recipe{}, true, false, false},
+		"out":           {Recipe{Out: overlapping}, false, true, false},
+		"in":            {Recipe{In: overlapping}, true, false, false},
+		"both":          {Recipe{Out: overlapping, In: overlapping}, true, true, true},
+		"both, managed": {Recipe{Out: overlapping, In: overlapping, Managed: true}, false, true, false},
+		"both, TLS":     {Recipe{Out: overlapping, In: overlapping, TLS: true}, false, true, false},
+		"renamed":       {Recipe{TLS: true}, false, true, false},
+	} {
+		r, s := c.recipe, Setting{Release: Release{2, 1, 4}, GatewayPort: 18830, GatewayGuards: true}
+		r.Site, r.Address = "s", "h:1"
+		hasOption := parse("", r.Render(s)).Get("allow_duplicate_messages") == "false"
+		got := [...]bool{r.UsesMQTT5(s), hasOption, r.Record(s).Out != nil}
+		if want := [...]bool{c.usesMQTT5, c.hasOption, c.countsCopies}; got != want {
+			t.Errorf("%s: MQTT 5, the option and the relay's filters are %v, want %v", name, got, want)
 		}
 	}
 }

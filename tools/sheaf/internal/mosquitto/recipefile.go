@@ -73,6 +73,10 @@ func (r Recipe) Render(s Setting) string {
 	}
 	t.line("")
 	t.global("set_tcp_nodelay", "true")
+	if r.sendsOverlapping(s) {
+		t.line("# Even in MQTT 3.1.1, mosquitto 2.1 would send a message once for each topic line that it matches.")
+		t.global("allow_duplicate_messages", "false")
+	}
 	r.renderQueue(t, s)
 	r.renderConnection(t, s)
 	r.renderState(t, s)

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"sheaf/internal/base/mqttpacket"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/mosquitto"
 )
@@ -85,12 +86,16 @@ func describe(w io.Writer, r mosquitto.Recipe, s mosquitto.Setting) {
 	switch {
 	case r.Refused.MQTT5:
 		fmt.Fprintln(w, "The central broker does not accept MQTT 5, so "+withoutMQTT5)
-	case r.Overlapping() != nil && !r.Managed:
+	case !r.UsesMQTT5(s) && !r.Managed && mqttpacket.Overlapping(out) != nil:
 		fmt.Fprintf(w, "In MQTT 5, a message that matches both %s would arrive twice.\n",
-			strings.Join(r.Overlapping(), " and "))
+			strings.Join(mqttpacket.Overlapping(out), " and "))
 		fallthrough
 	case !r.UsesMQTT5(s):
 		fmt.Fprintln(w, "The bridge uses MQTT 3.1.1 with the central broker, so "+withoutMQTT5)
+	}
+	if pair := mqttpacket.Overlapping(r.Arriving()); pair != nil && !r.UsesMQTT5(s) {
+		fmt.Fprintf(w, "A command that matches both %s can arrive twice. "+
+			"A central mosquitto prevents that with \"allow_duplicate_messages false\".\n", strings.Join(pair, " and "))
 	}
 	switch {
 	case r.ReportsState(s):
@@ -103,7 +108,7 @@ func describe(w io.Writer, r mosquitto.Recipe, s mosquitto.Setting) {
 	}
 	for _, name := range []string{
 		"autosave_interval", "max_queued_messages", "max_queued_bytes",
-		"message_size_limit", "max_packet_size", "max_inflight_messages",
+		"message_size_limit", "max_packet_size", "max_inflight_messages", "allow_duplicate_messages",
 	} {
 		if s.Own.Has(name) {
 			fmt.Fprintf(w, "mosquitto's own files set %s to %s, which stays in effect.\n", name, s.Own.Get(name))
