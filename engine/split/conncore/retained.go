@@ -13,31 +13,24 @@ import (
 // This file keeps the retained messages of different connections in order, as package retained describes.
 //
 // Writing them to the broker in order is not enough, because a broker reads its ready sockets in any order. A message
-// therefore waits until the broker has answered a ping that follows the earlier one. That ping stays off the link, and
-// is sent only when two connections write the same topic.
+// therefore waits until the broker has answered the earlier one, or has had a moment to read it. The wait does not grow
+// with the broker's distance, which delays both messages alike.
 
 const (
 	// maxOrderWait is how long after its arrival a retained message can hold up those of other connections.
 	maxOrderWait = 500 * time.Millisecond
-	// readTime is how long a broker is given to read a message if no ping can follow it, as inside WebSocket.
-	readTime = 10 * time.Millisecond
+	// readTime is how long a broker is given to read a message. The replies to a topic's ordered messages then still
+	// share one window of the metered profile.
+	readTime = 4 * time.Millisecond
 )
 
-// A receiptState says how a connection is finding out that its broker has read some bytes.
-type receiptState uint8
-
-const (
-	noReceipt      receiptState = iota
-	receiptByPing               // The broker has yet to answer a ping.
-	receiptByDelay              // The broker has yet to have readTime.
-)
-
-// A receipt is the wait for evidence that the broker has read a connection's first bytes.
+// A receipt is the wait for the broker to read a connection's first bytes. The zero value stands for no wait.
 type receipt struct {
-	state receiptState
-	bytes int64
-	since time.Duration
+	bytes   int64
+	givenAt time.Duration
 }
+
+func (r receipt) isPending() bool { return r.bytes > 0 }
 
 // A retainedOrder is a connection's part in the order of retained messages.
 type retainedOrder struct {
@@ -95,7 +88,7 @@ func (c *Conn) orderReceived() {
 	start := r.scanned
 	r.scanned += int64(len(data)) - seen
 	r.finder.Find(&l.found, l.policy(), c.stream.Key(), data[seen:])
-	if len(l.found.Messages) == 0 || c.isBrokerBehind(now) {
+	if len(l.found.Messages) == 0 || c.host.isSlow(now) { // No other connection should wait for a slow one.
 		return
 	}
 
@@ -106,12 +99,6 @@ func (c *Conn) orderReceived() {
 			Conn: c, Topic: m.Topic, Start: start + int64(m.Start), End: r.end, ArrivedAt: now,
 		})
 	}
-}
-
-// isBrokerBehind reports whether the broker reads this connection so slowly that no other should wait for it.
-func (c *Conn) isBrokerBehind(now time.Duration) bool {
-	receipt := &c.retained.receipt
-	return c.host.isSlow(now) || (receipt.state != noReceipt && now >= receipt.since+maxOrderWait)
 }
 
 // inOrder is like [stream.Stream.Peek], but stops at a message that waits for another connection.
@@ -132,20 +119,23 @@ func (c *Conn) inOrder() []byte {
 // stepRetained finds out when the broker has read the messages that others wait for, and ends this connection's wait.
 func (c *Conn) stepRetained(now time.Duration) {
 	r := &c.retained
-	if r.end == 0 && r.receipt.state == noReceipt && !r.isHeld {
+	if r.end == 0 && !r.receipt.isPending() && !r.isHeld {
 		return
 	}
 	log := &c.link.retained
 	log.Expire(now - maxOrderWait)
-	if c.hasReceipt(now) {
+	for {
+		if !r.receipt.isPending() && log.IsAwaited(c, c.host.given) {
+			r.receipt = receipt{bytes: c.host.given, givenAt: c.host.givenAt}
+		}
+		if !c.hasReceipt(now) {
+			break
+		}
 		c.passRetained(r.receipt.bytes)
 		r.receipt = receipt{}
 	}
-	if r.receipt.state == noReceipt && log.IsAwaited(c, c.host.given) {
-		c.requestReceipt(now)
-	}
-	if r.receipt.state == receiptByDelay && c.host.delivery != writing {
-		c.stepBy(r.receipt.since + readTime)
+	if r.receipt.isPending() && c.host.delivery != writing {
+		c.stepBy(r.receipt.givenAt + readTime)
 	}
 
 	m, leader := log.Blocked(c)
@@ -158,50 +148,15 @@ func (c *Conn) stepRetained(now time.Duration) {
 	}
 }
 
-// requestReceipt begins to find out whether the broker has read the bytes that it has been given.
-func (c *Conn) requestReceipt(now time.Duration) {
-	c.retained.receipt = receipt{state: receiptByDelay, bytes: c.host.given, since: now}
-	if c.canPing() {
-		c.retained.receipt.state = receiptByPing
-		c.mqtt.Ping()
-		c.actions.WakeReader = true
-	}
-}
-
-// canPing reports whether the gateway may ping the broker, and the broker can answer.
-func (c *Conn) canPing() bool {
-	m, _ := c.link.retained.Blocked(c)
-	waitsInsidePacket := m != nil && m.Start < c.host.given
-	isOpen := c.phase == relaying && c.out.state == outputOpen && c.in.state == inputOpen
-	return c.mqtt.Local() && isOpen && !waitsInsidePacket
-}
-
-// hasReceipt reports whether the wait for a receipt is over.
+// hasReceipt reports whether a wait for the broker has just ended. A broker that has closed reads no more.
 func (c *Conn) hasReceipt(now time.Duration) bool {
-	r := &c.retained.receipt
-	if r.state == receiptByPing && !c.canPing() {
-		r.state = receiptByDelay
-		r.since = now
-	}
-	switch r.state {
-	case receiptByPing:
-		return !c.mqtt.AwaitsAnswer()
-	case receiptByDelay: // A broker that has closed reads no more.
-		return c.in.state != inputOpen || (c.host.delivery != writing && now >= r.since+readTime)
-	}
-	return false
+	r := c.retained.receipt
+	hasAnswered := c.in.sentAt > r.givenAt || c.in.state != inputOpen
+	return r.isPending() && c.host.delivery != writing && (hasAnswered || now >= r.givenAt+readTime)
 }
 
-// replyWait returns how long the host's bytes may wait. A broker's reply to a message that others wait for, such as a
-// PUBACK, also waits for the replies to those. They come a round trip apart, and would otherwise take a frame each.
-func (c *Conn) replyWait(now time.Duration, d stream.Delivery) time.Duration {
-	r := &c.retained.receipt
-	if r.state != receiptByPing || d.Kind != stream.Reply {
-		return d.Wait
-	}
-	roundTrip := now - r.since
-	return d.Wait + max(min(retained.MaxOrdered*roundTrip, maxOrderWait-roundTrip), 0)
-}
+// replyWait returns how long the host's bytes may wait.
+func (c *Conn) replyWait(_ time.Duration, d stream.Delivery) time.Duration { return d.Wait }
 
 // passRetained forgets the connection's retained messages in the stream's first n bytes.
 func (c *Conn) passRetained(n int64) {

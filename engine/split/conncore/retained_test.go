@@ -15,7 +15,7 @@ import (
 
 const tick = time.Millisecond
 
-// A pollingBroker reads one packet in each tick, from any of its ready connections.
+// A pollingBroker reads the ready packets in each tick, and takes its connections in any order.
 type pollingBroker struct {
 	*world
 	random  *rand.Rand
@@ -24,9 +24,18 @@ type pollingBroker struct {
 	unread  map[*scriptedHost][]byte
 	ignored *scriptedHost // ignored is a connection that the broker does not read.
 	pings   int
+	// answers has what the broker has yet to send, roundTrip after it has read each request.
+	roundTrip time.Duration
+	answers   []delayedAnswer
 	// values has the payloads in the order of their reading, and readAt the times.
 	values []string
 	readAt map[string]time.Duration
+}
+
+type delayedAnswer struct {
+	at     time.Duration
+	host   *scriptedHost
+	packet string
 }
 
 // newPollingBroker returns a broker whose devices have logged in, behind a window of 100 ms.
@@ -78,14 +87,20 @@ func (b *pollingBroker) connectionOf(device int) *scriptedHost {
 func (b *pollingBroker) run(d time.Duration) {
 	for range d / tick {
 		b.runUntil(b.now + tick)
-		ready := slices.DeleteFunc(slices.Clone(b.hosts), func(h *scriptedHost) bool {
-			data := b.unread[h]
-			return !strings.HasPrefix(h.name, "broker") || h == b.ignored || len(data) < 2 || len(data) < 2+int(data[1])
-		})
-		if len(ready) > 0 {
+		for ready := b.ready(); len(ready) > 0; ready = b.ready() {
 			b.readPacket(ready[b.random.IntN(len(ready))])
 		}
+		for ; len(b.answers) > 0 && b.answers[0].at <= b.now; b.answers = b.answers[1:] {
+			b.write(b.answers[0].host, b.answers[0].packet)
+		}
 	}
+}
+
+func (b *pollingBroker) ready() []*scriptedHost {
+	return slices.DeleteFunc(slices.Clone(b.hosts), func(h *scriptedHost) bool {
+		data := b.unread[h]
+		return !strings.HasPrefix(h.name, "broker") || h == b.ignored || len(data) < 2 || len(data) < 2+int(data[1])
+	})
 }
 
 func (b *pollingBroker) readPacket(h *scriptedHost) {
@@ -96,11 +111,14 @@ func (b *pollingBroker) readPacket(h *scriptedHost) {
 		b.write(h, mqttPacket(0x20, "\x00\x00"+b.noProperties()))
 	case mqtt.PINGREQ:
 		b.pings++
-		b.write(h, packets["PINGRESP"])
+		b.answers = append(b.answers, delayedAnswer{b.now + b.roundTrip, h, packets["PINGRESP"]})
 	case mqtt.PUBLISH:
 		_, value, _ := strings.Cut(string(packet), "=")
 		b.values = append(b.values, "="+value)
 		b.readAt["="+value] = b.now
+		if hasQoS := packet[0]&0x06 != 0; hasQoS {
+			b.answers = append(b.answers, delayedAnswer{b.now + b.roundTrip, h, mqttPacket(0x40, "\x00\x01")})
+		}
 	}
 }
 
@@ -173,56 +191,68 @@ func TestArrivalOrdersWritesThatOvertake(t *testing.T) {
 	}
 }
 
-func TestOtherMessagesNeedNoPing(t *testing.T) {
-	b := newPollingBroker(t, 0, 3, 4)
-	b.retain(0, "a", "=1")
-	b.retain(0, "a", "=2")
-	b.retain(1, "b", "=3")
-	b.write(b.devices[2], publication(0x30, "a", "=4"))
-	b.run(maxOrderWait + 100*tick)
-	b.retain(1, "a", "=5")
-	b.run(time.Second)
-	if len(b.values) != 5 || b.pings != 0 {
-		t.Errorf("the broker has read %v and %d pings, want 5 messages and no ping", b.values, b.pings)
-	}
-}
-
-func TestUnreadConnectionHoldsUpAnotherOnce(t *testing.T) {
+func TestRetainedMessageWaitsOnlyBriefly(t *testing.T) {
 	const transit = 100*tick + delay
 	b := newPollingBroker(t, 0, 3, 4)
 	b.ignored = b.connectionOf(0)
-	for round, wait := range []time.Duration{maxOrderWait, 0} {
-		began := b.now
-		held, free := fmt.Sprint("=held", round), fmt.Sprint("=free", round)
-		b.retain(0, "a", "=unread")
-		b.retain(1, "a", held)
-		b.retain(2, "b", free)
+	began := b.now
+	b.retain(0, "a", "=unread")
+	b.retain(1, "a", "=held")
+	b.retain(2, "b", "=free")
+	b.run(time.Second)
+	for value, want := range map[string]time.Duration{"=held": transit + readTime, "=free": transit} {
+		if took := b.readAt[value] - began; took < want || took > want+tick {
+			t.Errorf("%s took %v, want %v", value, took, want)
+		}
+	}
+	if b.pings != 0 {
+		t.Errorf("the broker has read %d pings, want none", b.pings)
+	}
+}
+
+func TestWhatEndsTheWaitOfARetainedMessage(t *testing.T) {
+	for name, test := range map[string]struct {
+		first byte
+		leave func(*pollingBroker)
+		wait  time.Duration
+	}{
+		"PUBACK":     {0x33, func(*pollingBroker) {}, tick},
+		"DISCONNECT": {0x31, func(b *pollingBroker) { b.write(b.devices[0], packets["DISCONNECT"]) }, readTime},
+		"reset":      {0x31, func(b *pollingBroker) { b.devices[0].Reset(b.now) }, readTime},
+	} {
+		b := newPollingBroker(t, 0, 2, 4)
+		b.roundTrip = tick
+		b.write(b.devices[0], publication(test.first, "a", "\x00\x01=on"))
+		b.write(b.devices[1], publication(test.first, "a", "\x00\x01=off"))
+		test.leave(b)
 		b.run(time.Second)
-		for value, want := range map[string]time.Duration{held: transit + wait, free: transit} {
-			if took := b.readAt[value] - began; took < want || took > want+3*tick {
-				t.Errorf("%s took %v, want %v", value, took, want)
-			}
+		if gap := b.readAt["=off"] - b.readAt["=on"]; (gap - test.wait).Abs() > tick {
+			t.Errorf("%s: the second value came %v later, want %v", name, gap, test.wait)
 		}
 	}
 }
 
-// A client that sends its message and leaves can get no ping.
-func TestRetainedMessageFollowsAClientThatHasLeft(t *testing.T) {
-	for name, test := range map[string]struct {
-		leave func(*pollingBroker)
-		wait  time.Duration
-	}{
-		"DISCONNECT": {func(b *pollingBroker) { b.write(b.devices[0], packets["DISCONNECT"]) }, readTime},
-		"reset":      {func(b *pollingBroker) { b.devices[0].Reset(b.now) }, readTime},
-	} {
-		b := newPollingBroker(t, 0, 2, 4)
-		b.retain(0, "a", "=on")
-		b.retain(1, "a", "=off")
-		test.leave(b)
-		b.run(time.Second)
-		if gap := b.readAt["=off"] - b.readAt["=on"]; (gap-test.wait).Abs() > tick || b.pings != 0 {
-			t.Errorf("%s: the second value came %v later, with %d pings; want %v and none", name, gap, b.pings, test.wait)
+// The devices wait for their acknowledgements from a broker that takes 40 ms to answer.
+func TestSharedTopicAddsNoRoundTripToTheBroker(t *testing.T) {
+	const devices, roundTrip = retained.MaxOrdered + 1, 40 * tick
+	lastAnswer := func(topic func(device int) string) time.Duration {
+		b := newPollingBroker(t, 0, devices, 4)
+		b.roundTrip = roundTrip
+		began := b.now
+		for i, h := range b.devices {
+			b.write(h, publication(0x33, topic(i), "\x00\x01=on"))
+			b.run(tick)
 		}
+		isUnanswered := func(h *scriptedHost) bool { return len(b.unread[h]) == len(packets["CONNACK"]) }
+		for slices.ContainsFunc(b.devices, isUnanswered) && b.now < began+time.Minute {
+			b.run(tick)
+		}
+		return b.now - began
+	}
+	own := lastAnswer(func(device int) string { return fmt.Sprint(device) })
+	shared := lastAnswer(func(int) string { return "a" })
+	if limit := own + 20*tick; shared > limit {
+		t.Errorf("the last PUBACK took %v on a shared topic, want at most %v", shared, limit)
 	}
 }
 
@@ -230,7 +260,7 @@ func TestRetainedOrderDoesNotAllocate(t *testing.T) {
 	b := newPollingBroker(t, 0, 2, 4)
 	site, hub := &b.gateways[0].Link, &b.gateways[1].Link
 	conns := slices.Repeat([]*scriptedHost{b.connectionOf(0), b.connectionOf(1)}, 2)
-	message, pong := []byte(publication(0x31, "a", "=on")), []byte(packets["PINGRESP"])
+	message := []byte(publication(0x31, "a", "=on"))
 	buf := make([]byte, 0, 2000)
 	frame := b.gateways[0].written
 	exchange := func() {
@@ -251,23 +281,18 @@ func TestRetainedOrderDoesNotAllocate(t *testing.T) {
 		site.Heard(b.now, frame, 2*delay)
 
 		for _, h := range conns {
-			for {
+			b.now += readTime
+			for err := error(nil); err == nil; {
 				h.Step(b.now)
-				n, err := h.Read(b.now, buf[:100])
-				if err != nil {
-					break
-				}
-				if string(buf[:n]) == packets["PINGREQ"] {
-					_, _ = h.Write(b.now, pong)
-				}
+				_, err = h.Read(b.now, buf[:100])
 			}
 		}
 	}
 	for range 10 {
 		exchange()
 	}
-	pings := hub.Counts.PingsSent
-	if n := testing.AllocsPerRun(100, exchange); n != 0 || hub.Counts.PingsSent < pings+100 {
-		t.Errorf("%v allocations for each pair of messages, with %d pings; want none, with at least 100", n, hub.Counts.PingsSent-pings)
+	before, want := hub.Counts.Delivered, uint64(100*2*len(message))
+	if n := testing.AllocsPerRun(100, exchange); n != 0 || hub.Counts.Delivered < before+want {
+		t.Errorf("%v allocations for each pair of messages, with %d bytes; want none, with at least %d", n, hub.Counts.Delivered-before, want)
 	}
 }

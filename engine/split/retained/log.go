@@ -5,7 +5,7 @@
 // pass it:
 //
 //  1. At the clients' end, package stream puts the messages into frames in the order of their arrival.
-//  2. At the broker's end, package conncore passes a message on once the broker has read the earlier ones.
+//  2. At the broker's end, package conncore passes a message on once the broker has had time to read the earlier ones.
 //
 // Between the two, the codec keeps the order of a frame's retained messages. The package has no goroutine, clock or I/O.
 //
@@ -16,6 +16,7 @@
 //   - A log remembers at least the newest 384 messages.
 //   - A message waits for at most 16 kB of each earlier one's connection to cross, and for at most 0.5 s at the broker.
 //     The later bytes of its own connection wait with it.
+//   - A broker that is slow to read the earlier connection can still take two messages in another order.
 //   - Different sites keep no order with each other, and neither do the messages that a new epoch sends again.
 //   - A message whose topic is unknown, such as one with an alias above 64, keeps no order.
 //   - Most brokers retain a message at QoS 2 only when its PUBREL arrives, which keeps no order.
@@ -33,7 +34,7 @@ import (
 
 const (
 	// MaxOrdered is how many of a topic's newest messages wait for the earlier ones. Each can cost a further segment
-	// on the link, and a round trip to the broker.
+	// on the link, and a short wait at the broker's end.
 	MaxOrdered = 4
 	// maxMessages bounds a log. A full one forgets its oldest quarter.
 	maxMessages = 512
