@@ -54,8 +54,8 @@
 // (retained.go). It keeps mosquitto 2.0 from stalling on expired messages (prompter.go).
 //
 // The gateway stores no message, and never reports a device's message as delivered unless the central broker has
-// acknowledged it. The only messages that the relay acknowledges itself are the site's copies of retained commands, and
-// the duplicates of a message that it has passed on.
+// acknowledged it. The only messages that the relay acknowledges itself are the site's copies of retained commands.
+// A duplicate gets the answer of its first copy.
 //
 // When the relay drops a message, it answers mosquitto with an error code, and doctor names the topic and the broker
 // that refuses it.

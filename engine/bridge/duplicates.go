@@ -79,6 +79,18 @@ func (r *relay) isDuplicateCommand(p *mqttpacket.Publish, q request) bool {
 	return latest.add(q.message, id, len(r.record.In), !slices.Contains(latest.marks, id))
 }
 
+// skipDuplicate discards a further copy, whose rest is read from the side from. Its sender gets the answer after that to
+// the first copy, because an answer out of order lets new messages overtake the queue of mosquitto 2.0.12 and earlier.
+func (to *receiver) skipDuplicate(from, sender *side, p mqttpacket.Publish, q request) error {
+	if _, err := from.r.Discard(p.Unread); err != nil {
+		return err
+	}
+	if h := p.Header(); h.QoS() != 1 || !to.flight.addDuplicate(q) {
+		answer(sender, h, q, 0)
+	}
+	return nil
+}
+
 // withSubscriptionID returns the body of a valid SUBSCRIBE with an identifier. That depends only on the filter, because
 // the central broker's session keeps it in the commands that wait.
 func withSubscriptionID(body []byte, filter string) []byte {

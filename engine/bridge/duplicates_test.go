@@ -2,6 +2,7 @@ package bridge
 
 import (
 	"testing"
+	"time"
 
 	"sheaf/internal/base/mqttpacket"
 )
@@ -38,18 +39,42 @@ func TestSitesCopiesCrossOnce(t *testing.T) {
 				for _, m := range messages {
 					p := publish(uint8(min(m.id, 1)*qos1), m.id, m.topic, list("")+m.body)
 					g.site.send(p)
-					switch {
-					case !m.isCopy:
+					if !m.isCopy {
 						g.centre.want(p)
-					case m.id != 0:
-						g.site.want(ack(m.id))
 					}
 				}
 				g.centre.want()
 				g.site.want()
+
+				var answers []string
+				for _, m := range messages {
+					if m.id != 0 {
+						answers = append(answers, ack(m.id))
+					}
+					if m.id != 0 && !m.isCopy {
+						g.centre.send(ack(m.id))
+					}
+				}
+				g.site.want(answers...)
 			})
 		})
 	}
+}
+
+func TestCopiesFillTheSitesFlight(t *testing.T) {
+	withOverlaps(t, func(g *rig) {
+		g.connect(strict)
+		for id, want := range []Connection{Busy, Full} {
+			g.site.send(publish(qos1, 1+id, "u/a/x", list("")+"on"))
+			if got, _ := g.relay.evidence(time.Now()); got != want {
+				g.Errorf("with %d copies in a flight of two, the connection is %d, want %d", 1+id, got, want)
+			}
+		}
+
+		g.centre.send(ack(1))
+		g.site.send(publish(qos1, 3, "u/a/x", list("")+"on")) // The first copy has been answered.
+		g.site.want(ack(1), ack(2), ack(3))
+	})
 }
 
 func TestEqualMessagesAllCrossInMQTT311(t *testing.T) {
@@ -82,14 +107,21 @@ func TestCommandsArriveOnce(t *testing.T) {
 				g.connect("")
 				for i, c := range commands {
 					g.centre.send(publish(qos1, 1+i, "c/a/x", list(other+c.ids)+c.body))
-					if c.isCopy {
-						g.centre.want(ack(1 + i))
-					} else {
+					if !c.isCopy {
 						g.site.want(publish(qos1, 1+i, "c/a/x", list(other)+c.body))
 					}
 				}
 				g.centre.want()
 				g.site.want()
+
+				var answers []string
+				for i, c := range commands {
+					answers = append(answers, ack(1+i))
+					if !c.isCopy {
+						g.site.send(ack(1 + i))
+					}
+				}
+				g.centre.want(answers...)
 			})
 		})
 	}

@@ -34,6 +34,8 @@ type request struct {
 	topic        string // topic holds at most maxTopic bytes.
 	size         int
 	sentAt       time.Time
+	// duplicates has the packet identifiers of the copies that are answered with the message (duplicates.go).
+	duplicates []uint16
 }
 
 // isAlone reports whether the request must be the only one in flight.
@@ -53,6 +55,8 @@ type flight struct {
 	changed  sync.Cond
 	requests []request
 	messages int
+	// duplicates counts those of all requests. They take room only in the sender's own flight.
+	duplicates int
 	// paced counts the paced messages in flight, and pacedAnswers counts those that have been answered.
 	paced, pacedAnswers int
 	// largestRetained is the largest retained message at QoS 0 that no later request's answer has confirmed. Its size is 0
@@ -130,6 +134,23 @@ func (f *flight) add(q request) {
 	}
 }
 
+// addDuplicate records a further copy of the latest request. It reports false if that has been answered, or if there
+// are more copies than packet identifiers.
+func (f *flight) addDuplicate(q request) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(f.requests) == 0 || f.duplicates == maxRequests {
+		return false
+	}
+	first := &f.requests[len(f.requests)-1]
+	if first.message != q.message || first.isRaised {
+		return false
+	}
+	first.duplicates = append(first.duplicates, q.id)
+	f.duplicates++
+	return true
+}
+
 // addRetained records a retained message that is being sent at QoS 0.
 func (f *flight) addRetained(q request) {
 	f.mu.Lock()
@@ -180,12 +201,13 @@ func (f *flight) remove(i int) {
 	if f.requests[i].isPaced {
 		f.paced--
 	}
+	f.duplicates -= len(f.requests[i].duplicates)
 	copy(f.requests[1:], f.requests[:i]) // Most answers are for the first request.
 	f.requests = f.requests[1:]
 }
 
 func (f *flight) noteSaturation(now time.Time) {
-	if f.messages >= f.saturation || f.paced > 0 || (len(f.requests) > 0 && f.requests[0].isAlone()) {
+	if f.messages+f.duplicates >= f.saturation || f.paced > 0 || (len(f.requests) > 0 && f.requests[0].isAlone()) {
 		f.fullAt = now
 	}
 }

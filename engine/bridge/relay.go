@@ -311,7 +311,11 @@ func (r *relay) readAnswer(from *receiver, h mqttpacket.Header) ([]byte, error) 
 		r.observer.settled(q.message)
 		r.prompter.noteAnswer(q.id)
 	}
-	return appendAnswer(nil, h.Type, q, code), nil
+	packet := appendAnswer(nil, h.Type, q, code)
+	for _, id := range q.duplicates {
+		packet = appendAnswer(packet, mqttpacket.PUBACK, request{id: id}, code)
+	}
+	return packet, nil
 }
 
 // appendAnswer appends the answer to a message, in the simplest form that says whether the message has failed.

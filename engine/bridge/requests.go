@@ -43,8 +43,8 @@ func (r *relay) forwardMessage(h mqttpacket.Header, arrival time.Time) error {
 	q := newRequest(p)
 	q.isState = r.expectsState
 	r.expectsState = false
-	if r.isDuplicateMessage(p, q) { // The first copy stays in the site's queue until the central broker has answered.
-		return skip(r.queue, r.site.side, p, q, 0)
+	if r.isDuplicateMessage(p, q) {
+		return r.centre.skipDuplicate(r.queue, r.site.side, p, q)
 	}
 	if r.isReturning(p, q, fromCentre) {
 		return r.discardCopy(p, q)
@@ -91,10 +91,14 @@ func (r *relay) passCommand(h mqttpacket.Header) error {
 	}
 	q := newRequest(p)
 	if r.isDuplicateCommand(&p, q) {
-		return skip(r.centre.side, r.centre.side, p, q, 0)
+		return r.site.skipDuplicate(r.centre.side, r.centre.side, p, q)
 	}
 	if code := r.object(&r.site, p, &q); code != 0 {
-		return skip(r.centre.side, r.centre.side, p, q, code)
+		if _, err := r.centre.r.Discard(p.Unread); err != nil {
+			return err
+		}
+		answer(r.centre.side, h, q, code)
+		return nil
 	}
 	// The bridge's subscription brings a device's own retained message back to the site,
 	// where it must not replace a newer one.
@@ -195,15 +199,6 @@ func (r *relay) answerSite(h mqttpacket.Header, q request, code uint8) {
 		r.prompter.noteAnswer(q.id)
 	}
 	answer(r.site.side, h, q, code)
-}
-
-// skip discards the rest of a message, which is read from the side from, and answers its sender with a code.
-func skip(from, sender *side, p mqttpacket.Publish, q request, code uint8) error {
-	if _, err := from.r.Discard(p.Unread); err != nil {
-		return err
-	}
-	answer(sender, p.Header(), q, code)
-	return nil
 }
 
 // answer sends the answer that a message's QoS calls for.
