@@ -298,9 +298,11 @@ func (c *conn) dial(a *attempt, failure *error, open func(context.Context) (Leg,
 			if errors.Is(err, netstack.ErrNoAnswer) {
 				a.state = attemptInterrupted
 			}
-			if cause := causeOf(err); cause == CauseRefused || cause == CauseUnreachable {
-				// The bytes have not left the hub.
+			switch causeOf(err) {
+			case CauseRefused, CauseUnreachable: // The bytes have not left the hub.
 				a.hasBytes = false
+			case CauseClosed:
+				a.isClosed = true
 			}
 		}
 	}

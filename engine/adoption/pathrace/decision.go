@@ -17,6 +17,8 @@ func (c *conn) finish(now time.Duration, a action, conditions conditions) {
 		c.detachGuess(now, conditions)
 		c.decide(c.tunnel, nil)
 	case useDirect:
+		// A server that speaks first does not wait for a greeting.
+		c.isInconclusive = c.race.hasOutwaitedServer() && c.race.direct.state != attemptAnswered
 		c.decide(c.direct, nil)
 	case flushDirectly:
 		c.noteDeparture(now, conditions)

@@ -40,6 +40,10 @@
 // the direct path, so the device normally notices only the delay. It does so only for a TLS ClientHello, an MQTT or
 // STOMP CONNECT, an AMQP protocol header, or the request that opens a WebSocket, because those are safe to send twice.
 //
+// Only a whole greeting can be answered. While a client pauses inside its greeting and the tunnel is up, the site
+// therefore waits, and does not try the direct path. If the server ends that wait, the client is reset, and the tunnel
+// is not blamed.
+//
 // The site notices a dead tunnel about 3 s after a device has sent something. In split mode, it can take a minute
 // longer if the devices send only at QoS 0, or if TLS hides their pings. If the tunnel runs over TCP, the site notices
 // a frozen hub only at the next heartbeat or ping.

@@ -39,6 +39,8 @@ const (
 	redialPause = 200 * time.Millisecond
 	// A client that closes at least giveUpTime after its greeting has given up. An earlier close may be a half-close.
 	giveUpTime = 500 * time.Millisecond
+	// A client that has not finished its greeting pauseTime after its handshake has paused.
+	pauseTime = time.Second
 )
 
 // conditions describe the tunnel and the server at the time of a step.
@@ -87,6 +89,8 @@ type attempt struct {
 	began, ended time.Duration
 	// hasBytes is set once the attempt's leg has been given bytes of the client.
 	hasBytes bool
+	// isClosed is set if the attempt has failed because the server has closed it without a byte.
+	isClosed bool
 }
 
 func (a *attempt) isOpen() bool { return a.state == attemptConnected || a.state == attemptAnswered }
@@ -112,7 +116,7 @@ const (
 	useDirect
 	// flushDirectly uses the direct path for a client that has given up, before the tunnel's grace period has ended.
 	flushDirectly
-	// giveUp refuses or resets the client, because neither path works.
+	// giveUp refuses or resets the client, because neither path works for it.
 	giveUp
 	// resetClient refuses or resets the client, because its bytes cannot be repeated on the direct path.
 	resetClient
@@ -146,12 +150,16 @@ type race struct {
 	tunnel, direct attempt
 	client         clientState
 	greeting       dialogue.Greeting
+	// isUnfinished is set while the client's bytes end inside a greeting, which no server can answer yet.
+	isUnfinished bool
 	// isFragment is set while the client has sent some bytes, but too few to identify a greeting.
 	isFragment bool
 	// isSuperseded is set if the client has begun another connection after its FIN.
 	isSuperseded bool
 	// These are the times of the client's handshake, of its first bytes and of its FIN.
 	acceptedAt, greetedAt, closedAt time.Duration
+	// continuedAt is when the latest part of the greeting arrived.
+	continuedAt time.Duration
 	// queuedAt is when the race was last seen waiting for the site's CPU or for an earlier upload.
 	queuedAt time.Duration
 	// confinedAt is when isConfined was set.
@@ -260,6 +268,29 @@ func (r *race) tunnelSilentSince() time.Duration {
 	return r.unblockedAt()
 }
 
+// answerDueSince is like tunnelSilentSince, but allows for a client that has paused inside its greeting.
+// A tunnel that is down has not even carried the first part, so the pause does not excuse it.
+func (r *race) answerDueSince(c conditions) time.Duration {
+	if r.tunnel.isOpen() && !c.down {
+		return max(r.tunnelSilentSince(), r.continuedAt)
+	}
+	return r.tunnelSilentSince()
+}
+
+// awaitsClient reports whether the server is known to be silent only because it lacks the client's greeting.
+func (r *race) awaitsClient(c conditions) bool {
+	isSilentOnBothPaths := r.greeting == dialogue.GreetingNone && r.direct.state == attemptConnected
+	return r.tunnel.isOpen() && !c.down && (r.isUnfinished || isSilentOnBothPaths)
+}
+
+// hasOutwaitedServer reports whether the server has closed the tunnel's attempt while the client was holding back its
+// greeting, as a broker does after its timeout for a login. A proxy that turns the hub away closes sooner.
+func (r *race) hasOutwaitedServer() bool {
+	hasGreeted := r.greeting != dialogue.GreetingNone && !r.isUnfinished && r.continuedAt <= r.tunnel.ended
+	hasPaused := r.acceptedAt != 0 && r.tunnel.ended-r.acceptedAt >= pauseTime
+	return r.tunnel.isClosed && hasPaused && !hasGreeted
+}
+
 // unblockedAt returns when the race began, or when it last had to wait at the site.
 func (r *race) unblockedAt() time.Duration { return max(r.began, r.queuedAt) }
 
@@ -270,13 +301,15 @@ func (r *race) stepWhileUnanswered(now time.Duration, c conditions) (action, tim
 		return wait, never
 	case r.isConfined:
 		return r.stepConfined(now, c)
+	case r.direct.state == attemptUnused && r.awaitsClient(c): // The server's own timeout bounds this wait.
+		return wait, never
 	case r.direct.state == attemptUnused:
 		return at(now, r.headStartEnd(c), dialDirect, never)
 	case r.direct.isOpen() && r.hasClientGivenUp() && !r.tunnel.hasBytes:
 		// This login must not arrive after the client's next one.
 		return flushDirectly, never
 	case r.direct.isOpen():
-		return at(now, r.graceEnd(c), r.afterGrace(), never)
+		return at(now, r.graceEnd(c), r.afterGrace(c), never)
 	case r.direct.state == attemptFailed && c.down:
 		return at(now, max(r.direct.ended+c.grace(), c.backBy), giveUp, never)
 	case r.direct.state == attemptFailed && r.tunnel.isOpen():
@@ -314,17 +347,17 @@ func (r *race) headStartEnd(c conditions) time.Duration {
 
 // graceEnd returns when the race stops waiting for the tunnel, given that the direct leg has connected.
 func (r *race) graceEnd(c conditions) time.Duration {
-	end := max(r.tunnelSilentSince(), r.direct.ended) + c.grace()
+	end := max(r.answerDueSince(c), r.direct.ended) + c.grace()
 	if c.isSlow(r.direct.ended - r.direct.began) {
 		end += recoveryGrace
 	}
 	return max(end, c.backBy, c.upSince+c.grace())
 }
 
-func (r *race) afterGrace() action {
+func (r *race) afterGrace(c conditions) action {
 	isQuiet := (r.greeting == dialogue.GreetingNone || r.isFragment) && r.direct.state != attemptAnswered
 	switch {
-	case isQuiet && r.tunnel.isOpen(): // The server waits for the client on both paths.
+	case isQuiet && r.tunnel.isOpen(), r.awaitsClient(c): // The server waits for the client on both paths.
 		return useTunnel
 	case r.isRepeatable():
 		return useDirect
@@ -334,7 +367,10 @@ func (r *race) afterGrace() action {
 
 // stepAfterFailure manages the direct attempt once the server has refused or closed the tunnel's attempt.
 func (r *race) stepAfterFailure(now time.Duration, c conditions) (action, time.Duration) {
+	hasClientQuit := r.tunnel.isClosed && r.client == clientClosed
 	switch {
+	case r.isUnfinished && (hasClientQuit || r.hasOutwaitedServer()): // The direct path would end in the same way.
+		return giveUp, never
 	case !r.isRepeatable():
 		return resetClient, never
 	case r.isConfined:
@@ -410,7 +446,7 @@ func (r *race) hasTunnelLostClient(now time.Duration, c conditions) bool {
 	switch {
 	case r.prefersDirect, r.tunnel.state == attemptAnswered, r.direct.state == attemptFailed, hasTunnelJustReturned:
 		return false
-	case r.tunnel.isOpen() && !c.isSlow(now-r.tunnelSilentSince()):
+	case r.awaitsClient(c), r.tunnel.isOpen() && !c.isSlow(now-r.answerDueSince(c)):
 		return false
 	case r.direct.isOpen():
 		return !c.isSlow(r.direct.ended - r.direct.began)

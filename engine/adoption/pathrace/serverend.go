@@ -134,8 +134,12 @@ func (e *serverEnd) hold(b []byte) bool {
 		if len(c.held) == 0 {
 			c.race.greetedAt = now
 		}
+		if len(c.held) == 0 || c.race.isUnfinished {
+			c.race.continuedAt = now
+		}
 		c.held = append(c.held, b...)
 		c.race.greeting = dialogue.GreetingOf(c.held)
+		c.race.isUnfinished = dialogue.IsUnfinished(c.held)
 		c.race.isFragment = len(c.held) < dialogue.MinGreetingLength
 	})
 }

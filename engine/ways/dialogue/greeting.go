@@ -3,6 +3,7 @@ package dialogue
 import (
 	"bytes"
 	"errors"
+	"math"
 	"strings"
 
 	"sheaf/internal/base/mqttpacket"
@@ -20,7 +21,7 @@ const MaxGreetingLength = 16 << 10
 const MinGreetingLength = 6
 
 // A Greeting classifies what a client has sent before the server's first bytes. An incomplete greeting has
-// the same kind as the complete one.
+// the same kind as the complete one, and [IsUnfinished] tells the two apart.
 type Greeting uint8
 
 // These are the kinds.
@@ -41,9 +42,12 @@ const (
 // IsRepeatable reports whether a server may get the bytes twice.
 func (g Greeting) IsRepeatable() bool { return g <= GreetingLogin }
 
-// A greetingScanner returns the length of a protocol's greeting at the start of b. That is len(b) if the
-// greeting is incomplete, and zero if b starts with something else.
+// A greetingScanner returns the length of a protocol's greeting at the start of b. The result exceeds len(b) if b
+// ends inside the greeting, and is zero if b starts with something else.
 type greetingScanner func(b []byte) int
+
+// unfinished stands for the length of a greeting whose end has yet to come.
+const unfinished = math.MaxInt
 
 var greetingScanners = [...]struct {
 	scan greetingScanner
@@ -58,21 +62,33 @@ var greetingScanners = [...]struct {
 
 // GreetingOf returns the kind of a client's first bytes, which are borrowed for the call.
 func GreetingOf(b []byte) Greeting {
+	kind, _ := scanGreeting(b)
+	return kind
+}
+
+// IsUnfinished reports whether a client's first bytes, which are borrowed for the call, end inside a greeting.
+// A server then waits for the rest.
+func IsUnfinished(b []byte) bool {
+	_, isUnfinished := scanGreeting(b)
+	return isUnfinished
+}
+
+func scanGreeting(b []byte) (_ Greeting, isUnfinished bool) {
 	switch {
 	case len(b) == 0:
-		return GreetingNone
+		return GreetingNone, false
 	case len(b) >= MaxGreetingLength:
-		return GreetingOpaque
+		return GreetingOpaque, false
 	}
 	for _, s := range greetingScanners {
 		switch n := s.scan(b); {
-		case n == len(b):
-			return s.kind
+		case n >= len(b):
+			return s.kind, n > len(b)
 		case n > 0:
-			return GreetingPipelined
+			return GreetingPipelined, false
 		}
 	}
-	return GreetingOpaque
+	return GreetingOpaque, false
 }
 
 // MayBeTLS reports whether a client's first bytes, which are borrowed for the call, begin like a ClientHello as far as
@@ -89,21 +105,31 @@ func MayBeTLS(b []byte) bool {
 func scanClientHello(b []byte) (length int) {
 	// RFC 8446 sections 5.1 and 4.
 	const (
-		typeOffset  = 5
-		clientHello = 1
+		typeOffset    = 5
+		clientHello   = 1
+		messageHeader = 4
 	)
 	if len(b) > typeOffset && b[typeOffset] != clientHello {
 		return 0
 	}
+	missing := 0 // The message can span several records (RFC 8446 section 5.1).
 	for length < len(b) && tls.Name(b[length]) == tls.Handshake {
-		_, n, err := tls.Parse(b[length:])
+		record, n, err := tls.Parse(b[length:])
 		if errors.Is(err, parsers.ErrCut) {
-			return len(b)
+			return unfinished
 		}
 		if err != nil {
 			break
 		}
+		fragment := record.Fragment(b[length:])
+		if length == 0 { // Parse accepts no handshake record that is shorter than a message's header.
+			missing = messageHeader + int(fragment[1])<<16 + int(fragment[2])<<8 + int(fragment[3])
+		}
+		missing -= len(fragment)
 		length += n
+	}
+	if length == len(b) && missing > 0 {
+		return unfinished
 	}
 	return length
 }
@@ -115,7 +141,7 @@ func scanMQTTConnect(b []byte) int {
 	}
 	remaining, n, err := mqttpacket.ParseVarint(b[1:])
 	if errors.Is(err, mqttpacket.ErrShortVarint) {
-		return len(b)
+		return unfinished
 	}
 	if err != nil {
 		return 0
@@ -125,7 +151,7 @@ func scanMQTTConnect(b []byte) int {
 	if !startsLike(body, "\x00\x04MQTT") && !startsLike(body, "\x00\x06MQIsdp") {
 		return 0
 	}
-	return min(1+n+remaining, len(b))
+	return 1 + n + remaining
 }
 
 // scanAMQPHeader accepts the protocol header of AMQP 0-9-1 and 1.0.
@@ -134,7 +160,7 @@ func scanAMQPHeader(b []byte) int {
 	if !startsLike(b, "AMQP") {
 		return 0
 	}
-	return min(headerLength, len(b))
+	return headerLength
 }
 
 // scanWebSocketUpgrade accepts the request that opens a WebSocket (RFC 6455 section 4.1). Any other GET may carry a
@@ -159,16 +185,20 @@ func scanWebSocketUpgrade(b []byte) (length int) {
 			isUpgrade = true
 		}
 	}
-	return length
+	return unfinished
 }
 
 // scanSTOMPConnect accepts the frame that opens a session, and the empty lines that may follow any frame.
 func scanSTOMPConnect(b []byte) int {
 	for _, command := range [...]string{"CONNECT\n", "CONNECT\r\n", "STOMP\n", "STOMP\r\n"} {
-		if startsLike(b, command) {
-			rest := b[lengthThrough(b, "\x00"):]
-			return len(b) - len(bytes.TrimLeft(rest, "\r\n"))
+		if !startsLike(b, command) {
+			continue
 		}
+		_, rest, isWhole := bytes.Cut(b, []byte{0})
+		if !isWhole {
+			return unfinished
+		}
+		return len(b) - len(bytes.TrimLeft(rest, "\r\n"))
 	}
 	return 0
 }
@@ -177,12 +207,4 @@ func scanSTOMPConnect(b []byte) int {
 func startsLike(b []byte, prefix string) bool {
 	n := min(len(b), len(prefix))
 	return string(b[:n]) == prefix[:n]
-}
-
-// lengthThrough returns the length of b up to and including a terminator, or len(b) if it has none.
-func lengthThrough(b []byte, terminator string) int {
-	if i := bytes.Index(b, []byte(terminator)); i >= 0 {
-		return i + len(terminator)
-	}
-	return len(b)
 }

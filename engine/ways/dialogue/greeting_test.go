@@ -45,6 +45,26 @@ func TestGreetings(t *testing.T) {
 	}
 }
 
+func TestUnfinishedGreetings(t *testing.T) {
+	for _, text := range []string{
+		hello,
+		"\x16\x03\x01\x00\x05\x01\x00\x00\x05a" + "\x16\x03\x01\x00\x04bcde", // One hello has two records.
+		connectPacket,
+		"\x10\x80\x01\x00\x04MQTT" + strings.Repeat("x", 122),
+		"AMQP\x00\x00\x09\x01",
+		"GET /mqtt HTTP/1.1\r\nUpgrade: websocket\r\nHost: broker\r\n\r\n",
+		"GET /update HTTP/1.1\r\nHost: broker\r\n\r\n",
+		"STOMP\r\n\r\n\x00",
+	} {
+		longer := text + publish
+		for n := range len(longer) + 1 {
+			if got, want := IsUnfinished([]byte(longer[:n])), 0 < n && n < len(text); got != want {
+				t.Errorf("IsUnfinished(%q) is %v, want %v", longer[:n], got, want)
+			}
+		}
+	}
+}
+
 // A GET may deliver a reading, and its answer may be a long poll.
 func TestOnlyAWebSocketUpgradeIsRepeated(t *testing.T) {
 	for _, request := range []string{
