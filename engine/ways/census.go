@@ -9,12 +9,16 @@ import (
 // CountTime is how long a device without an open connection is still counted on the way that last worked for it.
 const CountTime = 15 * time.Minute
 
+// pruneInterval spaces the searches of a full census, so that a large site does not pay for one with each connection.
+const pruneInterval = time.Second
+
 // A Census counts the devices of one site by place. A place is a way together with the reason for taking that way.
 // Each open connection counts as one device. An address without an open connection also counts as one if it had
 // a connection recently. The zero value is ready for use.
 type Census[Place comparable] struct {
 	open      map[Place]int
 	addresses map[netip.Addr]*addressEntry[Place]
+	prunedAt  time.Duration
 }
 
 // An addressEntry describes an address that has open or recent connections. An entry without open connections is
@@ -51,7 +55,7 @@ func (c *Census[Place]) Leave(now time.Duration, client netip.Addr, place Place,
 	if c.open[place] == 0 {
 		delete(c.open, place)
 	}
-	if len(c.addresses) > MaxDevices {
+	if len(c.addresses) > MaxDevices && !isWithin(now, c.prunedAt, pruneInterval) {
 		c.prune(now)
 	}
 	v := c.addresses[client]
@@ -75,6 +79,7 @@ func (c *Census[Place]) Drop(client netip.Addr) {
 }
 
 func (c *Census[Place]) prune(now time.Duration) {
+	c.prunedAt = now
 	maps.DeleteFunc(c.addresses, func(_ netip.Addr, v *addressEntry[Place]) bool {
 		return v.open == 0 && !v.isRecent(now)
 	})

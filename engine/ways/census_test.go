@@ -3,6 +3,7 @@ package ways
 import (
 	"maps"
 	"testing"
+	"time"
 )
 
 func TestCensus(t *testing.T) {
@@ -38,5 +39,20 @@ func TestCensusIsBounded(t *testing.T) {
 	}
 	if n := c.Count(hour)[AtSite]; n != MaxDevices {
 		t.Errorf("%d devices count", n)
+	}
+}
+
+func TestFullCensusIsSearchedRarely(t *testing.T) {
+	var c Census[Way]
+	for i := range MaxDevices + 10 {
+		c.Enter(clientAt(i).Address, AtSite)
+	}
+	for i, step := range []struct{ now, wantPrunedAt time.Duration }{
+		{hour, hour}, {hour + pruneInterval - 1, hour}, {hour + pruneInterval, hour + pruneInterval},
+	} {
+		c.Leave(step.now, clientAt(i).Address, AtSite, true)
+		if c.prunedAt != step.wantPrunedAt {
+			t.Errorf("at %v, the last search was at %v, want %v", step.now, c.prunedAt, step.wantPrunedAt)
+		}
 	}
 }

@@ -199,7 +199,7 @@ func (s *Server) isSurveyed() bool {
 
 // senders lists the connections that may have bytes or a session in the tunnel. The caller holds mu.
 func (s *Server) senders() (all []sender) {
-	for c := range s.conns {
+	for c := range s.conns.all() {
 		if c.path == pathTunnel || c.path == pathUndecided {
 			all = append(all, sender{client: c.client, kind: c.kind(), conn: c})
 		}

@@ -36,8 +36,6 @@ type conn struct {
 	// kindSeen is the result of [conn.kind]. head has the first bytes until they show that kind, and is owned.
 	kindSeen atomic.Uint32
 	head     []byte
-	// serial orders the connections to the server, even if they began at the same time.
-	serial uint64
 	// plan is changed only by the race's goroutine, under the server's lock.
 	plan plan
 	// watcher finds out whether the client can use the connection.

@@ -27,6 +27,7 @@
 //	access.go    keeps the connections that have no direct path in the tunnel
 //	clientend.go lets a client answer its last bytes before it is reset
 //	server.go    holds the connections to one server, and resets those that have a better path
+//	conntable.go indexes those connections, so that a login's cost does not grow with the site
 //	stale.go     discards what a device on the direct path has left in the tunnel
 //	hold.go      holds a new connection until the client's previous one has delivered its bytes
 //	probe.go     tests the direct path during an outage, which also shows the fallback to the hub

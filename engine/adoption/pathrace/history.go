@@ -65,10 +65,19 @@ type leftover struct {
 	began, at time.Duration
 }
 
+// hasStaleLeftover reports whether the device has left bytes in the tunnel, and has connected directly afterwards.
+func (d *device) hasStaleLeftover() bool {
+	return d.leftover.at != 0 && d.wentDirectAt >= d.leftover.began
+}
+
+// isCountedAsDirect reports whether the device has had a direct connection recently.
+func (d *device) isCountedAsDirect(now time.Duration) bool {
+	return d.directAt != 0 && now-d.directAt < ways.CountTime
+}
+
 func (d *device) isIdle(now time.Duration) bool {
-	isRecent := func(t, lifetime time.Duration) bool { return t != 0 && now-t < lifetime }
-	hasRecentEvent := isRecent(d.directAt, ways.CountTime) || isRecent(d.leftover.at, leftoverTime)
-	return d.lost == CauseNone && !hasRecentEvent
+	hasRecentLeftover := d.leftover.at != 0 && now-d.leftover.at < leftoverTime
+	return d.lost == CauseNone && !d.isCountedAsDirect(now) && !hasRecentLeftover
 }
 
 // A history records the results of the races for one server. It decides which failures count against the tunnel,
@@ -97,7 +106,9 @@ type history struct {
 	expectsHello bool
 
 	devices map[netip.Addr]*device
-	ledger  ways.Ledger
+	// directDevices has those of the devices that the status may have to show, so that it need not visit the others.
+	directDevices map[netip.Addr]*device
+	ledger        ways.Ledger
 }
 
 func newHistory() history { return history{ledger: ways.Ledger{Policy: ways.Site}} }
@@ -157,15 +168,36 @@ func (h *history) device(now time.Duration, client netip.Addr) *device {
 	}
 	if h.devices == nil {
 		h.devices = map[netip.Addr]*device{}
+		h.directDevices = map[netip.Addr]*device{}
 	}
 	if len(h.devices) == maxDevices {
-		maps.DeleteFunc(h.devices, func(_ netip.Addr, d *device) bool { return d.isIdle(now) })
+		isIdle := func(_ netip.Addr, d *device) bool { return d.isIdle(now) }
+		maps.DeleteFunc(h.devices, isIdle)
+		maps.DeleteFunc(h.directDevices, isIdle)
 	}
 	d := new(device)
 	if len(h.devices) < maxDevices {
 		h.devices[client] = d
 	}
 	return d
+}
+
+// directDevice is like device, for a caller that records an event on the direct path.
+func (h *history) directDevice(now time.Duration, client netip.Addr) *device {
+	d := h.device(now, client)
+	if h.devices[client] == d {
+		h.directDevices[client] = d
+	}
+	return d
+}
+
+// shownDevices returns the devices that count as being on the direct path, or that are turned away there.
+// The result is borrowed until the history changes.
+func (h *history) shownDevices(now time.Duration) map[netip.Addr]*device {
+	maps.DeleteFunc(h.directDevices, func(_ netip.Addr, d *device) bool {
+		return !d.isCountedAsDirect(now) && !d.logins.isTurnedAway()
+	})
+	return h.directDevices
 }
 
 // avoidsTunnel reports whether the failures of earlier connections make a client's new ones prefer the direct path.
@@ -204,7 +236,7 @@ func (h *history) answeredInTunnel(a answer) {
 // wentDirect records that a client's connection has taken the direct path. The cause has the same meaning as in
 // an [answer]. After its breaker has opened, a device counts as being on the direct path only once it has logged in.
 func (h *history) wentDirect(now, began time.Duration, client netip.Addr, p plan, cause Cause) {
-	d := h.device(now, client)
+	d := h.directDevice(now, client)
 	d.wentDirectAt = max(d.wentDirectAt, began)
 	if !p.attempt.IsTentative {
 		d.directAt = now
@@ -233,7 +265,7 @@ func (h *history) judged(now time.Duration, p plan, program ways.Program, taken 
 	}
 	hasWorked := h.ledger.Report(now, own, way, o)
 	if way == ways.Direct && hasWorked {
-		d := h.device(now, own.Client.Address)
+		d := h.directDevice(now, own.Client.Address)
 		d.directAt = now
 		h.cause = cmp.Or(d.displaced, h.cause)
 	}
@@ -269,9 +301,13 @@ func (h *history) witnessed(now time.Duration, client netip.Addr, taken path, o 
 	if o == ways.Unserved || (o == ways.Used && h.devices[client] == nil) {
 		return
 	}
+	if taken == pathDirect {
+		h.directDevice(now, client).logins.add(now, taken, seen)
+		return
+	}
 	d := h.device(now, client)
 	d.logins.add(now, taken, seen)
-	if taken == pathDirect || o == ways.Used {
+	if o == ways.Used {
 		return
 	}
 	// The hub stops decrypting a client before the site moves it, so the earlier attempts show more than the last.
@@ -298,16 +334,14 @@ func (h *history) leave(now time.Duration, client netip.Addr, began time.Duratio
 	h.device(now, client).leftover = leftover{began: began, at: now}
 }
 
-// takeStale returns the clients that have left bytes in the tunnel and have connected directly afterwards.
-// It clears their leftovers.
-func (h *history) takeStale() (clients []netip.Addr) {
-	for client, d := range h.devices {
-		if d.leftover.at != 0 && d.wentDirectAt >= d.leftover.began {
-			d.leftover = leftover{}
-			clients = append(clients, client)
-		}
+// takeStale reports whether a client has a stale leftover, and clears it.
+func (h *history) takeStale(client netip.Addr) bool {
+	d := h.devices[client]
+	if d == nil || !d.hasStaleLeftover() {
+		return false
 	}
-	return clients
+	d.leftover = leftover{}
+	return true
 }
 
 // explain returns CauseOutage if the server was silent while the tunnel is down, and otherwise the given cause.

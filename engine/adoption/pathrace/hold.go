@@ -62,7 +62,8 @@ func (c *conn) hold(link conditions) (h hold) {
 	return h
 }
 
-// A predecessor is an earlier connection from the same address, which the gateway has not reset.
+// A predecessor is an earlier connection from the same address, which the gateway has not reset, and whose
+// bytes can be overtaken.
 type predecessor struct {
 	*conn
 	isDirect bool
@@ -71,8 +72,11 @@ type predecessor struct {
 func (c *conn) predecessors() (all []predecessor) {
 	c.server.mu.Lock()
 	defer c.server.mu.Unlock()
-	for other := range c.server.conns {
-		if other.client.Addr() == c.client.Addr() && other.serial < c.serial && other.path != pathEnded {
+	for _, other := range c.server.conns.unordered[c.client.Addr()] {
+		if other == c {
+			break
+		}
+		if other.path != pathEnded {
 			all = append(all, predecessor{other, other.path == pathDirect})
 		}
 	}

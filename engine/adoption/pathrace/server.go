@@ -104,13 +104,12 @@ type Config struct {
 type Server struct {
 	cfg Config
 
-	mu         sync.Mutex // mu guards the fields below.
-	history    history
-	traffic    trafficRecord
-	survey     survey
-	link       Link
-	conns      map[*conn]struct{}
-	lastSerial uint64
+	mu      sync.Mutex // mu guards the fields below.
+	history history
+	traffic trafficRecord
+	survey  survey
+	link    Link
+	conns   connTable
 	// probedOutage is the start of the last outage for which a probe was started. stopProbe is nil unless a probe is
 	// running.
 	probedOutage time.Duration
@@ -126,7 +125,7 @@ type Server struct {
 
 // New returns a Server without connections.
 func New(cfg Config) *Server {
-	return &Server{cfg: cfg, history: newHistory(), conns: map[*conn]struct{}{}}
+	return &Server{cfg: cfg, history: newHistory(), conns: newConnTable()}
 }
 
 func (s *Server) now() time.Duration { return s.cfg.Clock() }
@@ -145,9 +144,7 @@ func (s *Server) Serve(ctx context.Context, r hosttcp.Request) {
 		c.watcher.Pace(link.headStart())
 	}
 	s.supersede(client.Addr())
-	s.lastSerial++
-	c.serial = s.lastSerial
-	s.conns[c] = struct{}{}
+	s.conns.add(c)
 	s.mu.Unlock()
 
 	c.serve(r)
@@ -156,19 +153,19 @@ func (s *Server) Serve(ctx context.Context, r hosttcp.Request) {
 	hasUpload := !s.hasDelivered(ended)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.conns, c)
+	s.conns.remove(c)
 	if hasUpload && c.path == pathTunnel {
 		s.history.device(s.now(), client.Addr()).uploader = ended
 	}
 	if d := s.history.devices[client.Addr()]; d != nil && d.directAt != 0 && c.path == pathDirect {
-		d.directAt = s.now()
+		s.history.directDevice(s.now(), client.Addr()).directAt = s.now()
 	}
 }
 
 // supersede notifies a client's undecided races that the client has begun another connection. The caller holds mu.
 func (s *Server) supersede(client netip.Addr) {
-	for c := range s.conns {
-		if c.path != pathUndecided || c.client.Addr() != client {
+	for _, c := range s.conns.unordered[client] {
+		if c.path != pathUndecided {
 			continue
 		}
 		select {
@@ -234,12 +231,13 @@ func (s *Server) place(c *conn, way path, cause Cause) {
 		c.placedAt = s.now()
 		c.isTentative = c.plan.attempt.IsTentative
 	}
+	s.conns.place(c)
 	if c.path == pathDirect {
 		s.history.wentDirect(c.placedAt, c.began, c.client.Addr(), c.plan, cause)
 	}
 	s.mu.Unlock()
 	if way == pathDirect {
-		s.discardStale()
+		s.discardStaleOf(c.client.Addr())
 		s.cfg.Stepper.Wake()
 	}
 }
@@ -348,7 +346,7 @@ func (s *Server) followOutage(now time.Duration) (deadline time.Duration) {
 		return now
 	}
 
-	for c := range s.conns {
+	for c := range s.conns.all() {
 		if c.path != pathTunnel || c.isConfined.Load() {
 			continue
 		}
@@ -371,7 +369,7 @@ func (s *Server) followOutage(now time.Duration) (deadline time.Duration) {
 func (s *Server) returnOne(now time.Duration) (needsPing bool, deadline time.Duration) {
 	var next *conn
 	deadline = never
-	for c := range s.conns {
+	for c := range s.conns.direct {
 		if c.path != pathDirect || c.hasClientEnded.Load() { // A reset would only cut off its last bytes.
 			continue
 		}
@@ -409,7 +407,7 @@ func (s *Server) Reset(keep func(client netip.Addr) bool) {
 	defer s.discardStale()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for c := range s.conns {
+	for c := range s.conns.all() {
 		if !keep(c.client.Addr()) {
 			s.history.device(now, c.client.Addr())
 			c.reset()
@@ -435,7 +433,7 @@ func (s *Server) Close() {
 	s.mu.Lock()
 	s.isClosed = true
 	s.endProbe()
-	for c := range s.conns {
+	for c := range s.conns.all() {
 		if c.path == pathUndecided {
 			c.reset()
 		}

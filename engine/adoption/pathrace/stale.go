@@ -2,6 +2,7 @@ package pathrace
 
 import (
 	"net/netip"
+	"slices"
 	"time"
 )
 
@@ -28,36 +29,64 @@ func (s *Server) noteLeftover(client netip.Addr, began time.Duration) {
 	s.mu.Lock()
 	s.history.leave(s.now(), client, began)
 	s.mu.Unlock()
-	s.discardStale()
+	s.discardStaleOf(client)
 }
 
 // discardStale drops the bytes that devices on the direct path have left in a tunnel that is down. It first resets the
 // tunnel connections that those devices have closed, which would otherwise go on delivering.
 func (s *Server) discardStale() {
-	superseded, clients := s.takeStale()
+	for _, client := range s.clientsWithStaleBytes() {
+		s.discardStaleOf(client)
+	}
+}
+
+// clientsWithStaleBytes lists the clients for which discardStaleOf may have something to do.
+func (s *Server) clientsWithStaleBytes() (clients []netip.Addr) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.history.down {
+		return nil
+	}
+	for client, d := range s.history.devices {
+		if d.hasStaleLeftover() || slices.ContainsFunc(s.conns.byClient[client], s.isSuperseded) {
+			clients = append(clients, client)
+		}
+	}
+	return clients
+}
+
+// discardStaleOf is discardStale for one client.
+func (s *Server) discardStaleOf(client netip.Addr) {
+	superseded, hasLeftover := s.takeStale(client)
 	for _, c := range superseded {
 		c.resetTunnelLeg(c.chosen)
 		c.cancel()
 	}
-	for _, client := range clients {
+	if hasLeftover {
 		s.cfg.Tunnel.DiscardUnsent(client, s.cfg.Address)
 	}
 }
 
-// takeStale returns the connections that discardStale must reset, and the clients whose bytes it must drop.
+// takeStale returns the connections that discardStaleOf must reset, and whether it must drop the client's bytes.
 // It returns each of them only once.
-func (s *Server) takeStale() (superseded []*conn, clients []netip.Addr) {
+func (s *Server) takeStale(client netip.Addr) (superseded []*conn, hasLeftover bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.history.down {
-		return nil, nil
+		return nil, false
 	}
-	for c := range s.conns {
-		isClosing := c.path == pathTunnel && c.hasClientEnded.Load() && !c.isConfined.Load()
-		if isClosing && s.history.hasGoneDirectSince(c.client.Addr(), c.began) {
+	for _, c := range s.conns.byClient[client] {
+		if s.isSuperseded(c) {
 			c.path = pathEnded
 			superseded = append(superseded, c)
 		}
 	}
-	return superseded, s.history.takeStale()
+	return superseded, s.history.takeStale(client)
+}
+
+// isSuperseded reports whether a client has closed a connection in the tunnel, and has connected directly since that
+// connection began. The caller holds mu.
+func (s *Server) isSuperseded(c *conn) bool {
+	isClosing := c.path == pathTunnel && c.hasClientEnded.Load() && !c.isConfined.Load()
+	return isClosing && s.history.hasGoneDirectSince(c.client.Addr(), c.began)
 }

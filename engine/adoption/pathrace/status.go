@@ -48,15 +48,13 @@ func (s *Server) Lockouts(maxAge time.Duration) []ways.Lockout {
 // It omits an address with a connection that has lasted for longer than a refusal takes. The caller holds mu.
 func (s *Server) turnedAway(now time.Duration) map[netip.Addr]time.Duration {
 	all := map[netip.Addr]time.Duration{}
-	for client, d := range s.history.devices {
-		if d.logins.isTurnedAway() {
-			all[client] = d.logins.failedDirectlyAt
-		}
-	}
-	for c := range s.conns {
+	hasLasted := func(c *conn) bool {
 		isOpen := (c.path == pathDirect || c.path == pathTunnel) && !c.hasClientEnded.Load()
-		if isOpen && now-c.placedAt >= raceTime {
-			delete(all, c.client.Addr())
+		return isOpen && now-c.placedAt >= raceTime
+	}
+	for client, d := range s.history.shownDevices(now) {
+		if d.logins.isTurnedAway() && !slices.ContainsFunc(s.conns.byClient[client], hasLasted) {
+			all[client] = d.logins.failedDirectlyAt
 		}
 	}
 	return all
@@ -99,13 +97,13 @@ func (s *Server) Status() Status {
 // countDirect counts the devices on the direct path by their address. The caller holds mu.
 func (s *Server) countDirect(now time.Duration) map[netip.Addr]int {
 	devices := map[netip.Addr]int{}
-	for c := range s.conns {
+	for c := range s.conns.direct {
 		if c.path == pathDirect && !c.isTentative {
 			devices[c.client.Addr()]++
 		}
 	}
-	for client, d := range s.history.devices {
-		if d.directAt != 0 && now-d.directAt < ways.CountTime {
+	for client, d := range s.history.shownDevices(now) {
+		if d.isCountedAsDirect(now) {
 			devices[client] = max(devices[client], 1)
 		}
 	}

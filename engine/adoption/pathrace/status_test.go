@@ -118,7 +118,7 @@ func TestLastingConnectionIsNotTurnedAway(t *testing.T) {
 	for age, want := range map[time.Duration]bool{raceTime - 1: true, raceTime: false} {
 		s := newScriptedServer()
 		s.play(1, "alert alert alert alert")
-		s.conns[&conn{client: netip.AddrPortFrom(deviceNumber(1), 1), path: pathDirect, placedAt: s.clock - age}] = struct{}{}
+		s.conns.add(&conn{client: netip.AddrPortFrom(deviceNumber(1), 1), path: pathDirect, placedAt: s.clock - age})
 		if got := s.Status(); waycount.IsTurnedAway(got.DirectWhy) != want {
 			t.Errorf("after %v: got %+v", age, got)
 		}

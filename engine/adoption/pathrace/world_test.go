@@ -45,6 +45,7 @@ type pipeEnd struct {
 	// computesUntil is when this end stops waiting for the site's CPU.
 	computesUntil time.Time
 	hasUnreadEnd  atomic.Bool
+	keepsOrder    bool
 	// These fields record what the race has set.
 	keepalive net.KeepAliveConfig
 	attached  hosttcp.Conn
@@ -130,7 +131,7 @@ func (p *pipeEnd) Unacknowledged() int {
 func (p *pipeEnd) IsComputing() bool { return time.Now().Before(p.computesUntil) }
 
 func (p *pipeEnd) HasPeerEnded() bool              { return p.hasUnreadEnd.Load() }
-func (p *pipeEnd) KeepsOrder() bool                { return false }
+func (p *pipeEnd) KeepsOrder() bool                { return p.keepsOrder }
 func (p *pipeEnd) Attach(client hosttcp.Conn)      { p.attached = client }
 func (p *pipeEnd) ShowContent(w *dialogue.Watcher) { p.watcher = w }
 
@@ -196,7 +197,9 @@ type world struct {
 	link                  Link
 	// isStalled makes the tunnel hold the further bytes of the connections that it has.
 	isStalled bool
-	lastLeg   *pipeEnd
+	// isSplit makes the tunnel's new legs keep their order.
+	isSplit bool
+	lastLeg *pipeEnd
 	// hasDialled has the clients for which the tunnel has been dialled.
 	hasDialled map[netip.AddrPort]bool
 	// access has the access of each device that lacks some.
@@ -355,6 +358,7 @@ func (w *world) open(ctx context.Context, letter string, path *behaviour) (Leg, 
 	near, far := newPipe()
 	w.mu.Lock()
 	w.lastLeg, near.computesUntil = near, time.Now().Add(w.queueTime)
+	near.keepsOrder = w.isSplit && letter == "T"
 	w.mu.Unlock()
 	w.running.Go(func() { w.serveBroker(far, letter, how) })
 	return near, nil

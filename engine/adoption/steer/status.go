@@ -23,9 +23,17 @@ func (s *Site) Status() []status.Steering {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.status()
+	all := s.status()
+	for i := range all {
+		if v := s.server(all[i].Server); v.races != nil && v.selector.tunnel {
+			all[i].LockedOut = lockedOut(v.races)
+		}
+	}
+	return all
 }
 
+// status is Status without the lockouts, whose search visits every device. Each login causes a call.
+// The caller holds mu.
 func (s *Site) status() (all []status.Steering) {
 	servers := *s.servers.Load()
 	start := time.Now().Add(-s.now())
@@ -58,7 +66,6 @@ func (s *Site) status() (all []status.Steering) {
 		}
 		if v.races != nil && v.selector.tunnel {
 			addRaces(&t, v.races.Status(), start)
-			t.LockedOut = lockedOut(v.races)
 		}
 		all = append(all, t)
 	}
