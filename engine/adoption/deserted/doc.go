@@ -12,6 +12,7 @@
 //     answer.
 //  4. A socket counts as a probe only if the client has closed it unused, at the age at which a site does that.
 //     A neighbour's slow handshake ends with bytes, and a probe that meets a gap ends late or never.
+//     If the server closes first, the kernel keeps the socket, and still shows when the client closes.
 //  5. Once it has seen as many probes as there are suspects, the hub resets the connections of the silent sites.
 //     The site resets its devices at about that time, so their wills precede their new logins.
 //
@@ -25,7 +26,8 @@
 //     notices the outage long before its heartbeat is due.
 //   - The site keeps a connection that has no direct path. It then makes no probe that the hub would count.
 //   - The site's gateway has crashed, or its probe has lost a SYN or a FIN.
-//   - The server closes an unused connection within the grace period, or defers accepting it until it has bytes.
+//   - The server resets an unused connection within the grace period, closes it before the hub has listed it, or defers
+//     accepting it until it has bytes. The hub lists the sockets about once a second.
 //   - Another site at the same address has lately gone silent, and has made no probe.
 //   - More than 64 sites at that address are idle.
 //

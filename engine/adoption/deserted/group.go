@@ -40,6 +40,9 @@ type unusedSocket struct {
 	began, listedAt time.Time
 	// isListed is set if the current scan has shown the socket.
 	isListed bool
+	// awaitsFIN is set from the server's close until the client's. A socket that vanishes meanwhile has been sent data
+	// or a reset.
+	awaitsFIN bool
 }
 
 // A group holds the sites that reach one listener from one public address, and the unused sockets from that address.
@@ -76,16 +79,27 @@ func (g *group) probeAges() (youngest, oldest time.Duration) {
 // see records a socket of the current scan.
 func (g *group) see(now time.Time, s hostconns.Socket) {
 	u, isKnown := g.unused[s.Client]
-	_, oldest := g.probeAges()
+	if !isKnown {
+		u.began = now.Add(-s.Idle)
+	}
+	age := now.Sub(u.began)
+	youngest, oldest := g.probeAges()
+
+	// A server that wants a login may close a probe early, as nats-server does after 2 s. The site still closes its side
+	// at the usual age. A client that closes in answer to a later close of the server would look the same.
+	mayBeProbe := (s.Stage == hostconns.Unused && (isKnown || len(g.unused) < maxUnused)) ||
+		(s.Stage == hostconns.ClosedByServer && isKnown && (u.awaitsFIN || age < youngest))
 	switch {
-	case !s.IsUnused, s.Idle > oldest:
-		delete(g.unused, s.Client)
-	case isKnown:
+	case s.Stage == hostconns.ClosedByBoth && u.awaitsFIN: // The socket has ended, so it is not marked as listed.
+		u.awaitsFIN = false
+		g.unused[s.Client] = u
+	case mayBeProbe && age <= oldest:
 		u.listedAt = now
 		u.isListed = true
+		u.awaitsFIN = s.Stage == hostconns.ClosedByServer
 		g.unused[s.Client] = u
-	case len(g.unused) < maxUnused:
-		g.unused[s.Client] = unusedSocket{began: now.Add(-s.Idle), listedAt: now, isListed: true}
+	default:
+		delete(g.unused, s.Client)
 	}
 }
 
@@ -98,7 +112,7 @@ func (g *group) takeDeserters(now time.Time) (deserters []Site) {
 			continue
 		}
 		delete(g.unused, client)
-		if now.Sub(u.listedAt) <= maxUnseen {
+		if !u.awaitsFIN && now.Sub(u.listedAt) <= maxUnseen {
 			deserters = append(deserters, g.countProbe(u.began, now.Sub(u.began))...)
 		}
 	}

@@ -100,7 +100,7 @@ func (h *hub) connect(from string) *socket {
 	s := &socket{began: time.Now()}
 	h.change(func() {
 		h.ports++
-		s.Socket = hostconns.Socket{Client: netip.AddrPortFrom(netip.MustParseAddr(from), h.ports), Server: broker, IsUnused: true}
+		s.Socket = hostconns.Socket{Client: netip.AddrPortFrom(netip.MustParseAddr(from), h.ports), Server: broker, Stage: hostconns.Unused}
 		h.sockets = append(h.sockets, s)
 	})
 	return s
@@ -206,6 +206,43 @@ func TestOnlyAProbeResetsASilentSite(t *testing.T) {
 	}
 }
 
+func TestServerMayCloseAProbeFirst(t *testing.T) {
+	for name, c := range map[string]struct {
+		// These are the socket's ages at the server's close and at its end. Unless it gets a FIN, it vanishes.
+		closed, ended time.Duration
+		getsFIN, want bool
+	}{
+		"nats-server wants a login":          {2 * sec, probeAge, true, true},
+		"the server closes just in time":     {youngest - 2*fastScan, probeAge, true, true},
+		"the oldest probe":                   {2 * sec, oldest - fastScan, true, true},
+		"a neighbour closes at once":         {2 * sec, 2*sec + rtt, true, false},
+		"a neighbour closes early":           {2 * sec, youngest - 2*fastScan, true, false},
+		"a neighbour answers a late close":   {youngest + ms, probeAge, true, false},
+		"a neighbour's login comes too late": {2 * sec, probeAge, false, false},
+		"the probe's FIN meets a gap":        {2 * sec, oldest + ms, true, false},
+		"the socket is never seen open":      {0, probeAge, true, false},
+	} {
+		runHub(t, func(h *hub) {
+			s := h.addSite(natAddress).silence()
+			conn := h.connect(natAddress)
+			time.Sleep(c.closed)
+			h.change(func() { conn.Stage = hostconns.ClosedByServer })
+			time.Sleep(c.ended - c.closed)
+			s.wantReset(false, name+", before the socket's end")
+
+			if c.getsFIN {
+				h.change(func() { conn.Stage = hostconns.ClosedByBoth })
+				synctest.Sleep(fastScan)
+			} else {
+				h.close(conn)
+			}
+			s.wantReset(c.want, name)
+			time.Sleep(time.Minute)
+			s.wantReset(c.want, name+", a minute later")
+		})
+	}
+}
+
 func TestProbeComesFromTheSitesAddress(t *testing.T) {
 	for _, c := range []struct {
 		tunnel, direct string
@@ -229,7 +266,7 @@ func TestGapResetsNobody(t *testing.T) {
 		"a neighbour's hello is lost several times": func(h *hub, _ *site) {
 			conn := h.connect(natAddress)
 			time.Sleep(probeAge)
-			h.change(func() { conn.IsUnused = false })
+			h.change(func() { conn.Stage = hostconns.Used })
 			time.Sleep(rtt)
 			h.close(conn)
 		},

@@ -44,11 +44,22 @@ type Conn struct {
 type Socket struct {
 	// Client and Server are the socket's remote and local address. IPv4 addresses are not mapped.
 	Client, Server netip.AddrPort
-	// IsUnused is set if the client has sent no data, and the server has not been the first to close.
-	IsUnused bool
-	// Idle is the time since the client's last data, or since the handshake.
+	Stage          Stage
+	// Idle is the time since the client's last data, or since the handshake. It is valid until the server closes.
 	Idle time.Duration
 }
+
+// A Stage says how far a connection has come in which the client sends nothing.
+type Stage uint8
+
+// These are the stages. The kernel forgets whether a client has sent data once the server has closed its socket, but
+// any later data removes that socket.
+const (
+	Used           Stage = iota // The client has sent data, or the kernel does not count it.
+	Unused                      // The client has sent no data, and the server has not been the first to close.
+	ClosedByServer              // The server has closed, and the client has not.
+	ClosedByBoth                // The client has closed after the server.
+)
 
 // ErrNotTracking means that the host's firewall does not track connections.
 var ErrNotTracking = errors.New("the kernel tracks no connections")

@@ -114,14 +114,25 @@ func TestAccepted(t *testing.T) {
 
 	// Each read waits until the kernel has the client's segment.
 	for name, c := range map[string]struct {
-		act      func(client, accepted net.Conn)
-		isUnused bool
+		act  func(client, accepted net.Conn)
+		want Stage
 	}{
-		"silent":        {func(_, _ net.Conn) {}, true},
-		"greeted":       {func(_, a net.Conn) { _, _ = a.Write([]byte{0}) }, true},
-		"client closes": {func(c, a net.Conn) { c.Close(); _, _ = a.Read([]byte{0}) }, true},
-		"client sends":  {func(c, a net.Conn) { _, _ = c.Write([]byte{0}); _, _ = a.Read([]byte{0}) }, false},
-		"server closes": {func(_, a net.Conn) { a.Close() }, false},
+		"silent":        {func(_, _ net.Conn) {}, Unused},
+		"greeted":       {func(_, a net.Conn) { _, _ = a.Write([]byte{0}) }, Unused},
+		"client closes": {func(c, a net.Conn) { c.Close(); _, _ = a.Read([]byte{0}) }, Unused},
+		"client sends":  {func(c, a net.Conn) { _, _ = c.Write([]byte{0}); _, _ = a.Read([]byte{0}) }, Used},
+		"server closes": {func(_, a net.Conn) { a.Close() }, ClosedByServer},
+		"client closes after the server": {func(c, a net.Conn) {
+			_ = a.(*net.TCPConn).CloseWrite()
+			_, _ = c.Read([]byte{0})
+			c.Close()
+			_, _ = a.Read([]byte{0})
+		}, ClosedByBoth},
+		"client sends after the server's FIN": {func(c, a net.Conn) {
+			_ = a.(*net.TCPConn).CloseWrite()
+			_, _ = c.Write([]byte{0})
+			_, _ = a.Read([]byte{0})
+		}, Used},
 	} {
 		client, err := net.Dial("tcp", server.String())
 		if err != nil {
@@ -135,17 +146,17 @@ func TestAccepted(t *testing.T) {
 		defer accepted.Close()
 		c.act(client, accepted)
 
-		var got []bool
+		var got []Stage
 		err = Accepted(server.Port(), func(s Socket) {
 			if s.Server.Port() != server.Port() {
 				t.Errorf("%s: got the socket %+v, want only those of %v", name, s, server)
 			}
 			if s.Client.String() == client.LocalAddr().String() {
-				got = append(got, s.IsUnused)
+				got = append(got, s.Stage)
 			}
 		})
-		if err != nil || len(got) == 0 || got[0] != c.isUnused {
-			t.Errorf("%s: IsUnused is %v with the error %v, want %v", name, got, err, c.isUnused)
+		if err != nil || len(got) == 0 || got[0] != c.want {
+			t.Errorf("%s: the stage is %v with the error %v, want %v", name, got, err, c.want)
 		}
 	}
 }

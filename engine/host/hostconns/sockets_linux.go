@@ -137,10 +137,15 @@ func parseAccepted(b []byte) (s Socket, ok bool) {
 
 	const dataSegments = unsafe.Offsetof(unix.TCPInfo{}.Data_segs_in) // Linux has it since 4.6.
 	info := attribute(b[sizeofDiagMessage:], diagInfo)
-	hasNoData := len(info) >= int(dataSegments)+4 && binary.NativeEndian.Uint32(info[dataSegments:]) == 0
-	switch b[1] {
-	case unix.BPF_TCP_ESTABLISHED, unix.BPF_TCP_CLOSE_WAIT, unix.BPF_TCP_LAST_ACK:
-		s.IsUnused = hasNoData
+	isCounted := len(info) >= int(dataSegments)+4
+	switch state := b[1]; {
+	case isCounted && binary.NativeEndian.Uint32(info[dataSegments:]) > 0:
+	case state == unix.BPF_TCP_FIN_WAIT1, state == unix.BPF_TCP_FIN_WAIT2:
+		s.Stage = ClosedByServer
+	case state == unix.BPF_TCP_CLOSING, state == unix.BPF_TCP_TIME_WAIT:
+		s.Stage = ClosedByBoth
+	case isCounted:
+		s.Stage = Unused
 	}
 	return s, true
 }
