@@ -89,7 +89,7 @@ func (p *Peer) hostShows(local, remote netip.AddrPort, sign hostSign) {
 	case signReset:
 		c.core.SawReset()
 	case signKeepalive:
-		c.core.Meter.TCPKeepalive()
+		c.core.SawKeepalive(p.now())
 	}
 	c.wake()
 	p.update(p.now())

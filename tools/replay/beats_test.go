@@ -20,6 +20,8 @@ type timedPayload struct {
 	dir    Direction
 	data   string
 	isLost bool // isLost is set if the capture lacks the segment.
+	// isKeepalive makes the segment a TCP keepalive, whose data is empty or one byte.
+	isKeepalive bool
 }
 
 // A talk is what each connection of a site repeats. An answer follows its request at once.
@@ -83,10 +85,18 @@ func replayPayloads(t rapid.TB, port uint16, payloads []timedPayload, period tim
 		way := [2]netip.AddrPort{from, to}
 		packet := slices.Concat([]byte{0x45, 0, 0, 0, 0, 0, 0, 0, 64, 6, 0, 0}, from.Addr().AsSlice(), to.Addr().AsSlice())
 		packet = binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(packet, from.Port()), to.Port())
-		packet = append(binary.BigEndian.AppendUint32(packet, uint32(sent[way])), 0, 0, 0, 0, 5<<4, 0x18, 1, 0, 0, 0, 0, 0)
+		if p.isKeepalive {
+			sent[way]--
+		}
+		packet = binary.BigEndian.AppendUint32(packet, uint32(sent[way]))
+		packet = binary.BigEndian.AppendUint32(packet, uint32(sent[[2]netip.AddrPort{to, from}]))
+		packet = append(packet, 5<<4, 0x18, 1, 0, 0, 0, 0, 0)
 		packet = append(packet, p.data...)
 		binary.BigEndian.PutUint16(packet[2:], uint16(len(packet)))
 		sent[way] += len(p.data)
+		if p.isKeepalive && p.data == "" {
+			sent[way]++
+		}
 		if p.isLost {
 			continue
 		}
@@ -121,6 +131,51 @@ func TestIdleSitesPayOnlyTheHeartbeat(t *testing.T) {
 				t.Errorf("%s: the report does not say that it assumes a login", name)
 			}
 		}
+	}
+}
+
+// tcpKeepalives returns a client's TCP keepalives and their answers.
+func tcpKeepalives(data string, interval, length time.Duration) (all []timedPayload) {
+	for at := interval; at < length; at += interval {
+		all = append(all, timedPayload{at: at, dir: Up, data: data, isKeepalive: true},
+			timedPayload{at: at + 100*time.Millisecond, dir: Down})
+	}
+	return all
+}
+
+// Every fifth keepalive of 15 s follows a heartbeat of silence, and causes a probe of two datagrams.
+func TestSilentClientPaysForProbes(t *testing.T) {
+	const length, redisPort = 30 * time.Minute, 6379
+	for name, c := range map[string]struct {
+		data     string
+		interval time.Duration
+		want     uint64
+	}{
+		"empty keepalives":       {"", 15 * time.Second, 2 * 24},
+		"keepalives with a byte": {"\x00", 15 * time.Second, 2 * 24},
+		"rare keepalives":        {"", 5 * time.Minute, 2 * 4}, // The first one only shows the sequence number.
+	} {
+		p := replayPayloads(t, redisPort, tcpKeepalives(c.data, c.interval, length), length)
+		wantDatagrams(t, name, p, c.want-2, c.want+2)
+	}
+}
+
+func TestTCPKeepalivesOfAClientThatPingsCostNothing(t *testing.T) {
+	const length = 30 * time.Minute
+	encrypted := "\x17\x03\x03\x00\x13" + strings.Repeat("x", 0x13)
+	for name, k := range map[string]talk{
+		"MQTT":                {1883, "\xc0\x00", "\xd0\x00"},
+		"MQTT over WebSocket": keepaliveTalks["MQTT over WebSocket"],
+		"NATS":                keepaliveTalks["NATS"],
+		"TLS":                 {6379, encrypted, encrypted},
+	} {
+		pings := k.repeated(1, 5*time.Minute, length)
+		for i := range pings {
+			pings[i].at += 5 * time.Second
+		}
+		want := replayPayloads(t, k.port, slices.Clone(pings), length).Split[0].CarrierPackets
+		p := replayPayloads(t, k.port, append(pings, tcpKeepalives("", 15*time.Second, length)...), length)
+		wantDatagrams(t, name, p, want, want)
 	}
 }
 

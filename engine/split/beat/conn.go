@@ -94,6 +94,11 @@ func (c *Conn) IsActive() bool {
 	return c.sources[outer].pace|c.sources[inner].pace|c.echoes[outer].pace|c.echoes[inner].pace != 0
 }
 
+// HostBeats reports whether the host at this end has sent a beat, or speaks MQTT, whose clients normally do.
+func (c *Conn) HostBeats() bool {
+	return c.sources[outer].size > 0 || c.sources[inner].size > 0 || c.innerDialect() == mqtt
+}
+
 // Pulses describes the beats of the host at this end, and those of the other host.
 func (c *Conn) Pulses() (sent, received [Layers]Pulse) {
 	for l := range Layers {

@@ -61,7 +61,7 @@ type Conn struct {
 	server server
 	// opening follows the hosts' first bytes as they enter the stream or leave it.
 	opening  opening
-	hidden   hiddenWatch
+	hidden   HiddenWatch
 	retained retainedOrder
 
 	phase   phase
@@ -313,6 +313,14 @@ func (c *Conn) SawFIN() { c.in.state = max(c.in.state, finSeen) }
 func (c *Conn) SawReset() {
 	c.in.state = max(c.in.state, resetSeen)
 	c.host.sentReset = true
+}
+
+// SawKeepalive records a TCP keepalive of the host, which the gateway has answered.
+func (c *Conn) SawKeepalive(now time.Duration) {
+	c.Meter.TCPKeepalive()
+	if c.side == keepalive.Client && c.phase == relaying && !c.clientPings() {
+		c.link.StandInForKeepalive(now)
+	}
 }
 
 // CloseWrite passes on the host's end of file.

@@ -84,6 +84,8 @@
 //   - If a NAT has forgotten the tunnel, a ping that must cross from the listener waits for the initiator's next packet, and
 //     its host may time out. Such a ping follows a message: it is one of NATS or WebSocket, or an early PINGREQ in WebSocket.
 //     The listener's own messages do not make its hosts notice a dead link sooner, because it looks the same.
+//   - A client's TCP keepalives make the gateway probe the link only until the client seems to ping. In TLS that the
+//     site does not terminate, one short write after a silence is taken for a ping. Any client on an MQTT port counts as pinging.
 //   - No keepalive or answer can be inserted into a half-delivered message. A link that stalls there for longer than
 //     the keepalive interval therefore ends the connection.
 //   - After a sender's normal close, the reader may pause for more than two minutes only if it sends nothing.

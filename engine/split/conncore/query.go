@@ -69,6 +69,12 @@ func (c *Conn) MaySleep() (interval time.Duration, ok bool) {
 	return c.mqtt.Interval(), c.side == keepalive.Client && (c.mqtt.Interval() > 0 || isHidden)
 }
 
+// clientPings reports whether the client at this end seems to have a keepalive in its own protocol.
+func (c *Conn) clientPings() bool {
+	_, hasMQTTKeepalive := c.MaySleep()
+	return hasMQTTKeepalive || c.beats.HostBeats() || c.hidden.HasSeenKeepalive(keepalive.Client)
+}
+
 // AwaitsHost reports whether the driver must take a step as soon as the host has acknowledged all
 // bytes, or its connection has ended.
 func (c *Conn) AwaitsHost() bool {

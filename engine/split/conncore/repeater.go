@@ -63,6 +63,9 @@ func (r *Repeater) Conn() *beat.Conn { return r.conn }
 // IsActive reports whether either gateway repeats beats.
 func (r *Repeater) IsActive() bool { return r.conn != nil && r.conn.IsActive() }
 
+// HostBeats is [beat.Conn.HostBeats].
+func (r *Repeater) HostBeats() bool { return r.conn != nil && r.conn.HostBeats() }
+
 // messages is [beat.Conn.Messages].
 func (r *Repeater) messages() uint64 {
 	if r.conn == nil {

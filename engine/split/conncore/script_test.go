@@ -70,6 +70,8 @@ type world struct {
 	gateways [2]gateway // gateways is indexed by the side of its hosts.
 	hosts    []*scriptedHost
 	isDown   bool
+	// serverPort is the port to which new clients connect.
+	serverPort uint16
 	// isUnmapped is set while a NAT has forgotten the tunnel. The listener's frames then wait for the initiator's next one.
 	isUnmapped bool
 	// brokersClose makes each broker close when it gets its end of file.
@@ -107,7 +109,7 @@ type scriptedHost struct {
 }
 
 func newWorld(t *testing.T, window time.Duration) *world {
-	w := &world{t: t, now: start}
+	w := &world{t: t, now: start, serverPort: 1883}
 	settings := Settings{Policy: hold.NewPolicy(hold.Settings{Window: window}, builtin.Registry())}
 	for i := range w.gateways {
 		session := stream.NewSession(nil, 0)
@@ -200,7 +202,7 @@ func (w *world) host(name string) *scriptedHost {
 	}
 	key := stream.Key{
 		Local:  netip.MustParseAddrPort("10.1.0.7:1" + strings.TrimPrefix(name, "client")),
-		Remote: netip.MustParseAddrPort("10.2.0.10:1883"),
+		Remote: netip.AddrPortFrom(netip.MustParseAddr("10.2.0.10"), w.serverPort),
 	}
 	s, err := w.gateways[keepalive.Client].Session.Open(w.now, key, stream.Delivery{})
 	if err != nil {

@@ -25,8 +25,11 @@ type Capture struct {
 	registry *parsers.Registry
 	mqtt     parsers.ProtocolID
 	conns    map[stream.Key]*captured
-	spans    []parsers.Span
-	data     []byte
+	// idle has the sequence number that the server expects on each connection that has shown only ACKs so far.
+	// It is cleared when it reaches maxConnections.
+	idle  map[stream.Key]seqnum.Value
+	spans []parsers.Span
+	data  []byte
 	// guesser is nil unless the site terminates TLS.
 	guesser       *guesser
 	termination   Termination
@@ -77,6 +80,8 @@ type Write struct {
 	// after is how many bytes the host had received when it acted. It does not act before they arrive.
 	after    int64
 	fin, rst bool
+	// isKeepalive is set for a client's TCP keepalive.
+	isKeepalive bool
 
 	// isOutOfStep is set if the data does not follow the host's earlier bytes.
 	isOutOfStep bool
@@ -110,7 +115,10 @@ func (w *Write) beginsTLS() bool { return w.exchange != nil || tlsshape.BeginsWi
 // NewCapture returns a Capture without connections.
 func NewCapture(registry *parsers.Registry) *Capture {
 	id, _ := registry.Lookup("mqtt")
-	return &Capture{registry: registry, mqtt: id, conns: make(map[stream.Key]*captured)}
+	return &Capture{
+		registry: registry, mqtt: id,
+		conns: make(map[stream.Key]*captured), idle: make(map[stream.Key]seqnum.Value),
+	}
 }
 
 // AllowCuts says that parts of the capture have been cut out. The data after a gap then continues the data before it.
@@ -144,8 +152,17 @@ func (c *Capture) Add(at time.Duration, from End, seg *parsers.Segment) (Write, 
 	if conn != nil && clientSYN && conn.isn != seg.Seq {
 		conn = nil // The client uses the same ports again.
 	}
+	seq := seqnum.Value(seg.Seq)
+	isKeepalive := from == Site && c.isKeepalive(key, seg)
+	if isKeepalive {
+		payload = nil
+	}
+	if syn || isKeepalive {
+		seq++
+	}
 	if conn == nil {
-		if !syn && len(payload) == 0 {
+		if !syn && !isKeepalive && len(payload) == 0 {
+			c.followIdle(key, from, seg)
 			return Write{}, true
 		}
 		if len(c.conns) >= maxConnections {
@@ -156,13 +173,10 @@ func (c *Capture) Add(at time.Duration, from End, seg *parsers.Segment) (Write, 
 			conn.search.left = maxGuesses
 		}
 		c.conns[key] = conn
+		delete(c.idle, key)
 	}
 	way := &conn.ways[from]
-	w := Write{conn: conn, from: from}
-	seq := seqnum.Value(seg.Seq)
-	if syn {
-		seq++
-	}
+	w := Write{conn: conn, from: from, isKeepalive: isKeepalive}
 	if !way.started {
 		way.started = true
 		way.next = seq
@@ -200,6 +214,29 @@ func (c *Capture) Add(at time.Duration, from End, seg *parsers.Segment) (Write, 
 		return c.forward(w), true
 	}
 	return w, true
+}
+
+// isKeepalive reports whether a client's segment is a TCP keepalive, which begins one before the next sequence number,
+// and has at most one byte (RFC 9293 section 3.8.4).
+func (c *Capture) isKeepalive(key stream.Key, seg *parsers.Segment) bool {
+	if len(seg.Payload()) > 1 || seg.Flags&(parsers.FlagSYN|parsers.FlagFIN|parsers.FlagRST) != 0 {
+		return false
+	}
+	next, isKnown := c.idle[key]
+	if conn := c.conns[key]; conn != nil {
+		next, isKnown = conn.ways[Site].next, conn.ways[Site].started
+	}
+	return isKnown && seqnum.Value(seg.Seq).Add(1) == next
+}
+
+// followIdle takes a segment without data of a connection that is not followed.
+func (c *Capture) followIdle(key stream.Key, from End, seg *parsers.Segment) {
+	if len(c.idle) >= maxConnections {
+		clear(c.idle)
+	}
+	if from == Hub {
+		c.idle[key] = seqnum.Value(seg.Ack)
+	}
 }
 
 // findLogin gives a write the login that its data continues, if the gateways could not follow the connection otherwise.
