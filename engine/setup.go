@@ -31,6 +31,7 @@ type env struct {
 }
 
 func newEnv(cfg *Config, key tunnel.Key, log *slog.Logger, network network) (_ *env, err error) {
+	network.local = network.local.ForRemoteClients(cfg, log)
 	e := &env{
 		cfg:      cfg,
 		startKey: key,

@@ -36,6 +36,6 @@
 //   - A neighbour that is no site of this hub passes for a silent site if it closes an unused connection at a
 //     probe's age.
 //   - The hub resets all of a site's open connections to the server, and relies on the site to hide its probe if it
-//     keeps some. A site with 0.14.0 does not, so its guests without a direct path lose their connections.
+//     keeps some.
 //   - If a device connects again before the probe has ended, its will can still follow its new login.
 package deserted

@@ -233,7 +233,7 @@ func (c *Conn) scan(now time.Duration, b []byte) []byte {
 	c.in.flow.SetSentAt(c.stream.SentAt())
 	c.in.pending = cross
 	c.in.delivery = c.in.flow.Delivery(now, cross, c.stream.Unsent(), &c.mqtt.Conn)
-	c.in.delivery.Wait = min(c.replyWait(now, c.in.delivery), maxWait)
+	c.in.delivery.Wait = min(c.in.delivery.Wait, maxWait)
 	c.mqtt.Sending(now, len(cross), c.in.delivery)
 	c.in.delivery = c.beats.Sending(now, len(cross), c.in.delivery, outcome)
 	repeated := c.in.flow.TakeRepeated() + c.mqtt.Resent() - resent

@@ -7,7 +7,6 @@ import (
 	"sheaf/engine/split/hold"
 	"sheaf/engine/split/keepalive"
 	"sheaf/engine/split/retained"
-	"sheaf/engine/split/stream"
 )
 
 // This file keeps the retained messages of different connections in order, as package retained describes.
@@ -154,9 +153,6 @@ func (c *Conn) hasReceipt(now time.Duration) bool {
 	hasAnswered := c.in.sentAt > r.givenAt || c.in.state != inputOpen
 	return r.isPending() && c.host.delivery != writing && (hasAnswered || now >= r.givenAt+readTime)
 }
-
-// replyWait returns how long the host's bytes may wait.
-func (c *Conn) replyWait(_ time.Duration, d stream.Delivery) time.Duration { return d.Wait }
 
 // passRetained forgets the connection's retained messages in the stream's first n bytes.
 func (c *Conn) passRetained(n int64) {
