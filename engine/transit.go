@@ -41,15 +41,16 @@ func newTransit(path *packetPath, roster *routes.Roster, firewall *firewall) *tr
 	}
 
 	t := &transit{env: path.env, roster: roster}
-	t.keeper = forwarding.NewKeeper(forwarding.KeeperConfig{
+	cfg := forwarding.KeeperConfig{
 		Root:    "/",
 		Tunnel:  iface.Name(),
 		LANs:    t.namedLANs,
 		Network: hostnet.ReadNetwork,
 		Log:     t.log,
-	})
+	}
+	t.keeper = forwarding.NewKeeper(cfg)
 	drops := func(lan netip.Prefix) error { return firewall.drops(iface.Name(), lan, netip.AddrPort{}) }
-	t.firewall = forwarding.NewFirewallWatch(t.namedLANs, drops, t.log)
+	t.firewall = forwarding.NewFirewallWatch(cfg, drops)
 	t.stopWatch = tun.WatchForwarding(t.keeper.Wake)
 	return t
 }

@@ -3,7 +3,6 @@ package forwarding
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"net/netip"
 	"sync"
 	"time"
@@ -15,9 +14,8 @@ const firewallRestRatio = 20
 
 // A FirewallWatch reports the LANs whose packets the host's firewall drops.
 type FirewallWatch struct {
-	lans   func() []netip.Prefix
+	cfg    KeeperConfig
 	drops  func(lan netip.Prefix) error
-	log    *slog.Logger
 	wake   chan struct{}
 	faults faultList
 	// checkMu serialises the checks, so that an older result cannot replace a newer one.
@@ -25,8 +23,8 @@ type FirewallWatch struct {
 }
 
 // NewFirewallWatch returns a watch that asks drops about each of the LANs.
-func NewFirewallWatch(lans func() []netip.Prefix, drops func(lan netip.Prefix) error, log *slog.Logger) *FirewallWatch {
-	return &FirewallWatch{lans: lans, drops: drops, log: log, wake: make(chan struct{}, 1)}
+func NewFirewallWatch(cfg KeeperConfig, drops func(lan netip.Prefix) error) *FirewallWatch {
+	return &FirewallWatch{cfg: cfg, drops: drops, wake: make(chan struct{}, 1)}
 }
 
 // Wake asks for a check. It never blocks.
@@ -56,10 +54,13 @@ func (w *FirewallWatch) check() {
 	defer w.checkMu.Unlock()
 
 	var faults []string
-	for _, lan := range w.lans() {
+	for _, lan := range w.cfg.LANs() {
+		if !versionOf(lan).IsOn(w.cfg.Root, w.cfg.Tunnel) { // The devices may use only a bridge on this host.
+			continue
+		}
 		if err := w.drops(lan); err != nil {
 			faults = append(faults, fmt.Sprintf("the firewall's %v; %s", err, seeDoctor))
 		}
 	}
-	w.faults.set(faults, w.log)
+	w.faults.set(faults, w.cfg.Log)
 }

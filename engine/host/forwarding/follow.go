@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"sheaf/engine/host/hostnet"
+	"sheaf/netstack/tun"
 )
 
 // A follower works out to which interfaces without a line the LANs of one IP version have moved. The package comment has
@@ -27,6 +28,13 @@ type refusal struct {
 	iface string
 }
 
+// A strayLAN is a LAN that no interface with a line has.
+type strayLAN struct {
+	prefix netip.Prefix
+	// place has the interfaces that lead to the LAN, and candidates those of them that can be its own.
+	place, candidates []string
+}
+
 // follow returns the further interfaces that should forward.
 func (f *follower) follow(n *hostnet.Network, saved lines, lans []netip.Prefix) (followed []string, refused []refusal) {
 	v := f.version
@@ -34,48 +42,107 @@ func (f *follower) follow(n *hostnet.Network, saved lines, lans []netip.Prefix) 
 		return nil, nil
 	}
 	f.network = n
+	defer func() { f.network = nil }()
 	f.on = slices.DeleteFunc(v.interfacesIn(saved.on), func(name string) bool { return name == f.tunnel })
 	f.off = v.interfacesIn(saved.off)
 	f.updateUplinks()
 
-	lans = slices.DeleteFunc(slices.Clone(lans), func(lan netip.Prefix) bool { return !v.Has(lan) })
-	places := make([][]string, len(lans))
-	for i, lan := range lans {
-		places[i], _ = Place(n, lan, f.tunnel)
-		if len(places[i]) == 0 { // The LAN may lie behind the default router.
-			places[i] = slices.DeleteFunc(slices.Clone(f.uplinks), func(name string) bool { return !f.hasPort(name, f.on) })
+	var strays []strayLAN
+	for _, lan := range lans {
+		if !v.Has(lan) {
+			continue
 		}
-	}
-
-	inUse := slices.Concat(places...)
-	isVacant := func(name string) bool { return !slices.Contains(inUse, name) && !slices.Contains(f.uplinks, name) }
-	// If an interface that is turned off has gone, any other may be its successor.
-	mayFollow := !slices.ContainsFunc(f.off, f.hasGone) &&
-		(slices.Contains(saved.on, v.Setting(f.tunnel+AnyLAN)) || slices.ContainsFunc(f.on, isVacant))
-	mayReplaceUplink := slices.Contains(saved.on, v.Setting(f.tunnel+AnyUplink)) && slices.ContainsFunc(f.on, f.hasGone)
-
-	for i, place := range places {
-		var closed []string
+		place := f.place(lan)
+		if !slices.ContainsFunc(place, f.isDecided) {
+			mayBeUplink := len(place) == 1 && slices.Contains(saved.on, v.Setting(f.tunnel+AnyUplink))
+			strays = append(strays, f.newStray(lan, place, mayBeUplink))
+		}
 		for _, name := range place {
-			switch {
-			case name == f.tunnel || slices.Contains(f.on, name) || slices.Contains(f.off, name) || f.hasPort(name, f.off):
-			case f.hasPort(name, f.on):
-				followed = append(followed, name)
-			case !mayFollow:
-			case f.isForeign(name) && !(mayReplaceUplink && len(place) == 1 && slices.Contains(f.uplinks, name)):
-				closed = append(closed, name)
-			default:
+			if hasPort(n, name, f.on) && !slices.Contains(f.on, name) && !saved.turnOff(n, v, name) {
 				followed = append(followed, name)
 			}
 		}
-		if len(closed) > 0 && len(closed) == len(place) {
-			refused = append(refused, refusal{lans[i], closed[0]})
-		}
 	}
 
-	f.network = nil
+	// If an interface that is turned off has gone, any other may be its successor.
+	if !slices.ContainsFunc(f.off, f.hasGone) {
+		var homes []string
+		homes, refused = f.findHomes(strays, slices.Contains(saved.on, v.Setting(f.tunnel+AnyLAN)))
+		followed = append(followed, homes...)
+	}
 	slices.Sort(followed)
 	return slices.Compact(followed), refused
+}
+
+// place returns the interfaces that are up and lead to a LAN.
+func (f *follower) place(lan netip.Prefix) []string {
+	place, _ := Place(f.network, lan, f.tunnel)
+	if len(place) == 0 { // The LAN may lie behind the default router.
+		return slices.DeleteFunc(slices.Clone(f.uplinks), func(name string) bool { return !f.isDecided(name) })
+	}
+	return slices.DeleteFunc(place, func(name string) bool {
+		i := f.network.Interface(name)
+		return name != f.tunnel && (i == nil || !i.IsUp)
+	})
+}
+
+// isDecided reports whether an interface, or one of its ports, has a line.
+func (f *follower) isDecided(name string) bool {
+	withLine := slices.Concat(f.on, f.off)
+	return name == f.tunnel || slices.Contains(withLine, name) || hasPort(f.network, name, withLine)
+}
+
+func (f *follower) newStray(lan netip.Prefix, place []string, mayBeUplink bool) strayLAN {
+	s := strayLAN{prefix: lan, place: place}
+	entries := entriesFor(f.network, lan, f.tunnel)
+	for _, name := range place {
+		// A wider network, or a route to a part of the LAN, says little about where the LAN is.
+		fits := func(e hostnet.Entry) bool {
+			isInside := e.Prefix.Bits() >= lan.Bits() || lan.IsSingleIP()
+			return e.Interface == name && (e.Prefix == lan || (isInside && isSegment(f.network, e)))
+		}
+		if slices.ContainsFunc(entries, fits) && !f.isForeign(name) && (mayBeUplink || !slices.Contains(f.uplinks, name)) {
+			s.candidates = append(s.candidates, name)
+		}
+	}
+	return s
+}
+
+// findHomes returns the interfaces to which the stray LANs have clearly moved.
+func (f *follower) findHomes(strays []strayLAN, hasAnyLAN bool) (homes []string, refused []refusal) {
+	gone := len(slices.DeleteFunc(slices.Clone(f.on), func(name string) bool { return !f.hasGone(name) }))
+	if gone == 0 && !hasAnyLAN {
+		return nil, nil
+	}
+
+	// Each interface that has gone explains one successor, or one LAN that has gone with it. If more is missing, the
+	// operator may have deleted a LAN's line, and nothing says which.
+	missing := map[string]bool{}
+	for _, s := range strays {
+		for _, name := range s.candidates {
+			missing[name] = true
+		}
+		if len(s.candidates) == 0 {
+			missing[s.prefix.String()] = true
+		}
+	}
+	areSuccessors := len(missing) <= gone
+
+	for _, s := range strays {
+		exact := slices.DeleteFunc(slices.Clone(s.candidates), func(name string) bool {
+			isLAN := func(p netip.Prefix) bool { return p.Masked() == s.prefix }
+			return slices.Contains(f.uplinks, name) || !slices.ContainsFunc(f.networksOf(name), isLAN)
+		})
+		switch {
+		case areSuccessors && len(s.candidates) > 0:
+			homes = append(homes, s.candidates...)
+		case hasAnyLAN && len(exact) == 1:
+			homes = append(homes, exact...)
+		case len(s.place) > 0:
+			refused = append(refused, refusal{s.prefix, slices.Concat(s.candidates, s.place)[0]})
+		}
+	}
+	return homes, refused
 }
 
 func (f *follower) updateUplinks() {
@@ -92,17 +159,17 @@ func (f *follower) updateUplinks() {
 func (f *follower) hasGone(name string) bool { return f.network.Interface(name) == nil }
 
 // hasPort reports whether one of some interfaces is a port of a bridge or bond, also by way of another one.
-func (f *follower) hasPort(master string, among []string) bool {
-	return slices.ContainsFunc(f.network.Interfaces, func(i hostnet.Interface) bool {
-		return i.Master == master && (slices.Contains(among, i.Name) || f.hasPort(i.Name, among))
+func hasPort(n *hostnet.Network, master string, among []string) bool {
+	return slices.ContainsFunc(n.Interfaces, func(i hostnet.Interface) bool {
+		return i.Master == master && (slices.Contains(among, i.Name) || hasPort(n, i.Name, among))
 	})
 }
 
-// isForeign reports whether somebody else may have chosen an interface's addresses. That holds for an uplink, a modem and a
-// VPN, and for an interface whose network collides with that of an interface that has a line.
+// isForeign reports whether somebody else may have chosen an interface's addresses. That holds for a modem, a VPN and a
+// bridge for containers, and for an interface whose network collides with that of an interface that has a line.
 func (f *follower) isForeign(name string) bool {
 	i := f.network.Interface(name)
-	if i == nil || i.IsPointToPoint || slices.Contains(f.uplinks, name) {
+	if i == nil || i.IsPointToPoint || i.IsTUN || tun.IsContainerBridge(name) {
 		return true
 	}
 

@@ -7,15 +7,16 @@
 //
 //   - An interface that has a line does as that line says.
 //   - A bridge or bond that has a named LAN forwards if one of its ports has a line that says so.
-//   - Any other interface that has a named LAN forwards if some line is vacant, which means that its own interface has no
-//     such LAN. The line for [AnyLAN] is always vacant. Without that line, deleting a LAN's line turns the LAN off.
-//   - That does not hold for an uplink, a modem or a VPN, whose addresses may overlap a LAN by accident. An uplink takes
-//     the place of an interface that has gone only if there is a line for [AnyUplink].
+//   - Any other interface forwards only for a LAN that no such interface has. It must either succeed an interface that has
+//     a line and has gone, or be the only one whose network is exactly that LAN. The latter needs the line for [AnyLAN].
+//   - That does not hold for an uplink, a modem, a VPN or a bridge for containers, whose addresses may overlap a LAN by
+//     accident. An uplink succeeds an interface only if there is a line for [AnyUplink].
 //
 // # Limitations
 //
 //   - IPv6 has such a setting only since Linux 6.17.
 //   - The setting selects packets by the interface on which they arrive, and not by their destination.
+//   - An uplink that has had no default route cannot be told from a LAN's new interface.
 //   - After a reboot, an interface without a line forwards only once the gateway has started.
 //   - The host applies a line by the interface's name, so an uplink that gets a LAN's former name forwards.
 package forwarding

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"net/netip"
 	"os"
 	"slices"
@@ -26,7 +27,7 @@ const (
 	restRatio = 9
 )
 
-// KeeperConfig is what a [Keeper] knows about its gateway.
+// KeeperConfig is what a [Keeper] or a [FirewallWatch] knows about its gateway.
 type KeeperConfig struct {
 	Root    string // Root is the directory that has etc, run and proc.
 	Tunnel  string // Tunnel names the TUN interface.
@@ -52,6 +53,8 @@ type Keeper struct {
 	lans     []netip.Prefix
 	// opened has the followed settings that the Keeper has turned on, and therefore turns off again.
 	opened map[string]bool
+	// recorded is what the Keeper has last read from its file, or has tried to write there.
+	recorded record
 }
 
 // NewKeeper applies the saved lines. [Keeper.Run] does the rest.
@@ -64,8 +67,43 @@ func NewKeeper(cfg KeeperConfig) *Keeper {
 	}
 	k.saved = k.ownLines()
 	k.apply()
+	k.readRecord()
 	k.HostChanged()
 	return k
+}
+
+// readRecord continues from the gateway's last run, whose result holds until the first look at the host.
+func (k *Keeper) readRecord() {
+	if len(k.saved.on) == 0 { // The record may be another gateway's, like the lines.
+		return
+	}
+	k.recorded = readRecord(RecordPath(k.cfg.Root, k.cfg.Tunnel))
+	k.followed = k.recorded.Opened
+	for _, setting := range k.recorded.Opened {
+		k.opened[setting] = true
+	}
+	for i := range k.followers {
+		f := &k.followers[i]
+		f.uplinks = f.version.interfacesIn(k.recorded.Uplinks)
+	}
+}
+
+// updateRecord writes the record if it has changed.
+func (k *Keeper) updateRecord() {
+	r := record{Opened: slices.Sorted(maps.Keys(k.opened))}
+	for _, f := range k.followers {
+		for _, name := range f.uplinks {
+			r.Uplinks = append(r.Uplinks, f.version.Setting(name))
+		}
+	}
+	if r.equal(k.recorded) {
+		return
+	}
+
+	k.recorded = r
+	if err := r.write(RecordPath(k.cfg.Root, k.cfg.Tunnel)); err != nil && len(r.Opened) > 0 {
+		k.cfg.Log.Warn("after a restart, the gateway will not turn these settings off again", "settings", r.Opened, "err", err)
+	}
 }
 
 // Wake makes the Keeper compare the settings, the lines and the LANs with what it knows. It never blocks.
@@ -97,6 +135,7 @@ func (k *Keeper) Run(ctx context.Context) {
 		k.look(saved)
 		changes := k.apply()
 		wait := restRatio * time.Since(start)
+		k.updateRecord()
 
 		if len(changes) > 0 {
 			if start.Sub(lastChange) > 2*maxRest { // A fight is logged only once.
@@ -212,7 +251,7 @@ func (k *Keeper) apply() (changes []string) {
 
 	for _, r := range k.refused {
 		if !versionOf(r.lan).IsOn(k.cfg.Root, r.iface) {
-			faults = append(faults, fmt.Sprintf("only %s leads to the LAN %v, and it does not forward, because it may be an uplink; %s",
+			faults = append(faults, fmt.Sprintf("only %s leads to the LAN %v, and it does not forward, because the LAN may not be its own; %s",
 				r.iface, r.lan, seeDoctor))
 		}
 	}

@@ -11,15 +11,16 @@ import (
 // Place returns the interfaces on which a LAN's packets arrive. It returns none if only a default route leads there,
 // and the tunnel's if the LAN is a peer's.
 //
-// An uplink gets its addresses from somebody else, so they can overlap a LAN by accident. If the LAN is attached to
-// another interface too, the uplink is therefore only among the doubtful interfaces.
+// An uplink gets its addresses from somebody else, so they can overlap a LAN by accident. If the same addresses are
+// attached to another interface too, the uplink is therefore only among the doubtful interfaces.
 func Place(n *hostnet.Network, lan netip.Prefix, tunnel string) (interfaces, doubtful []string) {
 	entries := entriesFor(n, lan, tunnel)
 	v := versionOf(lan)
 	isWhole := func(e hostnet.Entry) bool { return e.Prefix.Masked() == lan }
 	isAttachedElsewhere := func(uplink hostnet.Entry) bool {
 		return slices.ContainsFunc(entries, func(e hostnet.Entry) bool {
-			return isSegment(n, e) && (isWhole(e) || !isWhole(uplink)) && !v.IsUplink(n, e.Interface)
+			collides := e.Prefix.Overlaps(uplink.Prefix) && (isWhole(e) || !isWhole(uplink))
+			return collides && isSegment(n, e) && !v.IsUplink(n, e.Interface)
 		})
 	}
 

@@ -5,13 +5,14 @@ import (
 	"slices"
 	"strings"
 
+	"sheaf/engine/host/hostnet"
 	"sheaf/internal/base/boundedfile"
 )
 
 // After the name of a TUN interface, these suffixes make the name of a stand-in. No interface can have a colon in its name,
 // so only that gateway acts on a stand-in's line, and the host skips it like any line for an absent interface.
 const (
-	// AnyLAN stands for the interfaces that have the named LANs, apart from uplinks.
+	// AnyLAN stands for the interface whose network is exactly a named LAN, unless it is an uplink.
 	AnyLAN = ":lans"
 	// AnyUplink says that a named LAN is on the uplink, as it is beside a router.
 	AnyUplink = ":uplink"
@@ -27,6 +28,17 @@ type lines struct{ on, off []string }
 
 // Saved returns the settings for single interfaces that the files below root turn on.
 func Saved(root string) []string { return readLines(root).on }
+
+// IsTurnedOff reports whether the files below root have a line with 0 for an interface. A bridge or bond without a line
+// is also turned off by that of a port.
+func (v Version) IsTurnedOff(root string, n *hostnet.Network, name string) bool {
+	return readLines(root).turnOff(n, v, name)
+}
+
+func (l lines) turnOff(n *hostnet.Network, v Version, name string) bool {
+	setting := v.Setting(name)
+	return slices.Contains(l.off, setting) || (!slices.Contains(l.on, setting) && hasPort(n, name, v.interfacesIn(l.off)))
+}
 
 func readLines(root string) (l lines) {
 	for _, file := range []string{File, RuntimeFile} {

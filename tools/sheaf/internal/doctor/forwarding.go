@@ -175,7 +175,12 @@ func (d *doctor) checkForwardingOf(v forwarding.Version, lans []netip.Prefix) {
 
 	tunnel := cmp.Or(d.runningInterface(), d.cfg.TUN.Name)
 	f := d.host.setup().PlanForwarding(d.net, v, tunnel, d.forwardedLANs(v, lans))
+	if len(f.Off) > 0 {
+		d.skip(subjectForwarding, "%v is not forwarded on %s, because a line in %s turns it off",
+			v, strings.Join(f.Off, ", "), hostsetup.SysctlFile)
+	}
 	switch closed := f.Closed(); {
+	case slices.Contains(f.Off, f.Interfaces[0]):
 	case len(closed) > 0:
 		var condition string
 		if closed[0] != f.Interfaces[0] && slices.ContainsFunc(closed, d.isUplink) { // The set-up has left the uplink out.
@@ -193,9 +198,10 @@ func (d *doctor) checkForwardingOf(v forwarding.Version, lans []netip.Prefix) {
 		d.warn(subjectForwarding, fix, "this host forwards only on %s, and has no address or route in %s",
 			strings.Join(f.Interfaces, ", "), display.List(f.Unplaced))
 	case len(f.Doubtful) > 0:
-		d.skip(subjectForwarding,
-			"not checked whether devices are on the uplink %s, which does not forward although its addresses overlap a LAN; %s",
-			strings.Join(f.Doubtful, ", "), fixForwarding(f, "only if they are, ", f.Doubtful...).Text)
+		const condition = "if no devices or brokers are on the uplink, save its setting with the value 0; only if some are, "
+		d.warn(subjectForwarding, fixForwarding(f, condition, f.Doubtful...),
+			"forwarding is off on the uplink %s, which has the same part of a LAN as another interface, so packets from its hosts are dropped",
+			strings.Join(f.Doubtful, ", "))
 		d.checkUplinkForwarding(f, v)
 	default:
 		d.ok(subjectForwarding, "%v is forwarded on %s", v, strings.Join(f.Interfaces, ", "))

@@ -55,6 +55,7 @@ func TestForwardingOnSingleInterfaces(t *testing.T) {
 	for name, c := range map[string]struct{ reach, isOn, saved, want string }{
 		"set up":           {"10.1.0.0/16", "1", tunnel + "=1", "ok forwarding IPv4 is forwarded on sheaf0, eth0"},
 		"a LAN is off":     {"10.1.0.0/16", "0", tunnel + "=1", "forwarding is off on eth0,"},
+		"turned off":       {"10.1.0.0/16", "0", tunnel + "=1\n" + lan + "=0", "skip forwarding IPv4 is not forwarded on eth0, because a line"},
 		"the tunnel is":    {"10.1.0.0/16", "1", "", "forwarding is off on sheaf0,"},
 		"an unplugged LAN": {"10.7.0.0/24", "0", tunnel + "=1", "warn forwarding this host forwards only on sheaf0"},
 	} {
@@ -79,7 +80,7 @@ func TestOverlappingUplinkIsNotOpened(t *testing.T) {
 	x.set(t, "/proc/sys/net/ipv4/conf/eth0/forwarding", "0")
 	x.set(t, "/proc/sys/net/ipv4/conf/eth1/forwarding", "1")
 	x.set(t, "/etc/sysctl.d/90-sheaf.conf", "net/ipv4/conf/sheaf0/forwarding=1")
-	clitest.WantWords(t, strings.Join(x.findings("forwarding"), " "), "skip forwarding not checked whether devices are on the uplink eth0")
+	clitest.WantWords(t, strings.Join(x.findings("forwarding"), " "), "warn forwarding forwarding is off on the uplink eth0")
 }
 
 func TestDirectPathNeedsTheUplinksReplies(t *testing.T) {

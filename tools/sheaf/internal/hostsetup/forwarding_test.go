@@ -62,7 +62,8 @@ func TestInterfacesThatForward(t *testing.T) {
 		"several segments":     {"10.2.0.0/16", []string{wan, "a 10.2.0.1/24", "b 10.9.0.1/24 10.2.7.0/24"}, "[sheaf0 a b] []"},
 		"a modem's network":    {"10.2.0.0/24", []string{"wan 10.64.3.7/8 0.0.0.0/0", "lan 10.2.0.1/24"}, "[sheaf0 lan] []"},
 		"an uplink's lease":    {"10.2.0.0/24", []string{"wan 10.2.0.57/24 0.0.0.0/0", "lan 10.2.0.1/24"}, "[sheaf0 lan] []"},
-		"a lease in a range":   {"10.0.0.0/8", []string{"wan 10.64.3.7/24 0.0.0.0/0", "lan 10.2.0.1/24"}, "[sheaf0 lan] []"},
+		"a lease in the LAN":   {"10.2.0.0/16", []string{"wan 10.2.3.7/24 0.0.0.0/0", "lan 10.2.0.1/16"}, "[sheaf0 lan] []"},
+		"the uplink's segment": {"10.2.0.0/16", []string{"wan 10.2.0.1/24 0.0.0.0/0", "lan 10.2.9.1/24"}, "[sheaf0 wan lan] []"},
 		"a part of the uplink": {"192.0.2.0/24", []string{wan, "shim 192.0.2.192/27"}, "[sheaf0 wan shim] []"},
 		"a container's bridge": {"172.16.0.0/12", []string{"wan 172.31.0.5/20 0.0.0.0/0", "docker0 172.17.0.1/16"}, "[sheaf0 wan docker0] []"},
 		"a modem's address":    {"10.0.0.0/8", []string{"ppp 10.64.64.64/32 0.0.0.0/0", "lan 10.2.0.1/24"}, "[sheaf0 lan] []"},
@@ -164,7 +165,24 @@ func TestOverlappingUplinkIsNamed(t *testing.T) {
 	text, _, err := h.prepare(t, "/data/sheaf.toml", true)
 	clitest.Must(t, err)
 	h.wantUplinkClosed(t)
-	clitest.WantWords(t, text, "The uplink wan does not forward IPv4")
+	clitest.WantWords(t, text, "The uplink wan does not forward IPv4", "echo net/ipv4/conf/wan/forwarding=1")
+}
+
+func TestLineWithZeroIsRespected(t *testing.T) {
+	const saved = "net/ipv4/conf/sheaf0/forwarding=1\n" + lanForwards + "=1\n" + lanForwards + "=0\n"
+	for _, isApplied := range []bool{true, false} {
+		h := newClosedHost(t, true, map[string]string{SysctlFile: saved})
+		if !isApplied {
+			clitest.WriteText(t, h.File("/proc/sys/"+lanForwards), "1")
+		}
+		g := Gateway{LANs: []netip.Prefix{netip.MustParsePrefix("10.2.0.0/24")}}
+		if enable, _ := h.forwarding(g); enable.apply != nil {
+			t.Errorf("the set-up asks %q about a LAN that is turned off", enable.question)
+		}
+		if notes := h.closedInterfaces(g); (len(notes) == 1) != isApplied {
+			t.Errorf("got the notes %q, want one: %v", notes, isApplied)
+		}
+	}
 }
 
 func TestPurgeNamesTheInterfaceToWhichALANHasMoved(t *testing.T) {
@@ -174,6 +192,15 @@ func TestPurgeNamesTheInterfaceToWhichALANHasMoved(t *testing.T) {
 	former := Former{Tunnel: "sheaf0", OwnsSysctl: true, LANs: []netip.Prefix{netip.MustParsePrefix("10.2.0.0/24")}}
 	h.PlanUndo(t.Context(), former).Write(&out)
 	clitest.WantWords(t, out.String(), "sysctl -w "+lanForwards+"=0")
+}
+
+func TestPurgeDeletesTheGatewaysRecord(t *testing.T) {
+	record := forwarding.RecordPath("", "sheaf0")
+	h := newClosedHost(t, true, map[string]string{record: "{}"})
+	clitest.Must(t, h.PlanUndo(t.Context(), Former{Tunnel: "sheaf0"}).Apply())
+	if h.Has(record) {
+		t.Errorf("a purge leaves %s", record)
+	}
 }
 
 func TestRulesForALaterDocker(t *testing.T) {
