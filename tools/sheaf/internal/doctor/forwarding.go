@@ -9,10 +9,10 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/config/configedit"
 	"sheaf/engine/host/forwarding"
+	"sheaf/engine/host/hostnet"
 	"sheaf/internal/base/advice"
 	"sheaf/internal/base/cidr"
 	"sheaf/tools/sheaf/internal/base/display"
-	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/hostsetup"
 )
 
@@ -91,24 +91,24 @@ func (d *doctor) tunnelAddresses() []config.Prefix {
 }
 
 // ownAddresses returns the host's addresses outside the tunnel, if they could be read.
-func (d *doctor) ownAddresses() []machine.Entry {
+func (d *doctor) ownAddresses() []hostnet.Entry {
 	if d.net == nil {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(d.net.Addresses), func(a machine.Entry) bool {
+	return slices.DeleteFunc(slices.Clone(d.net.Addresses), func(a hostnet.Entry) bool {
 		return !a.Prefix.Addr().IsGlobalUnicast() || a.Interface == d.runningInterface()
 	})
 }
 
 func (d *doctor) isMultihomed() bool {
 	own := d.ownAddresses()
-	return slices.ContainsFunc(own, func(a machine.Entry) bool { return a.Interface != own[0].Interface })
+	return slices.ContainsFunc(own, func(a hostnet.Entry) bool { return a.Interface != own[0].Interface })
 }
 
 // isGatewayAddress reports whether p is an address of this host, or lies in the tunnel's own subnet.
 func (d *doctor) isGatewayAddress(p netip.Prefix) bool {
 	inTunnel := cidr.AnyCovers(config.List(d.tunnelAddresses()), p)
-	own := slices.ContainsFunc(d.ownAddresses(), func(a machine.Entry) bool { return a.Prefix.Addr() == p.Addr() })
+	own := slices.ContainsFunc(d.ownAddresses(), func(a hostnet.Entry) bool { return a.Prefix.Addr() == p.Addr() })
 	return inTunnel || (own && p.IsSingleIP())
 }
 
@@ -116,11 +116,6 @@ func (d *doctor) isGatewayAddress(p netip.Prefix) bool {
 // serves without the host's kernel.
 func (d *doctor) belongsToGuests(p netip.Prefix) bool {
 	return d.cfg.VM != nil && config.CheckOutsideGuests(d.cfg.VM, p) != nil
-}
-
-// terminates reports whether the gateway itself accepts the connections to a server.
-func terminates(cfg *config.Config, server netip.AddrPort) bool {
-	return forwarding.Terminates(cfg, server)
 }
 
 // checkForwarding checks whether the host forwards packets between its network

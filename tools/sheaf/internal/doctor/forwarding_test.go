@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"sheaf/engine/host/hostnet"
 	"sheaf/engine/status"
-	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 
@@ -40,7 +40,7 @@ func TestForwardingDependsOnThisSide(t *testing.T) {
 		x.set(t, "/proc/sys/net/ipv4/ip_forward", "0")
 		x.outputs["nft list ruleset"] = nftChain("forward", "drop")
 		if test.router {
-			x.net.Addresses = append(x.net.Addresses, machine.Entry{Prefix: netip.MustParsePrefix("192.0.2.1/24"), Interface: "eth1"})
+			x.net.Addresses = append(x.net.Addresses, hostnet.Entry{Prefix: netip.MustParsePrefix("192.0.2.1/24"), Interface: "eth1"})
 		}
 		forwarding := strings.Join(x.findings("forwarding"), " ")
 		firewall, _, _ := strings.Cut(strings.Join(x.findings("forward chains"), " "), " ")
@@ -61,7 +61,7 @@ func TestForwardingOnSingleInterfaces(t *testing.T) {
 	} {
 		x := &trial{T: t, fakeHost: newFakeHost(t)}
 		x.reaching("10.99.0.2", "reach = ['"+c.reach+"']")
-		x.net.Interfaces = append(x.net.Interfaces, machine.Interface{Name: "eth1"})
+		x.net.Interfaces = append(x.net.Interfaces, hostnet.Interface{Name: "eth1"})
 		x.set(t, "/proc/sys/net/ipv4/ip_forward", "0")
 		x.set(t, "/proc/sys/"+lan, c.isOn)
 		x.set(t, "/etc/sysctl.d/90-sheaf.conf", c.saved)
@@ -75,7 +75,7 @@ func TestOverlappingUplinkIsNotOpened(t *testing.T) {
 	x := &trial{T: t, fakeHost: newFakeHost(t)}
 	x.reaching("10.99.0.2", "reach = ['10.1.0.0/16']")
 	x.net.Interface("eth1").IsUp = true
-	x.net.Addresses = append(x.net.Addresses, machine.Entry{Prefix: netip.MustParsePrefix("10.1.7.1/16"), Interface: "eth1"})
+	x.net.Addresses = append(x.net.Addresses, hostnet.Entry{Prefix: netip.MustParsePrefix("10.1.7.1/16"), Interface: "eth1"})
 	x.set(t, "/proc/sys/net/ipv4/ip_forward", "0")
 	x.set(t, "/proc/sys/net/ipv4/conf/eth0/forwarding", "0")
 	x.set(t, "/proc/sys/net/ipv4/conf/eth1/forwarding", "1")
@@ -91,7 +91,7 @@ func TestDirectPathNeedsTheUplinksReplies(t *testing.T) {
 		x.status.Steering = []status.Steering{{
 			Server: netip.MustParseAddrPort("192.0.2.9:1883"), From: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/16")},
 		}}
-		x.net.Routes = append(x.net.Routes, machine.Entry{Prefix: netip.MustParsePrefix("192.0.2.0/24"), Interface: "wan"})
+		x.net.Routes = append(x.net.Routes, hostnet.Entry{Prefix: netip.MustParsePrefix("192.0.2.0/24"), Interface: "wan"})
 		x.set(t, "/proc/sys/net/ipv4/ip_forward", "0")
 		for name, value := range map[string]string{"eth0": "1", x.status.Device: "1", "wan": uplinkForwards} {
 			x.set(t, "/proc/sys/net/ipv4/conf/"+name+"/forwarding", value)

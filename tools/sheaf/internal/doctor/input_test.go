@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/tools/sheaf/internal/base/machine"
+	"sheaf/engine/host/hostnet"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 
@@ -72,7 +72,7 @@ func TestInputChains(t *testing.T) {
 		x := &trial{T: t, fakeHost: newFakeHost(t)}
 		checkCases["input chains"].prepare(x)
 		x.outputs = test.outputs
-		x.net.Addresses = append(x.net.Addresses, machine.Entry{Prefix: netip.MustParsePrefix("2001:db8::1/64"), Interface: "eth0"})
+		x.net.Addresses = append(x.net.Addresses, hostnet.Entry{Prefix: netip.MustParsePrefix("2001:db8::1/64"), Interface: "eth0"})
 		if got := strings.Join(x.findings("input chains"), " "); !strings.HasPrefix(got, test.want) {
 			t.Errorf("%v:\ngot  %s\nwant %s", test.outputs, got, test.want)
 		}

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"sheaf/engine"
+	"sheaf/engine/host/hostnet"
 	"sheaf/engine/status"
-	"sheaf/tools/sheaf/internal/base/machine"
 )
 
 const ownRules = `0:	from all lookup local proto kernel
@@ -44,7 +44,7 @@ func TestMarkRulesAreMentioned(t *testing.T) {
 	for _, isIPv6 := range []bool{false, true} {
 		var out strings.Builder
 		running := &engine.Status{Steering: []status.Steering{{Server: adoptedServer, Tunnel: true, From: []netip.Prefix{adoptedLAN}}}}
-		d := &doctor{host: newFakeHost(t).host, cfg: new(engine.Config), out: &out, running: running, net: &machine.Network{MarkRules: []machine.MarkRule{{Priority: 2002, IsIPv6: isIPv6}}}}
+		d := &doctor{host: newFakeHost(t).host, cfg: new(engine.Config), out: &out, running: running, net: &hostnet.Network{MarkRules: []hostnet.MarkRule{{Priority: 2002, IsIPv6: isIPv6}}}}
 		d.checkSteering(t.Context())
 		if strings.Contains(out.String(), "priority 2002 routes by firewall marks") == isIPv6 {
 			t.Errorf("IPv6 rule %v: %s", isIPv6, &out)

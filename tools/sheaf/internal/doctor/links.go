@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"sheaf/engine/host/hostnet"
 	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
 	"sheaf/tools/sheaf/internal/base/machine"
@@ -21,7 +22,7 @@ const (
 )
 
 // faultOf says why an interface carries no packets, or returns "". The interface may be nil.
-func faultOf(i *machine.Interface) string {
+func faultOf(i *hostnet.Interface) string {
 	switch {
 	case i == nil:
 		return ""
@@ -34,7 +35,7 @@ func faultOf(i *machine.Interface) string {
 }
 
 // commonFault returns the fault of one of the entries' interfaces, or "" if any of them may work.
-func commonFault(n *machine.Network, entries []machine.Entry) (fault string) {
+func commonFault(n *hostnet.Network, entries []hostnet.Entry) (fault string) {
 	for _, e := range entries {
 		fault = faultOf(n.Interface(e.Interface))
 		if fault == "" {
@@ -45,8 +46,8 @@ func commonFault(n *machine.Network, entries []machine.Entry) (fault string) {
 }
 
 // exits returns the routes of all tables that forward packets, apart from those into the tunnel.
-func (d *doctor) exits(n *machine.Network) []machine.Entry {
-	return slices.DeleteFunc(slices.Concat(n.Routes, n.OtherRoutes), func(r machine.Entry) bool {
+func (d *doctor) exits(n *hostnet.Network) []hostnet.Entry {
+	return slices.DeleteFunc(slices.Concat(n.Routes, n.OtherRoutes), func(r hostnet.Entry) bool {
 		return r.IsSpare || r.IsFallback || (r.Interface != "" && r.Interface == d.runningInterface())
 	})
 }
@@ -77,9 +78,9 @@ func (d *doctor) checkLANs() {
 
 // waysTo returns the host's addresses and routes in a LAN. An interface that is down loses its routes, but keeps its
 // IPv4 addresses.
-func (d *doctor) waysTo(lan netip.Prefix) []machine.Entry {
+func (d *doctor) waysTo(lan netip.Prefix) []hostnet.Entry {
 	entries := slices.Concat(d.ownAddresses(), d.exits(d.net))
-	return slices.DeleteFunc(entries, func(e machine.Entry) bool {
+	return slices.DeleteFunc(entries, func(e hostnet.Entry) bool {
 		return e.Prefix.Bits() == 0 || !e.Prefix.Overlaps(lan)
 	})
 }
@@ -132,7 +133,7 @@ func (d *doctor) uplinkFault(to ...netip.Addr) string {
 	if err != nil {
 		return ""
 	}
-	routes := slices.DeleteFunc(slices.Concat(n.Addresses, d.exits(n)), func(r machine.Entry) bool {
+	routes := slices.DeleteFunc(slices.Concat(n.Addresses, d.exits(n)), func(r hostnet.Entry) bool {
 		if len(to) == 0 {
 			return r.Prefix.Bits() > 0
 		}

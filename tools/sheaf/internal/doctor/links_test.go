@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"sheaf/engine"
+	"sheaf/engine/host/hostnet"
 	"sheaf/engine/status"
-	"sheaf/tools/sheaf/internal/base/machine"
 )
 
 func TestOnlyLANsInUseNeedACarrier(t *testing.T) {
@@ -19,17 +19,17 @@ func TestOnlyLANsInUseNeedACarrier(t *testing.T) {
 		return &status.Gateway{Peers: []status.Peer{{Clients: []status.Client{{Address: netip.MustParseAddr(address)}}}}}
 	}
 	hasBroker := &status.Gateway{Peers: []status.Peer{{Servers: []netip.AddrPort{netip.MustParseAddrPort("10.5.0.9:1883")}}}}
-	unplugged := machine.Interface{Name: "lan", IsUp: true, LacksCarrier: true}
+	unplugged := hostnet.Interface{Name: "lan", IsUp: true, LacksCarrier: true}
 	const cutOff = "warn LAN lan has no carrier, so 10.5.0.0/24 is cut off"
 	for name, c := range map[string]struct {
-		port    machine.Interface
+		port    hostnet.Interface
 		running *status.Gateway
 		want    string
 	}{
 		"adopted devices":     {unplugged, steers("10.5.0.0/24"), cutOff},
 		"a recent client":     {unplugged, hasClient("10.5.0.7"), cutOff},
 		"a broker":            {unplugged, hasBroker, cutOff},
-		"switched off":        {machine.Interface{Name: "lan"}, hasBroker, "warn LAN lan is down"},
+		"switched off":        {hostnet.Interface{Name: "lan"}, hasBroker, "warn LAN lan is down"},
 		"a local program":     {unplugged, hasClient("10.5.0.1"), ""},
 		"an unused port":      {unplugged, steers("10.1.0.0/16"), "ok LAN"},
 		"another port works":  {unplugged, steers("10.0.0.0/13"), "ok LAN"},
@@ -37,7 +37,7 @@ func TestOnlyLANsInUseNeedACarrier(t *testing.T) {
 	} {
 		h := newFakeHost(t)
 		h.net.Interfaces = append(h.net.Interfaces, c.port)
-		h.net.Addresses = append(h.net.Addresses, machine.Entry{Prefix: netip.MustParsePrefix("10.5.0.1/24"), Interface: "lan"})
+		h.net.Addresses = append(h.net.Addresses, hostnet.Entry{Prefix: netip.MustParsePrefix("10.5.0.1/24"), Interface: "lan"})
 		_, d := h.examine(t, nil)
 		var out strings.Builder
 		d.out, d.running = &out, c.running
@@ -50,13 +50,13 @@ func TestOnlyLANsInUseNeedACarrier(t *testing.T) {
 }
 
 func TestOutageIsExplainedFromTheBottomUp(t *testing.T) {
-	healthy := func(*machine.Network) {}
-	noRoutes := func(n *machine.Network) { n.Routes = nil }
-	noCarrier := func(n *machine.Network) { n.Interface("eth0").LacksCarrier = true }
-	otherTable := func(n *machine.Network) { n.Routes, n.OtherRoutes = nil, n.Routes }
+	healthy := func(*hostnet.Network) {}
+	noRoutes := func(n *hostnet.Network) { n.Routes = nil }
+	noCarrier := func(n *hostnet.Network) { n.Interface("eth0").LacksCarrier = true }
+	otherTable := func(n *hostnet.Network) { n.Routes, n.OtherRoutes = nil, n.Routes }
 	silent := &net.DNSError{Server: "192.0.2.53:53", IsTimeout: true}
 	for name, c := range map[string]struct {
-		change func(*machine.Network)
+		change func(*hostnet.Network)
 		lookup error
 		cause  status.Cause
 		want   string
@@ -92,7 +92,7 @@ func TestIdleHubMentionsThatItsSitesHaveNoLAN(t *testing.T) {
 		"a client": {Up: true, Allowed: []string{"10.99.0.2/32"}, Addresses: gateway, Reached: &status.Client{Address: gateway[0]}},
 	} {
 		var out strings.Builder
-		d := &doctor{out: &out, host: newFakeHost(t).host, net: new(machine.Network), cfg: &engine.Config{Enrol: new(engine.Enrol)}}
+		d := &doctor{out: &out, host: newFakeHost(t).host, net: new(hostnet.Network), cfg: &engine.Config{Enrol: new(engine.Enrol)}}
 		d.running = &engine.Status{Peers: []status.Peer{site}}
 		d.checkLANs()
 		if strings.Contains(out.String(), "add-subnet") != (name == "no LAN") {

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"sheaf/engine/config"
+	"sheaf/engine/host/hostnet"
 	"sheaf/tools/sheaf/internal/base/display"
-	"sheaf/tools/sheaf/internal/base/machine"
 )
 
 // This file finds what network managers have done to the gateway's interface.
@@ -28,7 +28,7 @@ func (d *doctor) findLeftover() string {
 	}
 	for i := range d.net.Interfaces {
 		v := &d.net.Interfaces[i]
-		hasAddress := slices.ContainsFunc(d.net.Addresses, func(a machine.Entry) bool {
+		hasAddress := slices.ContainsFunc(d.net.Addresses, func(a hostnet.Entry) bool {
 			return a.Interface == v.Name && d.isTunnelAddress(a.Prefix.Addr())
 		})
 		if v.IsTUN && v.LacksCarrier && (v.Name == d.cfg.TUN.Name || hasAddress) {

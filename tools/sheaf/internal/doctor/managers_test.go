@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/tools/sheaf/internal/base/machine"
+	"sheaf/engine/host/hostnet"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 
@@ -47,7 +47,7 @@ func TestInterfaceWithoutAGatewayIsNamedOnce(t *testing.T) {
 
 func TestUnrelatedIdleInterfaceIsNoLeftover(t *testing.T) {
 	x := &trial{T: t, fakeHost: newFakeHost(t)}
-	x.net.Interfaces = append(x.net.Interfaces, machine.Interface{Name: "sheaf0", IsTUN: true, LacksCarrier: true})
+	x.net.Interfaces = append(x.net.Interfaces, hostnet.Interface{Name: "sheaf0", IsTUN: true, LacksCarrier: true})
 	if out, d := x.examine(t, nil); d.failures > 0 {
 		t.Errorf("got failures, want none because the gateway takes the next name:\n%s", out)
 	}
@@ -83,7 +83,7 @@ func TestForeignAddressOnTheInterfaceIsNamed(t *testing.T) {
 		if c.isFirst {
 			at = 0
 		}
-		x.net.Addresses = slices.Insert(x.net.Addresses, at, machine.Entry{Prefix: netip.MustParsePrefix(c.address), Interface: "sheaf0"})
+		x.net.Addresses = slices.Insert(x.net.Addresses, at, hostnet.Entry{Prefix: netip.MustParsePrefix(c.address), Interface: "sheaf0"})
 
 		got := x.findings("running interface")
 		hasFix := strings.HasSuffix(got[len(got)-1], "ip address del "+c.address+" dev sheaf0")

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"sheaf/engine"
+	"sheaf/engine/host/hostnet"
 	"sheaf/engine/status"
-	"sheaf/tools/sheaf/internal/base/machine"
 )
 
 func TestServerInAMapIsNamed(t *testing.T) {
@@ -33,8 +33,8 @@ func TestServerInAMapIsNamed(t *testing.T) {
 		{"10.129.0.1:1883", "0.0.0.0/0", "", false},
 	} {
 		var out strings.Builder
-		routes := []machine.Entry{{Prefix: netip.MustParsePrefix(c.route), Interface: "eth0"}}
-		d := &doctor{out: &out, cfg: cfg, net: &machine.Network{Routes: routes}}
+		routes := []hostnet.Entry{{Prefix: netip.MustParsePrefix(c.route), Interface: "eth0"}}
+		d := &doctor{out: &out, cfg: cfg, net: &hostnet.Network{Routes: routes}}
 		d.checkMaps(netip.MustParseAddrPort(c.server), refused)
 
 		isCause := slices.ContainsFunc(d.problems, func(p problem) bool { return !p.isHarmless })
@@ -47,7 +47,7 @@ func TestServerInAMapIsNamed(t *testing.T) {
 func TestOnlyFailedAndAdoptedServersAreLookedUpInMaps(t *testing.T) {
 	server := func(port uint16) netip.AddrPort { return netip.AddrPortFrom(netip.MustParseAddr("10.128.0.3"), port) }
 	named, down, adopted, working := server(1), server(2), server(3), server(4)
-	d := &doctor{net: new(machine.Network), failedTrials: []netip.AddrPort{named, down}, running: &engine.Status{
+	d := &doctor{net: new(hostnet.Network), failedTrials: []netip.AddrPort{named, down}, running: &engine.Status{
 		Peers:   []status.Peer{{Servers: []netip.AddrPort{working, down}, Verdicts: []status.Verdict{{Server: down}}}},
 		Adopted: []status.AdoptedServer{{Addresses: []netip.AddrPort{adopted}}},
 	}}

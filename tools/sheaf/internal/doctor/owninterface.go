@@ -5,7 +5,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
-	"sheaf/tools/sheaf/internal/base/machine"
+	"sheaf/engine/host/hostnet"
 	"sheaf/tunnel"
 )
 
@@ -13,7 +13,7 @@ import (
 
 // findOwnInterface returns the TUN interface that a program holds open, and that has one of the configured addresses.
 // The result is "" if there is none.
-func (d *doctor) findOwnInterface(n *machine.Network) string {
+func (d *doctor) findOwnInterface(n *hostnet.Network) string {
 	wanted := config.List(d.cfg.TUN.Address)
 	for _, e := range n.Addresses {
 		if i := n.Interface(e.Interface); slices.Contains(wanted, e.Prefix) && i != nil && i.IsTUN && faultOf(i) == "" {
@@ -39,7 +39,7 @@ func (d *doctor) interfaceWithoutSocket() string {
 	}
 	metric := int(engine.FallbackMetric(key.Fingerprint()))
 	if config.Refuses(d.cfg.TUN) &&
-		!slices.ContainsFunc(n.Routes, func(r machine.Entry) bool { return r.IsFallback && r.Metric == metric }) {
+		!slices.ContainsFunc(n.Routes, func(r hostnet.Entry) bool { return r.IsFallback && r.Metric == metric }) {
 		return ""
 	}
 	return d.findOwnInterface(n)

@@ -16,10 +16,10 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/config/configedit"
 	"sheaf/engine/health"
+	"sheaf/engine/host/hostnet"
 	"sheaf/engine/lane"
 	"sheaf/engine/status"
 	"sheaf/tools/sheaf/internal/base/display"
-	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/view"
 	"sheaf/tunnel"
@@ -189,7 +189,7 @@ func (d *doctor) checkOutsideTunnel(p *engine.Peer, addresses []netip.Addr) bool
 						p.Name, a.Unmap(), allowed.Prefix)
 				}
 				if !d.isRunning() &&
-					d.net.HasRoute(allowed.Prefix, func(r machine.Entry) bool { return r.IsFallback }) {
+					d.net.HasRoute(allowed.Prefix, func(r hostnet.Entry) bool { return r.IsFallback }) {
 					d.caution(subjectPeer, fixf("start the gateway, or run: %s", command("down")),
 						"%s was not tested: only the gateway can pass the unreachable route for %v",
 						p.Name, allowed.Prefix)

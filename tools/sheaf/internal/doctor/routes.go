@@ -13,6 +13,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
+	"sheaf/engine/host/hostnet"
 	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
 	"sheaf/internal/base/cidr"
@@ -39,7 +40,7 @@ func (d *doctor) checkRunningInterface(ctx context.Context) {
 		d.fail(subjectInterface, fix, "%s is down", d.runningInterface())
 	}
 	for _, a := range d.cfg.TUN.Address {
-		isAssigned := func(l machine.Entry) bool {
+		isAssigned := func(l hostnet.Entry) bool {
 			return l.Prefix == a.Prefix && l.Interface == d.runningInterface()
 		}
 		if !slices.ContainsFunc(d.net.Addresses, isAssigned) {
@@ -57,7 +58,7 @@ func (d *doctor) checkRunningInterface(ctx context.Context) {
 				n++
 			}
 			if expected &&
-				!d.net.HasRoute(prefix, func(r machine.Entry) bool { return r.Interface == d.runningInterface() }) {
+				!d.net.HasRoute(prefix, func(r hostnet.Entry) bool { return r.Interface == d.runningInterface() }) {
 				d.fail(subjectRoutes, fix, "%v (peer %s) has no route to interface %s",
 					prefix, display.Escape(p.Name), d.runningInterface())
 			}
@@ -121,7 +122,7 @@ func (d *doctor) configured() map[netip.Prefix]bool {
 // checkFallback checks what happens to packets for the peers' subnets while the gateway is
 // stopped.
 func (d *doctor) checkFallback() {
-	refused := func(r machine.Entry) bool { return r.IsFallback }
+	refused := func(r hostnet.Entry) bool { return r.IsFallback }
 	have := 0
 	all := 0
 	for i := range d.cfg.Peers {
@@ -184,8 +185,8 @@ func (d *doctor) routesWithoutPeer() (deliberate, stale []netip.Prefix) {
 
 // fallbackRoutes yields each peer subnet with the route that it uses while the peer is down, or a
 // zero route. It yields nothing unless fallback is "plain", and skips the tunnel's own subnet.
-func (d *doctor) fallbackRoutes() iter.Seq2[netip.Prefix, machine.Entry] {
-	return func(yield func(netip.Prefix, machine.Entry) bool) {
+func (d *doctor) fallbackRoutes() iter.Seq2[netip.Prefix, hostnet.Entry] {
+	return func(yield func(netip.Prefix, hostnet.Entry) bool) {
 		for i := range d.cfg.Peers {
 			for _, a := range d.cfg.Peers[i].Allowed {
 				if d.cfg.TUN.Plain() && !cidr.AnyCovers(config.List(d.cfg.TUN.Address), a.Prefix) &&
@@ -198,7 +199,7 @@ func (d *doctor) fallbackRoutes() iter.Seq2[netip.Prefix, machine.Entry] {
 }
 
 // fallbackRoute returns the best route for p other than the gateway's own, or a zero route.
-func (d *doctor) fallbackRoute(p netip.Prefix) (best machine.Entry) {
+func (d *doctor) fallbackRoute(p netip.Prefix) (best hostnet.Entry) {
 	for _, r := range d.net.Routes {
 		own := r.IsFallback || (r.Interface != "" && r.Interface == d.runningInterface())
 		if !own && cidr.Covers(r.Prefix, p) && cmp.Or(r.Prefix.Bits()-best.Prefix.Bits(), best.Metric-r.Metric) > 0 {

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"sheaf/engine"
-	"sheaf/tools/sheaf/internal/base/machine"
+	"sheaf/engine/host/hostnet"
 	"sheaf/tools/sheaf/internal/clitest"
 	"sheaf/tunnel"
 )
@@ -19,8 +19,8 @@ func TestNeighboursRouteIsNoLeftover(t *testing.T) {
 		clitest.Must(t, err)
 		metric := int(engine.FallbackMetric(key.Fingerprint()))
 		x.net.Routes = append(x.net.Routes,
-			machine.Entry{Prefix: netip.MustParsePrefix("10.77.0.0/16"), IsFallback: true, Metric: metric},
-			machine.Entry{Prefix: netip.MustParsePrefix("10.78.0.0/16"), IsFallback: true, Metric: metric + 1})
+			hostnet.Entry{Prefix: netip.MustParsePrefix("10.77.0.0/16"), IsFallback: true, Metric: metric},
+			hostnet.Entry{Prefix: netip.MustParsePrefix("10.78.0.0/16"), IsFallback: true, Metric: metric + 1})
 		x.wantFinding("fallback", "leftover unreachable route blocks 10.77.0.0/16")
 		_, rest, _ := strings.Cut(x.config, "\n")
 		clitest.WriteText(t, filepath.Join(x.dir, "second.toml"), "key = 'other'\n"+mistake+rest)

@@ -11,8 +11,8 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/fleet/enrol"
+	"sheaf/engine/host/hostnet"
 	"sheaf/engine/status"
-	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 
@@ -25,9 +25,9 @@ var (
 // attach adds an interface that is up, with an address and the route to its network.
 func (x *trial) attach(name, address string) {
 	own := netip.MustParsePrefix(address)
-	x.net.Interfaces = append(x.net.Interfaces, machine.Interface{Name: name, MTU: 1500, IsUp: true})
-	x.net.Addresses = append(x.net.Addresses, machine.Entry{Prefix: own, Interface: name})
-	x.net.Routes = append(x.net.Routes, machine.Entry{Prefix: own.Masked(), Interface: name})
+	x.net.Interfaces = append(x.net.Interfaces, hostnet.Interface{Name: name, MTU: 1500, IsUp: true})
+	x.net.Addresses = append(x.net.Addresses, hostnet.Entry{Prefix: own, Interface: name})
+	x.net.Routes = append(x.net.Routes, hostnet.Entry{Prefix: own.Masked(), Interface: name})
 }
 
 // joinAsRouter makes up a running site that routes siteLAN. It has joined with some LANs, and the hub now has others.

@@ -6,12 +6,12 @@ import (
 	"net/netip"
 	"slices"
 
+	"sheaf/engine/host/hostnet"
 	"sheaf/engine/status"
 	"sheaf/engine/status/waycount"
 	"sheaf/internal/base/advice"
 	"sheaf/internal/base/cidr"
 	"sheaf/netstack/tun"
-	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/firewall"
 	"sheaf/tools/sheaf/internal/view"
 )
@@ -95,7 +95,7 @@ func (d *doctor) hasOnlyGuests(p netip.Prefix) bool {
 // isContainerNetwork reports whether a prefix is that of the host's own containers. It may well have no client, and the
 // gateway gives it back if the firewall drops the packets of one.
 func (d *doctor) isContainerNetwork(p netip.Prefix) bool {
-	return d.net != nil && slices.ContainsFunc(d.net.Within(p), func(r machine.Entry) bool {
+	return d.net != nil && slices.ContainsFunc(d.net.Within(p), func(r hostnet.Entry) bool {
 		return r.Prefix == p && tun.IsContainerBridge(r.Interface)
 	})
 }

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/engine/host/hostnet"
 	"sheaf/engine/status"
-	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/clitest"
 	"sheaf/tunnel"
 )
@@ -20,7 +20,7 @@ func hubOnTerminal(t *testing.T, prepare func(*trial)) string {
 	x.top("listen = '0.0.0.0:4747'")
 	x.start()
 	x.net.Routes[len(x.net.Routes)-1].Prefix = netip.MustParsePrefix("10.128.0.0/24")
-	x.net.Routes = append(x.net.Routes, machine.Entry{Prefix: netip.MustParsePrefix("10.128.0.0/24"), IsFallback: true, IsSpare: true})
+	x.net.Routes = append(x.net.Routes, hostnet.Entry{Prefix: netip.MustParsePrefix("10.128.0.0/24"), IsFallback: true, IsSpare: true})
 	x.outputs["nft list ruleset"] = nftChain("forward", "accept")
 	key, err := tunnel.LoadKey(x.dir + "/key")
 	clitest.Must(t, err)

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"sheaf/tools/sheaf/internal/base/machine"
+	"sheaf/engine/host/hostnet"
 )
 
 // A Network holds a host's addresses and the routes of its main table.
@@ -16,7 +16,7 @@ type Network struct {
 }
 
 // NetworkFrom returns a function that reads a host's network, and leaves out what no packet from outside can use.
-func NetworkFrom(read func() (*machine.Network, error)) func() (Network, error) {
+func NetworkFrom(read func() (*hostnet.Network, error)) func() (Network, error) {
 	return func() (n Network, _ error) {
 		all, err := read()
 		if err != nil {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/tools/sheaf/internal/base/machine"
+	"sheaf/engine/host/hostnet"
 )
 
 func TestOnlyAHostBesideTheRouterAsksForARouteToTheBroker(t *testing.T) {
@@ -18,7 +18,7 @@ func TestOnlyAHostBesideTheRouterAsksForARouteToTheBroker(t *testing.T) {
 		"fails":                                                false,
 	} {
 		h := newFakeHost(t, map[string]string{"ip route get 192.0.2.2": route})
-		h.Interfaces = map[netip.Addr]machine.Interface{h.Attached[0].Addr(): {Name: "lan0"}}
+		h.Interfaces = map[netip.Addr]hostnet.Interface{h.Attached[0].Addr(): {Name: "lan0"}}
 		h.LookupIP = func(context.Context, string, string) ([]netip.Addr, error) {
 			return []netip.Addr{netip.MustParseAddr("2001:db8::2"), netip.MustParseAddr("::ffff:192.0.2.2")}, nil
 		}

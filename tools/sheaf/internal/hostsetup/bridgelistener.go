@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strings"
 
+	"sheaf/engine/host/hostnet"
 	"sheaf/internal/base/boundedfile"
 	"sheaf/netstack/tun"
 	"sheaf/tools/sheaf/internal/base/display"
-	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/mosquitto"
 )
 
@@ -33,12 +33,12 @@ func (p *BridgePlan) HasListener() bool {
 
 // LostAddresses returns the addresses of the installed listener that the host does not have. Because of
 // ip_nonlocal_bind, mosquitto starts without an error all the same. It returns none if the host's addresses are unknown.
-func (p *BridgePlan) LostAddresses(n *machine.Network) (lost []netip.Addr) {
+func (p *BridgePlan) LostAddresses(n *hostnet.Network) (lost []netip.Addr) {
 	if n == nil || len(n.Addresses) == 0 {
 		return nil
 	}
 	for _, a := range p.Previous.Listen {
-		isOwn := slices.ContainsFunc(n.Addresses, func(own machine.Entry) bool { return own.Prefix.Addr() == a })
+		isOwn := slices.ContainsFunc(n.Addresses, func(own hostnet.Entry) bool { return own.Prefix.Addr() == a })
 		if !isOwn && !a.IsLoopback() {
 			lost = append(lost, a)
 		}
@@ -81,7 +81,7 @@ func (h *Host) AddressesFor(lan netip.Prefix) (all []netip.Addr) {
 	n := h.ReadNetwork()
 	for _, own := range h.Attached {
 		name := h.Interfaces[own.Addr()].Name
-		leadsToLAN := func(r machine.Entry) bool { return r.Interface == name && r.IsSpecific() && r.Prefix.Overlaps(lan) }
+		leadsToLAN := func(r hostnet.Entry) bool { return r.Interface == name && r.IsSpecific() && r.Prefix.Overlaps(lan) }
 		if own.Addr().Is4() == lan.Addr().Is4() && slices.ContainsFunc(n.Routes, leadsToLAN) && h.mayFaceDevices(n, own) {
 			all = append(all, own.Addr())
 		}
@@ -101,9 +101,9 @@ func (h *Host) GuessLANAddresses() (all []netip.Addr) {
 }
 
 // mayFaceDevices reports false for the address of an uplink, a modem, a tunnel or the host's containers.
-func (h *Host) mayFaceDevices(n *machine.Network, own netip.Prefix) bool {
+func (h *Host) mayFaceDevices(n *hostnet.Network, own netip.Prefix) bool {
 	i := h.Interfaces[own.Addr()]
-	isUplink := slices.ContainsFunc(slices.Concat(n.Routes, n.OtherRoutes), func(r machine.Entry) bool {
+	isUplink := slices.ContainsFunc(slices.Concat(n.Routes, n.OtherRoutes), func(r hostnet.Entry) bool {
 		return !r.IsSpecific() && (r.Interface == i.Name || slices.Contains(r.Hops, i.Name))
 	})
 	return !isUplink && !i.IsPointToPoint && !own.IsSingleIP() && !tun.IsContainerBridge(i.Name)

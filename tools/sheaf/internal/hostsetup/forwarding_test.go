@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"sheaf/engine/host/forwarding"
-	"sheaf/tools/sheaf/internal/base/machine"
+	"sheaf/engine/host/hostnet"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 
@@ -17,21 +17,21 @@ const lanForwards = "net/ipv4/conf/lan/forwarding"
 // connect gives the host interfaces, each as its name and its addresses or routes. The name ppp is that of a modem, and
 // the name "-" stands for the gateway's unreachable routes.
 func (h *fakeHost) connect(interfaces ...string) {
-	n := &machine.Network{Interfaces: []machine.Interface{{Name: "lo", IsLoopback: true}, {Name: "sit0", IsPointToPoint: true}}}
+	n := &hostnet.Network{Interfaces: []hostnet.Interface{{Name: "lo", IsLoopback: true}, {Name: "sit0", IsPointToPoint: true}}}
 	for _, text := range interfaces {
 		words := strings.Fields(text)
 		name, isFallback := words[0], words[0] == "-"
 		if isFallback {
 			name = ""
 		} else {
-			n.Interfaces = append(n.Interfaces, machine.Interface{Name: name, IsUp: len(words) > 1, IsPointToPoint: name == "ppp"})
+			n.Interfaces = append(n.Interfaces, hostnet.Interface{Name: name, IsUp: len(words) > 1, IsPointToPoint: name == "ppp"})
 		}
 		for _, word := range words[1:] {
 			p := netip.MustParsePrefix(word)
-			n.Routes = append(n.Routes, machine.Entry{Prefix: p.Masked(), Interface: name, IsFallback: isFallback})
+			n.Routes = append(n.Routes, hostnet.Entry{Prefix: p.Masked(), Interface: name, IsFallback: isFallback})
 		}
 	}
-	h.Network = func() (*machine.Network, error) { return n, nil }
+	h.Network = func() (*hostnet.Network, error) { return n, nil }
 }
 
 // newClosedHost has an uplink and a LAN, and forwards nothing.

@@ -8,14 +8,14 @@ import (
 	"slices"
 
 	"sheaf/engine/config"
+	"sheaf/engine/host/hostnet"
 	"sheaf/internal/base/cidr"
-	"sheaf/tools/sheaf/internal/base/machine"
 )
 
 // A MapOverlap is a route of a hub's host that leads to addresses in the range of a map.
 type MapOverlap struct {
 	Range netip.Prefix
-	Route machine.Entry
+	Route hostnet.Entry
 }
 
 // FindMapOverlap returns the first of the ranges that overlaps one of the host's own routes. It leaves out a range that
@@ -26,20 +26,20 @@ func (h *Host) FindMapOverlap(cfg *config.Config, ranges ...netip.Prefix) (_ Map
 	}
 
 	n := h.ReadNetwork()
-	routes := slices.DeleteFunc(slices.Concat(n.Routes, n.OtherRoutes), func(r machine.Entry) bool {
+	routes := slices.DeleteFunc(slices.Concat(n.Routes, n.OtherRoutes), func(r hostnet.Entry) bool {
 		return r.IsSpare || r.IsFallback || !r.IsSpecific()
 	})
 	for _, a := range n.Addresses {
 		if slices.Contains(config.List(cfg.TUN.Address), a.Prefix) { // The routes of this interface lead to the sites.
-			routes = slices.DeleteFunc(routes, func(r machine.Entry) bool { return r.Interface == a.Interface })
+			routes = slices.DeleteFunc(routes, func(r hostnet.Entry) bool { return r.Interface == a.Interface })
 		}
 	}
 
 	for _, within := range ranges {
-		isBlocked := slices.ContainsFunc(n.Routes, func(r machine.Entry) bool {
+		isBlocked := slices.ContainsFunc(n.Routes, func(r hostnet.Entry) bool {
 			return r.IsFallback && cidr.Covers(r.Prefix, within)
 		})
-		i := slices.IndexFunc(routes, func(r machine.Entry) bool { return r.Prefix.Overlaps(within) })
+		i := slices.IndexFunc(routes, func(r hostnet.Entry) bool { return r.Prefix.Overlaps(within) })
 		if i >= 0 && !isBlocked {
 			return MapOverlap{within, routes[i]}, true
 		}

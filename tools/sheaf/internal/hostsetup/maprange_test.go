@@ -5,19 +5,19 @@ import (
 	"testing"
 
 	"sheaf/engine/config"
-	"sheaf/tools/sheaf/internal/base/machine"
+	"sheaf/engine/host/hostnet"
 )
 
 func TestMapOverlapsOnlyTheHostsOwnRoutes(t *testing.T) {
 	within, own := netip.MustParsePrefix("10.128.0.0/16"), netip.MustParsePrefix("10.99.0.1/16")
-	route := func(prefix, iface string) machine.Entry {
-		return machine.Entry{Prefix: netip.MustParsePrefix(prefix), Interface: iface}
+	route := func(prefix, iface string) hostnet.Entry {
+		return hostnet.Entry{Prefix: netip.MustParsePrefix(prefix), Interface: iface}
 	}
 	cluster := route("10.128.0.0/14", "eth0")
-	blocked := func(prefix string) machine.Entry {
-		return machine.Entry{Prefix: netip.MustParsePrefix(prefix), IsFallback: true, IsSpare: true}
+	blocked := func(prefix string) hostnet.Entry {
+		return hostnet.Entry{Prefix: netip.MustParsePrefix(prefix), IsFallback: true, IsSpare: true}
 	}
-	type routes = []machine.Entry
+	type routes = []hostnet.Entry
 
 	for name, c := range map[string]struct {
 		main, other routes
@@ -35,8 +35,8 @@ func TestMapOverlapsOnlyTheHostsOwnRoutes(t *testing.T) {
 		"a route that rejects":      {main: routes{{Prefix: cluster.Prefix, IsSpare: true}}},
 		"a range that is not new":   {main: routes{cluster, blocked("10.128.0.0/16")}},
 	} {
-		h := &Host{Network: func() (*machine.Network, error) {
-			return &machine.Network{Addresses: routes{{Prefix: own, Interface: "sheaf0"}}, Routes: c.main, OtherRoutes: c.other}, nil
+		h := &Host{Network: func() (*hostnet.Network, error) {
+			return &hostnet.Network{Addresses: routes{{Prefix: own, Interface: "sheaf0"}}, Routes: c.main, OtherRoutes: c.other}, nil
 		}}
 		cfg := &config.Config{TUN: &config.TUN{Address: config.Prefixes{{Prefix: own}}}}
 		if o, got := h.FindMapOverlap(cfg, within); got != c.want {

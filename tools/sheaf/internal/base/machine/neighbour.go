@@ -11,6 +11,8 @@ import (
 	"sheaf/engine/config/configedit"
 	"sheaf/internal/base/lazyregexp"
 	"sheaf/tunnel"
+
+	"sheaf/engine/host/hostnet"
 )
 
 // A Neighbour is another configuration on the host.
@@ -116,7 +118,7 @@ func (n Neighbour) mayHaveTUN() bool {
 
 // MayOwn reports whether a fallback route can be a neighbour's. Its metric follows from the key, so a neighbour whose
 // key is out of this user's reach can own any route.
-func (all Neighbours) MayOwn(route Entry) bool {
+func (all Neighbours) MayOwn(route hostnet.Entry) bool {
 	return slices.ContainsFunc(all, func(n Neighbour) bool {
 		key, err := tunnel.LoadKey(configedit.KeyPathOf(n.File))
 		isHidden := errors.Is(err, fs.ErrPermission) || errors.Is(err, tunnel.ErrOwner)

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/tools/sheaf/internal/base/machine"
+	"sheaf/engine/host/hostnet"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
 	"sheaf/tools/sheaf/internal/hostsetup"
@@ -25,25 +25,25 @@ const (
 // newRouter returns a site with one LAN, and with private addresses on interfaces that have no devices.
 func newRouter(t *testing.T, changes files) *fixture {
 	f := newFixture(t, changes)
-	f.host.Interfaces = map[netip.Addr]machine.Interface{}
-	f.attach("10.1.0.1/24", machine.Interface{Name: "lan0"})
-	f.attach("192.168.8.100/24", machine.Interface{Name: "wan0"})
-	f.attach("192.168.9.100/24", machine.Interface{Name: "wan1"})
-	f.attach("172.17.0.1/16", machine.Interface{Name: "docker0"})
-	f.attach("10.99.0.2/16", machine.Interface{Name: "sheaf0", IsPointToPoint: true})
-	route := func(prefix, name string) machine.Entry {
-		return machine.Entry{Prefix: netip.MustParsePrefix(prefix), Interface: name}
+	f.host.Interfaces = map[netip.Addr]hostnet.Interface{}
+	f.attach("10.1.0.1/24", hostnet.Interface{Name: "lan0"})
+	f.attach("192.168.8.100/24", hostnet.Interface{Name: "wan0"})
+	f.attach("192.168.9.100/24", hostnet.Interface{Name: "wan1"})
+	f.attach("172.17.0.1/16", hostnet.Interface{Name: "docker0"})
+	f.attach("10.99.0.2/16", hostnet.Interface{Name: "sheaf0", IsPointToPoint: true})
+	route := func(prefix, name string) hostnet.Entry {
+		return hostnet.Entry{Prefix: netip.MustParsePrefix(prefix), Interface: name}
 	}
-	f.host.Network = func() (*machine.Network, error) {
-		return &machine.Network{
-			Routes:      []machine.Entry{route("0.0.0.0/0", "wan0"), route("10.5.0.0/24", "lan0")},
-			OtherRoutes: []machine.Entry{route("0.0.0.0/0", "wan1")},
+	f.host.Network = func() (*hostnet.Network, error) {
+		return &hostnet.Network{
+			Routes:      []hostnet.Entry{route("0.0.0.0/0", "wan0"), route("10.5.0.0/24", "lan0")},
+			OtherRoutes: []hostnet.Entry{route("0.0.0.0/0", "wan1")},
 		}, nil
 	}
 	return f
 }
 
-func (f *fixture) attach(address string, i machine.Interface) {
+func (f *fixture) attach(address string, i hostnet.Interface) {
 	own := netip.MustParsePrefix(address)
 	f.host.Attached = append(f.host.Attached, own)
 	f.host.Interfaces[own.Addr()] = i
@@ -70,7 +70,7 @@ func TestNewListenerServesLoopbackAndTheLANs(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			config := strings.Replace(siteConfig(tun, "10.2.0.10:1883", ""), "LANs []", fmt.Sprintf("LANs [%s]", c.lans), 1)
 			f := newRouter(t, files{siteFile: config})
-			f.attach("10.6.0.1/24", machine.Interface{Name: "lan1"})
+			f.attach("10.6.0.1/24", hostnet.Interface{Name: "lan1"})
 			out := f.run(c.line, cli.ExitOK, c.warning)
 			wantListeners(t, out, "1883 127.0.0.1"+c.want)
 			if c.warning == "" && strings.Contains(out, "warning") {
@@ -133,8 +133,8 @@ func TestRepeatedInstallAddsANewNameOnLoopback(t *testing.T) {
 func TestRepeatedInstallNoticesAChangedAddress(t *testing.T) {
 	f := newRouter(t, files{mosquitto.MainFile: debian, nonlocalBind: "0"})
 	f.run(firstInstall, cli.ExitFailing)
-	f.host.Network = func() (*machine.Network, error) {
-		return &machine.Network{Addresses: []machine.Entry{{Prefix: netip.MustParsePrefix("10.1.0.7/24"), Interface: "lan0"}}}, nil
+	f.host.Network = func() (*hostnet.Network, error) {
+		return &hostnet.Network{Addresses: []hostnet.Entry{{Prefix: netip.MustParsePrefix("10.1.0.7/24"), Interface: "lan0"}}}, nil
 	}
 	f.run("--install", cli.ExitFailing, "listener is on 10.1.0.1, which this host does not have", "--listen")
 }

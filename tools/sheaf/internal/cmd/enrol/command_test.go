@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"sheaf/engine/host/hostnet"
 	"sheaf/internal/testbed/porttest"
 	_ "sheaf/internal/testbed/testenv"
 	"sheaf/tools/sheaf/internal/base/machine"
@@ -185,8 +186,8 @@ func TestSubnetsCanShareARange(t *testing.T) {
 
 func TestInviteWarnsOfARangeThatTheHostRoutes(t *testing.T) {
 	h := newTestHost(t)
-	h.Network = func() (*machine.Network, error) {
-		return &machine.Network{Routes: []machine.Entry{{Prefix: netip.MustParsePrefix("10.128.0.0/14"), Interface: "ens4"}}}, nil
+	h.Network = func() (*hostnet.Network, error) {
+		return &hostnet.Network{Routes: []hostnet.Entry{{Prefix: netip.MustParsePrefix("10.128.0.0/14"), Interface: "ens4"}}}, nil
 	}
 	h.sheaf("init --broker", 0)
 	h.sheaf("invite plant --subnet 192.168.1.0/24 --subnet 192.168.2.0/24 --map 10.128.0.0/16", 0,
