@@ -86,7 +86,11 @@ func (h *proxyHeader) takeText(at int, c byte) bool {
 
 // takeBinary takes the byte at an offset of a header of version 2.
 func (h *proxyHeader) takeBinary(at int, c byte) bool {
-	const version, familyIPv4, familyIPv6 = 2, 1, 2
+	const (
+		version    = 2
+		familyIPv4 = 1
+		familyIPv6 = 2
+	)
 	switch {
 	case at < len(proxyBinarySignature):
 		return c == proxyBinarySignature[at]

@@ -56,7 +56,8 @@ func Lookup(ctx context.Context, address string) (addrs []netip.Addr, port strin
 
 // Destination returns the address that a socket reaches if it connects to a. For an unspecified address, that is loopback.
 func Destination(a netip.Addr) netip.Addr {
-	switch a = a.Unmap(); a {
+	a = a.Unmap()
+	switch a {
 	case netip.IPv4Unspecified():
 		return netip.AddrFrom4([4]byte{127, 0, 0, 1})
 	case netip.IPv6Unspecified():
