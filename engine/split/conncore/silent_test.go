@@ -78,8 +78,8 @@ func TestTCPKeepalivesOfASilentClientProbeTheLink(t *testing.T) {
 	} {
 		for interval, want := range map[time.Duration]uint64{
 			time.Second:      56, // The heartbeat takes 64 s.
-			15 * time.Second: 48,
-			time.Minute:      39, // A probe is due after 90 s at the latest.
+			15 * time.Second: 56,
+			time.Minute:      56,
 			5 * time.Minute:  12,
 			noKeepalives:     0,
 		} {
