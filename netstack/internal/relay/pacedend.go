@@ -20,8 +20,8 @@ const (
 )
 
 // Pace returns an end that gives an MQTT broker at most rate messages in any second, because a managed broker drops
-// further ones, even if it acknowledges them. A window or a backlog would otherwise deliver them together. Messages
-// within the quota are not delayed, and neither are other protocols, including MQTT inside WebSocket.
+// further ones, even if it acknowledges them. A window or a backlog would otherwise deliver them together. A client that
+// keeps to the quota itself is not delayed, and neither are other protocols, including MQTT inside WebSocket.
 //
 // The messages wait in a queue of up to [budget.Budget.Share] bytes. Pings and acknowledgements overtake them, so that
 // no keepalive expires, but cannot do so while Send blocks at a full queue. If a client is too fast for good, its excess
@@ -38,12 +38,12 @@ type quota struct {
 	sentAt []time.Time // sentAt has at most rate entries, oldest first.
 }
 
-// wait returns how long the next message must wait.
-func (q *quota) wait() time.Duration {
+// wait returns how long the next message must wait, so that a period has no more than the quota.
+func (q *quota) wait(period time.Duration) time.Duration {
 	if len(q.sentAt) < q.rate {
 		return 0
 	}
-	return max(quotaPeriod-time.Since(q.sentAt[0]), 0)
+	return max(period-time.Since(q.sentAt[0]), 0)
 }
 
 // count records a message that is being sent.
@@ -130,12 +130,21 @@ func (e *pacedEnd) follow(b []byte) int {
 	case len(e.held) > 0:
 		// No held message could be sent in the middle of another packet, so only a whole one overtakes.
 		e.isHolding = !mayOvertake(t) || !e.packets.AtBoundary()
-	case t == mqttpacket.PUBLISH && e.quota.wait() > 0:
+	case t == mqttpacket.PUBLISH && e.quota.wait(e.period()) > 0:
 		e.isHolding = true
 	case t == mqttpacket.PUBLISH:
 		e.quota.count()
 	}
 	return n
+}
+
+// period returns the time in which the broker may get its quota. The margin applies only to a client that has lately had
+// to wait, because it would make a steady client just below the quota fall ever further behind.
+func (e *pacedEnd) period() time.Duration {
+	if time.Since(e.heldSince) < overloadTime {
+		return quotaPeriod
+	}
+	return time.Second
 }
 
 // mayOvertake reports whether a packet has no bearing on the messages that the broker has yet to get.
@@ -167,9 +176,9 @@ func (e *pacedEnd) release() {
 	switch {
 	case len(e.held) == 0:
 	case e.timer == nil:
-		e.timer = time.AfterFunc(e.quota.wait(), e.tick)
+		e.timer = time.AfterFunc(e.quota.wait(quotaPeriod), e.tick)
 	default:
-		e.timer.Reset(e.quota.wait())
+		e.timer.Reset(e.quota.wait(quotaPeriod))
 	}
 }
 
@@ -180,7 +189,7 @@ func (e *pacedEnd) admit(held []byte) bool {
 	}
 	isOverloaded := int64(len(held)) > min(overloadBytes, e.memory.Share()) && time.Since(e.heldSince) >= overloadTime
 	isExcess := isOverloaded && held[0]&mqttpacket.FlagsQoS == 0
-	if e.quota.wait() > 0 && !isExcess {
+	if e.quota.wait(quotaPeriod) > 0 && !isExcess {
 		return false
 	}
 	e.quota.count()

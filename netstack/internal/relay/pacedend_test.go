@@ -168,6 +168,21 @@ func TestWhatWaitsForTheQuota(t *testing.T) {
 	}
 }
 
+func TestSteadyClientAtTheQuotaIsNotDelayed(t *testing.T) {
+	const interval = time.Second / quotaRate
+	withPacing(t, func(t *testing.T, end End, broker *quotaBroker) {
+		sendAll(t, end, connectPacket)
+		for _, m := range publications(1000, atMostOnce, 10) {
+			sendAll(t, end, m)
+			time.Sleep(interval)
+		}
+		end.Flush()
+		if _, times := broker.got(); times[1000] != 999*interval {
+			t.Errorf("the last message has arrived at %v, want %v", times[1000], 999*interval)
+		}
+	})
+}
+
 func TestSendBlocksBeyondTheQueue(t *testing.T) {
 	const size = 128
 	for extra, want := range []time.Duration{0, quotaPeriod} {
