@@ -97,6 +97,20 @@ func TestPauseBeforeAGreetingIsNoFailure(t *testing.T) {
 	}
 }
 
+// A server that speaks first has no greeting to wait for, so its close counts against the tunnel.
+func TestLateCloseOfAServerThatSpeaksFirstIsAFailure(t *testing.T) {
+	runWorld(t, func(w *world) {
+		w.change(func() { w.tunnel, w.direct = ignores, ignores })
+		c := w.dial(1, "")
+		time.Sleep(2*rtt + pauseTime)
+		w.latestLeg().other.Close()
+		time.Sleep(2 * rtt)
+		_ = w.latestLeg().other.Send([]byte("D"))
+		c.want("D", 4*rtt+pauseTime)
+		w.wantDirect(1, CauseClosed)
+	})
+}
+
 // The direct leg has connected while the client was silent.
 func TestGraceRunsFromTheEndOfTheGreeting(t *testing.T) {
 	for pause, want := range map[time.Duration]string{tunnelsGrace - ms: "D", tunnelsGrace + ms: "T"} {

@@ -368,8 +368,9 @@ func (r *race) afterGrace(c conditions) action {
 // stepAfterFailure manages the direct attempt once the server has refused or closed the tunnel's attempt.
 func (r *race) stepAfterFailure(now time.Duration, c conditions) (action, time.Duration) {
 	hasClientQuit := r.tunnel.isClosed && r.client == clientClosed
+	wasUnfinished := r.isUnfinished && r.greetedAt <= r.tunnel.ended
 	switch {
-	case r.isUnfinished && (hasClientQuit || r.hasOutwaitedServer()): // The direct path would end in the same way.
+	case wasUnfinished && (hasClientQuit || r.hasOutwaitedServer()): // The direct path would end in the same way.
 		return giveUp, never
 	case !r.isRepeatable():
 		return resetClient, never
@@ -381,6 +382,9 @@ func (r *race) stepAfterFailure(now time.Duration, c conditions) (action, time.D
 		return giveUp, never
 	case r.direct.isOpen() && r.mayRetry:
 		return dialTunnel, never
+	case r.direct.state == attemptConnected && r.greeting == dialogue.GreetingNone && r.hasOutwaitedServer():
+		// Nobody waits for this choice until a host speaks. If the server does, the client's silence was not the cause.
+		return at(now, r.direct.ended+pauseTime, useDirect, never)
 	case r.direct.isOpen():
 		return useDirect, never
 	}
