@@ -50,8 +50,9 @@ var brokerLimits = []brokerLimit{
 	{name: "central-qos1", centralListener: "max_qos 1\\nmax_topic_alias 0", up: "-q 2 -m first", down: "-q 2 -m first"},
 	{name: "central-qos0", centralListener: "max_qos 0", doctor: "warn +bridge [^\n]*does not accept QoS 1"},
 	{name: "shared", in: "--in '$share/sites/cmd/#'"},
+	{name: "overlap", out: "--out 'site/+/overlap' --out '+/plant-7/+'", in: "--in 'cmd/+/overlap' --in 'cmd/plant-7/+'"},
 	// That option is the default of mosquitto 2.1.
-	{name: "overlap", central: "allow_duplicate_messages true", out: "--out 'site/+/overlap' --out '+/plant-7/+'", in: "--in 'cmd/+/overlap' --in 'cmd/plant-7/+'"},
+	{name: "duplicates", central: "allow_duplicate_messages true", out: "--out 'site/+/duplicates' --out '+/plant-7/+'", in: "--in 'cmd/+/duplicates' --in 'cmd/plant-7/+'"},
 }
 
 // TestBridgeUnderLimits requires that no limit of either broker stops or repeats the other messages, with each pair of releases.

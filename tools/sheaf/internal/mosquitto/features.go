@@ -28,13 +28,29 @@ func (r Recipe) IsRelayed(s Setting) bool { return s.GatewayPort != 0 && !r.TLS 
 // session in MQTT 5, and no release refuses a large command in a way that other brokers accept, so commands need the
 // relay. A managed broker may hang up, and would override the limit on messages in flight.
 //
-// In MQTT 5, mosquitto sends a message once for each filter that it matches. The site's broker is spared that with
-// MQTT 3.1.1. A central mosquitto 2.1 does so in any case, and only MQTT 5 lets the relay recognise its duplicates.
+// In MQTT 5, mosquitto sends and queues a message once for each filter that it matches, so such a bridge uses MQTT 3.1.1.
+// If the central broker does so even then, as mosquitto 2.1 does, only MQTT 5 lets the relay recognise its duplicates.
 func (r Recipe) UsesMQTT5(s Setting) bool {
-	out, in := r.Topics()
+	_, in := r.Topics()
 	keepsLimits := s.Release.Major != 0 && !s.Release.OutrunsInflightLimit() && !s.hasOwnInflight()
-	avoidsDuplicates := mqttpacket.Overlapping(out) != nil && mqttpacket.Overlapping(r.Arriving()) == nil
+	needsIdentifiers := r.GetsDuplicates && mqttpacket.Overlapping(r.Arriving()) != nil
+	avoidsDuplicates := r.Overlapping() != nil && !needsIdentifiers
 	return !r.Managed && !r.Refused.MQTT5 && !avoidsDuplicates && (r.IsRelayed(s) || (len(in) == 0 && keepsLimits))
+}
+
+// DependsOnDuplicates reports whether GetsDuplicates chooses the bridge's protocol. The test for it needs the state.
+func (r Recipe) DependsOnDuplicates(s Setting) bool {
+	r.GetsDuplicates = true
+	return mqttpacket.Overlapping(r.Arriving()) != nil && r.UsesMQTT5(s) && r.ReportsState(s)
+}
+
+// Overlapping returns two filters of one direction that a topic can both match, or nil.
+func (r Recipe) Overlapping() []string {
+	out, _ := r.Topics()
+	if pair := mqttpacket.Overlapping(out); pair != nil {
+		return pair
+	}
+	return mqttpacket.Overlapping(r.Arriving())
 }
 
 // sendsOverlapping reports whether a device's message can match two of the filters that go out.

@@ -20,7 +20,7 @@ func TestFeatures(t *testing.T) {
 		"guarded":           {Recipe{Retired: []string{"a"}}, Setting{Release: debian, GatewayPort: port, GatewayGuards: true}, "MQTT5 state keeps-names relay{0 2000000}"},
 		"guarded, TLS":      {Recipe{TLS: true}, Setting{Release: newer, GatewayPort: port, GatewayGuards: true}, "state"},
 		"overlap out":       {Recipe{Out: []string{"a/+/c", "x", "a/b/#"}}, Setting{Release: newer, GatewayPort: port}, "state relay{0 2000000}"},
-		"overlap in":        {Recipe{In: []string{"$share/g/+/b", "a/+"}}, Setting{Release: newer, GatewayPort: port}, "MQTT5 state relay{0 2000000}"},
+		"overlap in":        {Recipe{In: []string{"$share/g/+/b", "a/+"}}, Setting{Release: newer, GatewayPort: port}, "state relay{0 2000000}"},
 		"no overlap":        {Recipe{Out: []string{"#", "$a/#"}, In: []string{"a/+", "b/+"}}, Setting{Release: newer, GatewayPort: port}, "MQTT5 state relay{0 2000000}"},
 		"printed":           {Recipe{}, Setting{Release: newer}, "state"},
 		"TLS":               {Recipe{TLS: true}, Setting{Release: newer, GatewayPort: port}, "state"},
@@ -68,13 +68,16 @@ func TestOverlappingFiltersMakeNoDuplicates(t *testing.T) {
 		recipe                             Recipe
 		usesMQTT5, hasOption, countsCopies bool
 	}{
-		"none":          {Recipe{}, true, false, false},
-		"out":           {Recipe{Out: overlapping}, false, true, false},
-		"in":            {Recipe{In: overlapping}, true, false, false},
-		"both":          {Recipe{Out: overlapping, In: overlapping}, true, true, true},
-		"both, managed": {Recipe{Out: overlapping, In: overlapping, Managed: true}, false, true, false},
-		"both, TLS":     {Recipe{Out: overlapping, In: overlapping, TLS: true}, false, true, false},
-		"renamed":       {Recipe{TLS: true}, false, true, false},
+		"none":             {Recipe{}, true, false, false},
+		"out":              {Recipe{Out: overlapping}, false, true, false},
+		"in":               {Recipe{In: overlapping}, false, false, false},
+		"both":             {Recipe{Out: overlapping, In: overlapping}, false, true, false},
+		"out, duplicates":  {Recipe{Out: overlapping, GetsDuplicates: true}, false, true, false},
+		"in, duplicates":   {Recipe{In: overlapping, GetsDuplicates: true}, true, false, false},
+		"both, duplicates": {Recipe{Out: overlapping, In: overlapping, GetsDuplicates: true}, true, true, true},
+		"both, managed":    {Recipe{Out: overlapping, In: overlapping, GetsDuplicates: true, Managed: true}, false, true, false},
+		"both, TLS":        {Recipe{Out: overlapping, In: overlapping, GetsDuplicates: true, TLS: true}, false, true, false},
+		"renamed":          {Recipe{TLS: true}, false, true, false},
 	} {
 		r, s := c.recipe, Setting{Release: Release{2, 1, 4}, GatewayPort: 18830, GatewayGuards: true}
 		r.Site, r.Address = "s", "h:1"

@@ -22,10 +22,11 @@ const (
 	recipeVersion = 2
 	// retiredEnding makes the line of a filter match nothing at the site.
 	// mosquitto unsubscribes from what only goes out.
-	retiredEnding = ` out 0 sheaf/retired/ ""`
-	renamedEnding = ` out 1 "" ` + CopyPrefix
-	refusedMQTT5  = "# Refused: MQTT 5\n"
-	refusedState  = "# Refused: the state\n"
+	retiredEnding  = ` out 0 sheaf/retired/ ""`
+	renamedEnding  = ` out 1 "" ` + CopyPrefix
+	refusedMQTT5   = "# Refused: MQTT 5\n"
+	refusedState   = "# Refused: the state\n"
+	getsDuplicates = "# Duplicates: one copy for each filter\n"
 )
 
 var (
@@ -67,6 +68,9 @@ func (r Recipe) Render(s Setting) string {
 	}
 	if r.Refused.State {
 		t.WriteString(refusedState)
+	}
+	if r.GetsDuplicates {
+		t.WriteString(getsDuplicates)
 	}
 	if s.Port != 0 {
 		r.renderListeners(t, s)
@@ -283,6 +287,7 @@ func ParseRecipe(text string) (r Recipe, err error) {
 			MQTT5: strings.Contains(text, "\n"+refusedMQTT5),
 			State: strings.Contains(text, "\n"+refusedState),
 		},
+		GetsDuplicates: strings.Contains(text, "\n"+getsDuplicates),
 	}
 	for _, l := range (&Config{Options: parse("", text)}).Listeners(nil) {
 		if l.origin == declared && l.addr().IsValid() {

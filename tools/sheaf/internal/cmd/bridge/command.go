@@ -214,6 +214,7 @@ func (c *command) recipe(s *site, plan *hostsetup.BridgePlan, argument string) (
 		r.Key = ""
 		r.MaxSize = 0
 		r.Refused = mosquitto.Refusals{}
+		r.GetsDuplicates = false
 	}
 	if b, err = s.route(b, cmp.Or(c.given.Certificate, r.Certificate) != ""); err != nil {
 		return r, err

@@ -86,14 +86,14 @@ func describe(w io.Writer, r mosquitto.Recipe, s mosquitto.Setting) {
 	switch {
 	case r.Refused.MQTT5:
 		fmt.Fprintln(w, "The central broker does not accept MQTT 5, so "+withoutMQTT5)
-	case !r.UsesMQTT5(s) && !r.Managed && mqttpacket.Overlapping(out) != nil:
+	case !r.UsesMQTT5(s) && !r.Managed && r.Overlapping() != nil:
 		fmt.Fprintf(w, "In MQTT 5, a message that matches both %s would arrive twice.\n",
-			strings.Join(mqttpacket.Overlapping(out), " and "))
+			strings.Join(r.Overlapping(), " and "))
 		fallthrough
 	case !r.UsesMQTT5(s):
 		fmt.Fprintln(w, "The bridge uses MQTT 3.1.1 with the central broker, so "+withoutMQTT5)
 	}
-	if pair := mqttpacket.Overlapping(r.Arriving()); pair != nil && !r.UsesMQTT5(s) {
+	if pair := mqttpacket.Overlapping(r.Arriving()); pair != nil && !r.DependsOnDuplicates(s) {
 		fmt.Fprintf(w, "A command that matches both %s can arrive twice. "+
 			"A central mosquitto prevents that with \"allow_duplicate_messages false\".\n", strings.Join(pair, " and "))
 	}

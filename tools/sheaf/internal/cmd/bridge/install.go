@@ -19,11 +19,12 @@ import (
 	"sheaf/tools/sheaf/internal/mosquitto"
 )
 
-// An installer carries out --install, in up to three steps that each restart mosquitto.
+// An installer carries out --install, in up to four steps that each restart mosquitto.
 //
 //  1. It installs the recipe, unless that is running and works.
 //  2. If the central broker objects, it finds out what that refuses, and leaves it out.
-//  3. Once a bridge with retired topics is connected, it ends their subscriptions,
+//  3. If the filters of commands overlap, it finds out whether the central broker sends duplicates.
+//  4. Once a bridge with retired topics is connected, it ends their subscriptions,
 //     and installs the recipe without them.
 type installer struct {
 	*command
@@ -86,6 +87,11 @@ func (in *installer) run(ctx context.Context, devicePassword string) (o doctor.B
 	}
 	if o.IsObjectedTo() || (o.IsConnected() && in.recipe.Refused != (mosquitto.Refusals{})) {
 		if o, err = in.adapt(ctx, o); err != nil {
+			return o, err
+		}
+	}
+	if o.IsConnected() && in.recipe.DependsOnDuplicates(in.plan.Setting) {
+		if o, err = in.adaptToDuplicates(ctx); err != nil {
 			return o, err
 		}
 	}
@@ -160,7 +166,23 @@ func (in *installer) adapt(ctx context.Context, earlier doctor.BridgeOutcome) (d
 	return earlier, nil
 }
 
-// retire is the third step. Unless the broker is a managed one, the bridge has unsubscribed by itself.
+// adaptToDuplicates is the third step. If its test fails, the recipe stays as it is.
+func (in *installer) adaptToDuplicates(ctx context.Context) (doctor.BridgeOutcome, error) {
+	sendsDuplicates, err := in.findDuplicates(ctx, in.recipe)
+	if err != nil {
+		in.warn("cannot test whether the central broker sends a command once for each filter: %v", err)
+	}
+	if err == nil && sendsDuplicates != in.recipe.GetsDuplicates {
+		change := hostsetup.BridgeChange{Recipe: in.recipe}
+		change.Recipe.GetsDuplicates = sendsDuplicates
+		return in.apply(ctx, change)
+	}
+
+	in.check.Restarted = time.Now() // The test has ended the bridge's connection.
+	return in.check.Await(ctx), nil
+}
+
+// retire is the fourth step. Unless the broker is a managed one, the bridge has unsubscribed by itself.
 func (in *installer) retire(ctx context.Context) (doctor.BridgeOutcome, error) {
 	r := in.recipe
 	if r.Managed {

@@ -25,9 +25,10 @@ const sessionTimeout = 20 * time.Second
 
 // These are the packet identifiers of a session's requests.
 const (
-	stateID     = 1
-	copyID      = 2
-	subscribeID = 3
+	stateID       = 1
+	copyID        = 2
+	subscribeID   = 3
+	unsubscribeID = 4
 )
 
 // A session is a connection to the central broker in the bridge's name. It ends the bridge's own connection. It
