@@ -143,7 +143,7 @@ func tcpKeepalives(data string, interval, length time.Duration) (all []timedPayl
 	return all
 }
 
-// Frequent keepalives cause a probe of two datagrams after each heartbeat of 64 s.
+// Frequent keepalives cause a probe of two datagrams after each 75 s of silence.
 func TestSilentClientPaysForProbes(t *testing.T) {
 	const length, redisPort = 30 * time.Minute, 6379
 	for name, c := range map[string]struct {
@@ -151,8 +151,8 @@ func TestSilentClientPaysForProbes(t *testing.T) {
 		interval time.Duration
 		want     uint64
 	}{
-		"empty keepalives":       {"", 15 * time.Second, 2 * 28},
-		"keepalives with a byte": {"\x00", 15 * time.Second, 2 * 28},
+		"empty keepalives":       {"", 15 * time.Second, 2 * 24},
+		"keepalives with a byte": {"\x00", 15 * time.Second, 2 * 24},
 		"rare keepalives":        {"", 5 * time.Minute, 2 * 4}, // The first one only shows the sequence number.
 	} {
 		p := replayPayloads(t, redisPort, tcpKeepalives(c.data, c.interval, length), length)

@@ -82,7 +82,7 @@ func (l *Link) StandInForKeepalive(now time.Duration) {
 		return
 	}
 	heardAt := l.Session.LastHeard()
-	due := heardAt + keepalive.Heartbeat(keepalive.Client, l.Heartbeat)
+	due := heardAt + l.Heartbeat*5/4 // With this margin, the site pays less than for a TCP keepalive every 30 s.
 	l.Session.Probe(max(now, due), heardAt)
 }
 
