@@ -62,6 +62,9 @@ var knownMisses = []miss{
 	{"TestTargetAlarms/mqtt-down", "p99 seconds", 50, 0.9},
 	{"TestTargetAlarms/mqtt-up", "p99 seconds", 50, 0.9},
 	{"TestTargetAlarms/mqtt-down-4", "p99 seconds", 50, 0.9},
+	// The losses and the order of goroutines decide. The figure averages 431 s and reaches 580 s, and the target
+	// averages 470 s.
+	{"TestTargetTransferOnSlowLinks/4.8k-10s", "seconds", 5, 600},
 	// With steady traffic there are no keepalives to save, and one packet can decide. The figure
 	// reaches 1.013.
 	{"TestTargetMetered/nat-0s/1x1s", "bytes relative to default", 1, 1.03},
