@@ -143,7 +143,7 @@ func tcpKeepalives(data string, interval, length time.Duration) (all []timedPayl
 	return all
 }
 
-// Frequent keepalives cause a probe of two datagrams after each 75 s of silence.
+// Every fifth keepalive of 15 s follows a heartbeat of silence, and causes a probe of two datagrams.
 func TestSilentClientPaysForProbes(t *testing.T) {
 	const length, redisPort = 30 * time.Minute, 6379
 	for name, c := range map[string]struct {

@@ -75,21 +75,27 @@ func (l *Link) probe(now time.Duration) {
 }
 
 // StandInForKeepalive is called for a TCP keepalive of a client that has no other keepalive. The gateway has answered it,
-// so that client cannot notice a dead link. The gateway therefore probes the peer once that has been silent for a
-// heartbeat. A listener does not, because only the initiator can repair the tunnel or fall back.
+// so that client cannot notice a dead link. The gateway therefore probes the peer at the first such keepalive after a
+// heartbeat of silence, and at the latest when the peer stops counting as alive. A listener does not, because only the
+// initiator can repair the tunnel or fall back.
 func (l *Link) StandInForKeepalive(now time.Duration) {
 	if l.IsListener || l.HeartbeatInterval() != 0 {
 		return
 	}
 	heardAt := l.Session.LastHeard()
-	due := heardAt + l.Heartbeat*5/4 // With this margin, the site pays less than for a TCP keepalive every 30 s.
-	l.Session.Probe(max(now, due), heardAt)
+	by := l.aliveUntil()
+	if now >= heardAt+keepalive.Heartbeat(keepalive.Client, l.Heartbeat) {
+		by = now
+	}
+	l.Session.Probe(by, heardAt)
 }
 
 // isAlive reports whether the heartbeat shows that the peer is alive.
 func (l *Link) isAlive(now time.Duration) bool {
-	return l.Agreed && now < l.Session.LastHeard()+l.Heartbeat*3/2
+	return l.Agreed && now < l.aliveUntil()
 }
+
+func (l *Link) aliveUntil() time.Duration { return l.Session.LastHeard() + l.Heartbeat*3/2 }
 
 // MayBeClosingAll reports whether a FIN or a reset that arrives now may be that of a peer which stops. Such a peer
 // flushes a round trip before its FINs, and again after the last one. At other times, flushes are rare.

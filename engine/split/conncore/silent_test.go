@@ -77,9 +77,9 @@ func TestTCPKeepalivesOfASilentClientProbeTheLink(t *testing.T) {
 		"STOMP without heartbeats": {61613, exchange{login: "STOMP\n\n\x00", accept: packets["CONNECTED"]}},
 	} {
 		for interval, want := range map[time.Duration]uint64{
-			time.Second:      47, // A probe is due after 75 s.
-			15 * time.Second: 47,
-			time.Minute:      47,
+			time.Second:      56, // The heartbeat takes 64 s.
+			15 * time.Second: 48,
+			time.Minute:      39, // A probe is due after 90 s at the latest.
 			5 * time.Minute:  12,
 			noKeepalives:     0,
 		} {
