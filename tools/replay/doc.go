@@ -22,7 +22,6 @@
 //     lane core, but send at the same moments as sheaf, and engine/lane/thin chooses their datagrams.
 //   - Survey tries other windows, and counts the bytes by device and over time.
 //   - Split predicts split mode for several windows.
-//   - Sampled keeps a bounded [Sample], on which further settings of split mode can be tried afterwards.
 //   - Period makes the capture stand for traffic that repeats, with the keepalives and heartbeats of one period.
 //
 // # The remedy that the verdict offers
@@ -32,8 +31,7 @@
 // libraries time out with a confirm_window of 5 s or more. A range for TLS gets only the windows, and its low end
 // decides.
 //
-// These trials work on a [Sample] of at most 2 MB, or 9 MB for a busy link, and skip the decoding of their frames. The
-// verdict's own forecast has every packet, and scales the result of the sample to the whole recording.
+// These trials replay all traffic again, but skip the decoding of their frames.
 //
 // For store and forward, the model moves the messages and acknowledgements of all unencrypted MQTT clients to one
 // connection with windows of 10 s, and leaves out their logins and subscriptions. It keeps each message's QoS, and
@@ -49,8 +47,6 @@
 //
 // # Limits
 //
-//   - A sample's TLS records may stay encrypted after a cut, even with Secrets. The estimates still have the cost of the
-//     decrypted content, but not what the messages say about their replies.
 //   - The link has no delay, loss or limit on its rate.
 //   - In a sparse conversation, a reply waits for its request, and the hosts' retransmissions are
 //     estimated. Otherwise the hosts do not react to delay: the capture says what they send, and when.

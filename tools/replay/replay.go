@@ -35,12 +35,10 @@ type Config struct {
 	SkipDecoding bool
 	// Compare adds the Rivals to the Report.
 	Compare bool
-	// Survey adds a Survey to the Report. It tries its windows on a bounded sample, as a [Sample] does.
+	// Survey adds a Survey to the Report. That takes about five times the time and memory.
 	Survey bool
 	// Split, if not nil, asks for a prediction of split mode in the Report.
 	Split *SplitConfig
-	// Sampled keeps the packets that [Replay.Sample] needs.
-	Sampled bool
 	// MaxFlows bounds the flows whose direction is remembered. Zero means 1,048,576. At the bound, all
 	// waiting packets are sent and all flows are forgotten.
 	MaxFlows int
@@ -115,30 +113,29 @@ type Replay struct {
 	cfg  Config
 	ends [tunnel.NumClasses][2]*end // ends is indexed by lane, and by the Direction in which they send.
 	// tables holds the gateways' TLS connections. They are nil without Config.Secrets.
-	tables  [2]*seal.Table
-	seg     parsers.Segment
-	parse   parsers.Decoder
-	ways    [2]Counts // ways excludes Carried, which the link counts.
-	link    *carrier
-	rivals  []*rival
-	bridge  *bridge      // bridge is nil without Config.Compare.
-	survey  *survey      // survey is nil without Config.Survey.
-	split   *splitTrials // split is nil without Config.Split.
-	sampler *sampler     // sampler is nil without Config.Survey and Config.Sampled.
-	ready   []*exchange  // ready has the exchanges whose held packets may be free to go.
-	sides   *sides
-	now     time.Duration // now is the time of the last frame.
-	last    time.Duration // last is the time of the last packet.
-	end     time.Duration // end is when a live capture ended, or 0 for a file.
-	period  time.Duration // period is the time for which the capture stands. Finish sets it.
-	first   time.Time     // first is when the capture began, or zero if it has no times.
-	number  int           // number is the last packet's position in the capture.
-	skips   map[string]uint64
-	copies  copies
-	resent  resent
-	fault   error
-	meter   cpuMeter
-	trace   *frametrace.Frame // trace is nil unless the lanes record their frames for their Observer.
+	tables [2]*seal.Table
+	seg    parsers.Segment
+	parse  parsers.Decoder
+	ways   [2]Counts // ways excludes Carried, which the link counts.
+	link   *carrier
+	rivals []*rival
+	bridge *bridge      // bridge is nil without Config.Compare.
+	survey *survey      // survey is nil without Config.Survey.
+	split  *splitTrials // split is nil without Config.Split.
+	ready  []*exchange  // ready has the exchanges whose held packets may be free to go.
+	sides  *sides
+	now    time.Duration // now is the time of the last frame.
+	last   time.Duration // last is the time of the last packet.
+	end    time.Duration // end is when a live capture ended, or 0 for a file.
+	period time.Duration // period is the time for which the capture stands. Finish sets it.
+	first  time.Time     // first is when the capture began, or zero if it has no times.
+	number int           // number is the last packet's position in the capture.
+	skips  map[string]uint64
+	copies copies
+	resent resent
+	fault  error
+	meter  cpuMeter
+	trace  *frametrace.Frame // trace is nil unless the lanes record their frames for their Observer.
 	// offloaded counts the packets whose length was filled in. unfilled has the captured headers of those that
 	// Config.Rebuilt has yet to receive, by number.
 	offloaded uint64
@@ -162,9 +159,8 @@ func New(cfg Config) (*Replay, error) {
 	if _, cfg.Lane.Limits, err = wire.Negotiate(hello, peer); err != nil {
 		return nil, fmt.Errorf("starting a lane: %w", err)
 	}
-	isSampled := cfg.Sampled || cfg.Survey
-	if cfg.Secrets != nil && (cfg.Split != nil || isSampled) {
-		// This hides Forget, because a connection ends at another time in each trial.
+	if cfg.Split != nil && cfg.Secrets != nil {
+		// This hides Forget, because a connection ends at another time in each trial of split mode.
 		cfg.Secrets = struct{ seal.Source }{cfg.Secrets}
 	}
 	r := &Replay{cfg: cfg, link: newCarrier(&cfg), skips: make(map[string]uint64), meter: newCPUMeter(system.CPUTime)}
@@ -195,10 +191,9 @@ func New(cfg Config) (*Replay, error) {
 		}
 	}
 	if cfg.Survey {
-		r.survey = &survey{timeline: Timeline{Step: minStep}}
-	}
-	if isSampled {
-		r.sampler = new(sampler)
+		if r.survey, err = newSurvey(cfg); err != nil {
+			return nil, err
+		}
 	}
 	return r, nil
 }
@@ -216,10 +211,9 @@ func (r *Replay) Add(at time.Duration, packet []byte) error {
 		r.sides.forget()
 	}
 	if r.survey != nil {
-		r.survey.timeline.at(at).BytesIn += uint64(len(packet))
-	}
-	if r.sampler != nil {
-		r.sampler.add(at, packet)
+		if err := r.survey.add(at, r.number, packet); err != nil {
+			return err
+		}
 	}
 	r.last = at
 	r.number++

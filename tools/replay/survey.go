@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"sheaf/engine/aggregate"
+	"sheaf/engine/aggregate/seal"
 )
 
 // A Survey is the part of a Report that Config.Survey adds.
@@ -16,8 +17,6 @@ type Survey struct {
 	// others.
 	Devices  []DeviceReport `json:"devices"`
 	Timeline Timeline       `json:"timeline"`
-	// IsSampled is set if the Windows other than the chosen one were estimated from a part of the capture.
-	IsSampled bool `json:"sampled,omitempty"`
 }
 
 // A WindowReport is the result of a replay that differs only in its window.
@@ -36,9 +35,37 @@ var surveyMillis = [...]time.Duration{0, 1, 2, 5, 10, 20, 50, 100}
 
 // A survey gathers a Survey in one pass, so that it also works on pipes and interfaces.
 type survey struct {
-	others   []WindowReport // others has the results of the other windows, once the replay has finished.
+	trials   []*Replay // trials replays the same packets with the other windows.
 	devices  devices
 	timeline Timeline
+}
+
+func newSurvey(cfg Config) (*survey, error) {
+	s := &survey{timeline: Timeline{Step: minStep}}
+	chosen := cfg.window()
+	cfg.SkipDecoding = true
+	cfg.Survey = false
+	cfg.Compare = false
+	cfg.Split = nil
+	cfg.Names = nil
+	cfg.Rebuilt = nil
+	cfg.Observe = nil
+	cfg.Flushed = nil
+	if cfg.Secrets != nil {
+		cfg.Secrets = struct{ seal.Source }{cfg.Secrets} // This hides Forget, because other trials still need the keys.
+	}
+	for _, ms := range surveyMillis {
+		cfg.Lane.Window = cmp.Or(ms*time.Millisecond, -1)
+		if cfg.window() == chosen {
+			continue
+		}
+		trial, err := New(cfg)
+		if err != nil {
+			return nil, err
+		}
+		s.trials = append(s.trials, trial)
+	}
+	return s, nil
 }
 
 // window returns the batching window that applies, or 0 if there is none.
@@ -46,70 +73,44 @@ func (c *Config) window() time.Duration {
 	return max(cmp.Or(c.Lane.Window, aggregate.Defaults().Window), 0)
 }
 
-// finish ends the survey at the time at which r has ended, and tries the other windows on r's sample.
+// add takes a packet, which is borrowed for the call, and the number of records before it.
+func (s *survey) add(at time.Duration, records int, packet []byte) error {
+	s.timeline.at(at).BytesIn += uint64(len(packet))
+	return s.try(func(t *Replay) error {
+		t.number = records
+		return t.Add(at, packet)
+	})
+}
+
+// finish ends the survey at the time at which r has ended.
 func (s *survey) finish(r *Replay) error {
 	s.timeline.Start = r.first
 	s.timeline.carry(r.now, r.Total().Carried)
+	return s.try(func(t *Replay) error {
+		return t.FinishAt(r.end)
+	})
+}
 
-	sample := r.excerpt()
-	sample.cfg.Split = nil
-	var reference *sampledCost
-	if !sample.isComplete {
-		_, chosen, err := sample.tryWindow(r.cfg.window())
-		if err != nil {
-			return err
+// try applies one step of the replay to each trial.
+func (s *survey) try(step func(*Replay) error) error {
+	for _, t := range s.trials {
+		if err := step(t); err != nil {
+			return fmt.Errorf("with a window of %v: %w", t.cfg.window(), err)
 		}
-		reference = chosen
-	}
-
-	for _, ms := range surveyMillis {
-		window := ms * time.Millisecond
-		if window == r.cfg.window() {
-			continue
-		}
-		result, sampled, err := sample.tryWindow(window)
-		if err != nil {
-			return err
-		}
-		if reference != nil {
-			result.BytesWire = sampled.scale(window, new(r.cost()), reference)
-		}
-		s.others = append(s.others, result)
 	}
 	return nil
 }
 
-// tryWindow replays the excerpt in packet mode with the given window.
-func (e *excerpt) tryWindow(window time.Duration) (WindowReport, *sampledCost, error) {
-	cfg := e.cfg
-	cfg.Lane.Window = cmp.Or(window, -1)
-	r, costs, err := e.run(cfg, func(r *Replay) []cost { return []cost{r.cost()} }, nil)
-	if err != nil {
-		return WindowReport{}, nil, fmt.Errorf("with a window of %v: %w", window, err)
-	}
-	return r.windowReport(), &costs[0], nil
-}
-
-// cost returns the cost of packet mode.
-func (r *Replay) cost() cost { return newCost(r.link, r.Stats(Up), r.Stats(Down)) }
-
-func (r *Replay) windowReport() WindowReport {
-	up, down := r.Stats(Up), r.Stats(Down)
-	return WindowReport{
-		Window: r.cfg.window(), BytesWire: r.Total().BytesWire,
-		MeanWait:    (up.Waited + down.Waited) / time.Duration(max(up.Packets+down.Packets, 1)),
-		LongestWait: max(up.Longest, down.Longest),
-	}
-}
-
 // report adds the Survey to r's report p.
 func (s *survey) report(r *Replay, p *Report) {
-	chosen := r.windowReport()
-	chosen.Chosen = true
-	windows := append([]WindowReport{chosen}, s.others...)
-	slices.SortFunc(windows, func(a, b WindowReport) int { return cmp.Compare(a.Window, b.Window) })
-	p.Survey = &Survey{
-		Windows: windows, Devices: s.devices.report(p.BytesWire, r.cfg.Names), Timeline: s.timeline,
-		IsSampled: !r.sampler.isComplete(),
+	p.Survey = &Survey{Devices: s.devices.report(p.BytesWire, r.cfg.Names), Timeline: s.timeline}
+	for _, t := range append([]*Replay{r}, s.trials...) {
+		up, down := t.Stats(Up), t.Stats(Down)
+		p.Survey.Windows = append(p.Survey.Windows, WindowReport{
+			Window: t.cfg.window(), Chosen: t == r, BytesWire: t.Total().BytesWire,
+			MeanWait:    (up.Waited + down.Waited) / time.Duration(max(up.Packets+down.Packets, 1)),
+			LongestWait: max(up.Longest, down.Longest),
+		})
 	}
+	slices.SortFunc(p.Survey.Windows, func(a, b WindowReport) int { return cmp.Compare(a.Window, b.Window) })
 }

@@ -28,9 +28,6 @@ type terminatedTrials struct {
 	direct uint64
 }
 
-// guesses has those of the trials, in order.
-var guesses = [...]splitmodel.Guess{splitmodel.Typical, splitmodel.Incompressible}
-
 type terminatedTrial struct {
 	capture *splitmodel.Capture
 	model   *splitmodel.Model
@@ -78,7 +75,7 @@ func (t *splitTrials) adopts(f *flow) bool {
 
 // startTerminated creates the trials with TLS termination. Their gateways have the first of the windows.
 func (t *splitTrials) startTerminated() error {
-	for _, guess := range guesses {
+	for _, guess := range []splitmodel.Guess{splitmodel.Typical, splitmodel.Incompressible} {
 		model, link, err := t.newModel(t.cfg.Windows[0], nil, true)
 		if err != nil {
 			return err
@@ -86,7 +83,7 @@ func (t *splitTrials) startTerminated() error {
 		if guess == splitmodel.Incompressible {
 			link.Keepalive = cmp.Or(t.cfg.ShortKeepalive, link.Keepalive)
 		}
-		capture := t.cfg.newCapture(t.replay.registry())
+		capture := splitmodel.NewCapture(t.replay.registry())
 		capture.TerminateTLS(splitmodel.Termination{
 			Guess: guess, Secrets: t.replay.cfg.Secrets, HidesProtocol: t.cfg.HidesProtocol,
 		})
@@ -105,39 +102,16 @@ func (t *terminatedTrials) try(step func(*terminatedTrial) error) error {
 	return nil
 }
 
-// costs returns the cost of each guess.
-func (t *terminatedTrials) costs() []cost {
-	costs := make([]cost, len(guesses))
-	for i, trial := range t.trials {
-		costs[i] = trial.link.divide()
-	}
-	return costs
-}
-
 // result returns the bytes on the link, or zero if no TLS connection has got past its handshake.
 func (t *terminatedTrials) result() Range {
 	if len(t.trials) == 0 || !t.trials[0].capture.HasTerminated() {
 		return Range{}
 	}
-	total := func(g splitmodel.Guess) uint64 { return t.trials[g].link.total().BytesWire }
-	return t.additions().apply(total(splitmodel.Typical), total(splitmodel.Incompressible))
-}
-
-// rangeAdditions says what a range has beyond the bytes of the guesses' links.
-type rangeAdditions struct {
-	direct      uint64
-	isDecrypted bool
-}
-
-func (t *terminatedTrials) additions() rangeAdditions {
-	return rangeAdditions{t.direct, len(t.trials) > 0 && t.trials[0].capture.HasDecrypted()}
-}
-
-// apply returns the range for the bytes of the two guesses' links.
-func (a rangeAdditions) apply(typical, incompressible uint64) Range {
+	typical := t.trials[splitmodel.Typical].link.total().BytesWire
+	incompressible := t.trials[splitmodel.Incompressible].link.total().BytesWire
 	low, high := min(typical, incompressible), max(typical, incompressible)
-	if a.isDecrypted {
+	if t.trials[0].capture.HasDecrypted() {
 		high += uint64(decryptedMargin * float64(high))
 	}
-	return Range{Low: a.direct + low, High: a.direct + high}
+	return Range{Low: t.direct + low, High: t.direct + high}
 }

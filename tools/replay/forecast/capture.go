@@ -17,6 +17,11 @@ import (
 // ErrTooManyPackets reports that a capture has exceeded Config.MaxPackets.
 var ErrTooManyPackets = errors.New("the capture has too many packets")
 
+// maxKept bounds the temporary file for Config.KeepsPackets, because a live capture may run for weeks.
+const maxKept = 1_000_000_000
+
+var errTooLargeToKeep = errors.New("the capture has more than 1 GB; replay a part of it")
+
 // A packet waits until lookahead bytes have followed it, because only later ones show what its server is. Each packet
 // counts packetOverhead bytes more than its length.
 const (
@@ -45,6 +50,8 @@ type Capture struct {
 	replayed                      uint64 // replayed counts the packets that Finish has read from the spool.
 	split                         splitUse
 	err                           error
+	// errKeeping says why the spool lacks the packets of the single link.
+	errKeeping error
 }
 
 type waitingPacket struct {
@@ -88,6 +95,9 @@ func NewCapture(cfg Config) (*Capture, error) {
 	switch cfg.Rule.kind {
 	case oneLink:
 		c.link, c.err = c.newLink(c.cfg.Replay, &c.crossed)
+		if !cfg.KeepsPackets {
+			c.errKeeping = errors.New("the packets were not kept")
+		}
 	case byAddress:
 	default:
 		return nil,
@@ -168,6 +178,7 @@ func (c *Capture) carry(p waitingPacket) error {
 	c.crossing++
 	c.crossed.add(p.at, p.data)
 	if c.link != nil {
+		c.keep(p)
 		return c.link.Add(p.at, p.data)
 	}
 	site, ok := c.cfg.Rule.siteOfAddress(p.client)
@@ -176,6 +187,21 @@ func (c *Capture) carry(p waitingPacket) error {
 		return nil
 	}
 	return c.spool.add(site, p.at, p.data)
+}
+
+// keep spools a packet of the single link. If that fails, the forecast goes on, but cannot be repeated.
+func (c *Capture) keep(p waitingPacket) {
+	if c.errKeeping != nil {
+		return
+	}
+	c.errKeeping = c.spool.add("", p.at, p.data)
+	if c.spool.size > maxKept {
+		c.errKeeping = errTooLargeToKeep
+	}
+	if c.errKeeping != nil {
+		c.spool.close()
+		c.spool = newSpool()
+	}
 }
 
 // count adds a packet to the coverage and the attempts, if it crosses the link.
@@ -204,17 +230,37 @@ func (c *Capture) Finish(length time.Duration) (*Fleet, error) {
 	if err := cmp.Or(c.err, checkLength(length)); err != nil {
 		return nil, err
 	}
-	if link := c.link; link != nil {
-		c.link = nil // Fleet.Repeat needs the memory of its models.
-		return c.finishLink(link, length)
+
+	finish := c.measureAll
+	if c.link != nil {
+		finish = c.finishLink
 	}
+	fleet, err := finish(length)
+	if err != nil {
+		return nil, err
+	}
+	fleet.Unassigned = c.unassigned
+	fleet.basis = basis{c.cfg, func(cfg Config) (*Fleet, error) { return c.repeat(cfg, length) }}
+	return fleet, nil
+}
+
+// repeat returns the forecast for the spooled packets with other settings.
+func (c *Capture) repeat(cfg Config, length time.Duration) (*Fleet, error) {
+	if c.errKeeping != nil {
+		return nil, c.errKeeping
+	}
+	again := Capture{cfg: cfg, spool: c.spool, network: c.network, gaps: c.gaps}
+	return again.measureAll(length)
+}
+
+// measureAll returns the months of all sites in the spool.
+func (c *Capture) measureAll(length time.Duration) (*Fleet, error) {
 	fleet, err := measureFleet(c.spool, func(site string) (Usage, error) {
 		return c.measure(site, length)
 	})
 	if err != nil {
 		return nil, err
 	}
-	fleet.Unassigned = c.unassigned
 	c.split.describe(fleet)
 	return fleet, nil
 }
@@ -260,15 +306,15 @@ func (c *Capture) missingGap(length time.Duration) time.Duration {
 }
 
 // finishLink ends the replay of a single link, and returns its forecast.
-func (c *Capture) finishLink(link *siteLink, length time.Duration) (*Fleet, error) {
+func (c *Capture) finishLink(length time.Duration) (*Fleet, error) {
 	var split splitUse
-	runs, err := link.finish(&split, length)
+	runs, err := c.link.finish(&split, length)
+	c.link = nil // Fleet.Repeat needs the memory of its models.
 	if err != nil {
 		return nil, err
 	}
 	period := c.period(&c.crossed, length)
 	fleet := newFleet([]Site{{Records: c.crossing, Usage: c.cfg.toMonth(sum(runs), period)}})
-	fleet.basis = &basis{&c.cfg, runs, period}
 	fleet.Interval = max(period-length, 0)
 	split.describe(fleet)
 	return fleet, nil

@@ -4,8 +4,8 @@
 //
 // Sites share neither packets nor compression state, so each needs a replay of its own. To bound the
 // memory, the traffic is first grouped by site in a spool, and the sites are then replayed in turn.
-// A capture of a single link needs no spool. A Capture also finds each [Broker] to adopt, and leaves out
-// the [LocalTraffic].
+// A capture of a single link needs the spool only for [Fleet.Repeat]. A Capture also finds each [Broker] to adopt, and
+// leaves out the [LocalTraffic].
 //
 // # From a recording to a month
 //
@@ -68,9 +68,10 @@ const (
 
 // Config describes the sites and their gateways.
 type Config struct {
-	// Replay configures each site's link. If it has Split, the first of those windows applies. Without a Rule, Sampled
-	// allows [Fleet.Repeat].
+	// Replay configures each site's link. If it has Split, the first of those windows applies.
 	Replay replay.Config
+	// KeepsPackets makes a capture of a single link spool its packets too, which [Fleet.Repeat] needs.
+	KeepsPackets bool
 	// AdoptsBrokers makes the sites adopt a capture's brokers, on any port. Other traffic then passes beside the tunnel,
 	// unless most of the saving would need a route. Without adoption, all traffic is routed through the tunnel.
 	AdoptsBrokers bool
@@ -141,7 +142,7 @@ type Fleet struct {
 	// Interval is the time that the month has between two repetitions of the recording.
 	Interval time.Duration `json:"-"`
 
-	basis *basis // basis is nil with a Rule.
+	basis basis
 }
 
 // Median returns the site in the middle of Sites. Of two, it returns the more expensive one.
@@ -226,7 +227,7 @@ func (s *splitUse) finish(r *replay.Replay, end time.Duration) (run, error) {
 	if !p.Exact() {
 		return run{}, fmt.Errorf("a packet was rebuilt incorrectly: %s", p.Difference)
 	}
-	return run{Usage: s.count(p), weight: 1, sample: r.Sample()}, nil
+	return run{Usage: s.count(p), weight: 1}, nil
 }
 
 // count adds a replay's report to the use, and returns its usage.

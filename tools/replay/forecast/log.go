@@ -55,20 +55,30 @@ func (l *Log) Finish(span time.Duration) (*Fleet, error) {
 		return nil, err
 	}
 	length := l.Period(span)
-	var runs []run
-	fleet, err := measureFleet(l.spool, func(site string) (u Usage, err error) {
-		runs, err = l.measure(site, length)
+	fleet, err := l.measureAll(length)
+	if err != nil {
+		return nil, err
+	}
+
+	fleet.Unassigned = l.unassigned
+	fleet.Interval = length - span
+	fleet.basis = basis{l.cfg, func(cfg Config) (*Fleet, error) {
+		again := Log{cfg: cfg, spool: l.spool, start: l.start}
+		return again.measureAll(length)
+	}}
+	return fleet, nil
+}
+
+// measureAll returns the months of all sites, if the log stands for the given time.
+func (l *Log) measureAll(length time.Duration) (*Fleet, error) {
+	fleet, err := measureFleet(l.spool, func(site string) (Usage, error) {
+		runs, err := l.measure(site, length)
 		return l.cfg.toMonth(sum(runs), length), err
 	})
 	if err != nil {
 		return nil, err
 	}
-	if l.cfg.Rule.kind == oneLink {
-		fleet.basis = &basis{&l.cfg, runs, length}
-	}
-	fleet.Unassigned = l.unassigned
 	l.split.describe(fleet)
-	fleet.Interval = length - span
 	return fleet, nil
 }
 

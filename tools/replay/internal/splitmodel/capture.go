@@ -38,7 +38,6 @@ type Capture struct {
 	hasDecrypted  bool
 	assumesLogin  bool
 	large         int64 // large is the result of LargeBytes.
-	hasCuts       bool  // hasCuts is set by AllowCuts.
 	// isBridged is set by StoreAndForward. bridge is nil until an MQTT client appears.
 	isBridged bool
 	bridge    *captured
@@ -121,10 +120,6 @@ func NewCapture(registry *parsers.Registry) *Capture {
 	}
 }
 
-// AllowCuts says that parts of the capture have been cut out. The data after a gap then continues the data before it.
-// Most cuts fall between two messages, and a scanner recovers from the others by itself.
-func (c *Capture) AllowCuts() { c.hasCuts = true }
-
 // AssumesLogin reports whether a connection has begun before the capture, and has been given a made-up login.
 // That leaves out MQTT over TCP.
 func (c *Capture) AssumesLogin() bool { return c.assumesLogin }
@@ -185,7 +180,7 @@ func (c *Capture) Add(at time.Duration, from End, seg *parsers.Segment) (Write, 
 		gap := 0
 		if seq.LessThan(way.next) {
 			payload = payload[seq.Size(way.next):]
-		} else if !c.hasCuts {
+		} else {
 			gap = int(way.next.Size(seq))
 		}
 		way.next = end

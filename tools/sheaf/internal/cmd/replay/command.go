@@ -94,9 +94,10 @@ capture has no more distant broker, as in a trial on a desk, the local traffic c
 and the verdict says so. The tables include all traffic.
 
 The month with longer windows or store and forward is left out with --sites or -c.
-For a long recording, it is estimated from a sample of all its parts. The table of modes
-needs --split if the file has more than 50,000 packets, or consists mostly of messages
-of more than about 6 kB, which gain little from a window.
+It comes from further replays of all traffic, which take most of replay's time, and need
+room in TMPDIR beyond 16 MB. A capture of more than 1 GB gets no such month. The table
+of modes needs --split if the file has more than 50,000 packets, or consists mostly of
+messages of more than about 6 kB, which gain little from a window.
 
 Replay assumes a server's CPU: on a router's slow CPU, large messages beside other
 traffic can bypass the body model and cost more bytes.

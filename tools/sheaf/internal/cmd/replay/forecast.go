@@ -83,7 +83,6 @@ func (o *options) forecastConfig() (forecast.Config, error) {
 		return forecast.Config{}, err
 	}
 	link := replay.Config{Lane: all.Lane, Link: all.Link, Overhead: all.Overhead, Broker: all.Broker}
-	link.Sampled = o.offersRemedy()
 	link.SkipDecoding = true // The main replay checks every packet.
 	if site.gateway.Split != nil {
 		gateway := *site.gateway
@@ -104,6 +103,7 @@ func (o *options) forecastConfig() (forecast.Config, error) {
 		}
 	}
 	cfg := forecast.Config{Replay: link, ClientKeepalive: o.clientKeepalive}
+	cfg.KeepsPackets = o.offersRemedy()
 	cfg.AdoptsBrokers = advisesAdoption
 	cfg.Protocols = site.protocols
 	cfg.IsLive = o.live != ""
@@ -225,7 +225,7 @@ func (r *runner) conclude(res result, month forecaster, bar *progress) (result, 
 			r.qualify(&res, capture)
 		}
 		if res.hasVerdict() {
-			res.Verdict.remedy = r.findRemedy(res.Verdict, bar)
+			r.addRemedy(res.Verdict, bar)
 		}
 	case r.opts.sites != "" && !errors.Is(err, errNoForecast):
 		return res, r.opts.sitesError(err)

@@ -326,16 +326,3 @@ func TestHTMLHasEachShareOfTheBudget(t *testing.T) {
 	}
 	clitest.WantWords(t, budgetShare(replay.Range{Low: 259, High: 1500}, 1000), "25 to 150% of the budget")
 }
-
-func TestHTMLSaysWhichWindowsAreEstimates(t *testing.T) {
-	for _, isSampled := range []bool{false, true} {
-		windows := []replay.WindowReport{{BytesWire: 2000}, {Window: time.Millisecond, Chosen: true, BytesWire: 1000}}
-		var d document
-		d.windows(result{Report: &replay.Report{Survey: &replay.Survey{Windows: windows, IsSampled: isSampled}}})
-
-		claimsReplays := strings.Contains(d.String(), "replayed with each window")
-		if claimsReplays == isSampled || strings.Contains(d.String(), "estimated from a sample") != isSampled {
-			t.Errorf("with a sample: %v, the page says: %s", isSampled, d.String())
-		}
-	}
-}

@@ -284,13 +284,8 @@ func (d *document) timeline(res result, o *options) {
 func (d *document) windows(res result) {
 	d.beginSection(res, "Savings versus delay")
 	d.add(`<p>The window is the maximum batching delay for a message.
-The delays include ACKs and pings, which have their own limits.`)
-	if res.Survey.IsSampled {
-		d.add(" The capture is long, so only the window of the other sections was replayed in full. The rest are estimated from a sample.")
-	} else {
-		d.add(" The capture was replayed with each window below.")
-	}
-	d.add("</p>\n")
+The delays include ACKs and pings, which have their own limits. The capture was replayed with each window below.</p>
+`)
 	d.charts(windowCharts(res.Survey.Windows))
 	d.beginTable("Windows")
 	d.add("<thead><tr><th>window<th>with sheaf<th>difference<th>mean delay<th>max delay<th>projected month</thead>\n")

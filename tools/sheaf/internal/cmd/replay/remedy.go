@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"cmp"
 	"fmt"
 	"runtime"
 	"slices"
@@ -66,23 +67,38 @@ func (v *verdict) candidates() []remedy {
 		}
 		return all
 	case v.IsSplit:
-		return remedies
+		return slices.Clone(remedies)
 	}
 	return nil
 }
 
+// addRemedy gives a verdict the remedy that saves most, if there is one, or says why none could be tried.
+func (r *runner) addRemedy(v *verdict, bar *progress) {
+	if !r.opts.offersRemedy() {
+		return
+	}
+	var err error
+	v.remedy, err = v.findRemedy(bar)
+	if err != nil {
+		v.Assumptions = append(v.Assumptions, fmt.Sprintf("No message may be late. Longer windows could not be tried: %v.", err))
+	}
+}
+
 // findRemedy returns the remedy that saves most, or nil. A larger change must save more than replay's error. A range is
 // judged by its low end, which stands for typical bodies.
-func (r *runner) findRemedy(v *verdict, bar *progress) *remedy {
+func (v *verdict) findRemedy(bar *progress) (*remedy, error) {
 	candidates := v.candidates()
-	if !r.opts.offersRemedy() || len(candidates) == 0 {
-		return nil
+	if len(candidates) == 0 {
+		return nil, nil
 	}
 
 	runtime.GC() // The next models then reuse the memory of the earlier ones.
 	parts := bar.divide(tryingWindows, len(candidates))
+	errs := make([]error, len(candidates))
 	try := func(i int) {
-		if f, err := v.Repeat(candidates[i].trial(), parts[i]); err == nil { // Otherwise the remedy is not offered.
+		var f *forecast.Fleet
+		f, errs[i] = v.Repeat(candidates[i].trial(), parts[i])
+		if errs[i] == nil {
 			candidates[i].bytes = candidates[i].monthIn(f)
 		}
 	}
@@ -91,10 +107,13 @@ func (r *runner) findRemedy(v *verdict, bar *progress) *remedy {
 	larger := candidates[1:]
 	parallel.Do(len(larger), func(i int) { try(1 + i) })
 	if m := v.bestOf(larger); m != nil && m.isBridged && m.saves(larger[0].bytes.Low) {
-		return m
+		return m, nil
 	}
 	try(0)
-	return v.bestOf(candidates)
+	if m := v.bestOf(candidates); m != nil {
+		return m, nil
+	}
+	return nil, cmp.Or(errs...)
 }
 
 // bestOf returns the last of the remedies that saves on all before it, or nil.
@@ -129,8 +148,8 @@ func (m *remedy) monthIn(f *forecast.Fleet) replay.Range {
 }
 
 // trial returns the setting of split mode with the remedy.
-func (m *remedy) trial() replay.Trial {
-	return replay.Trial{
+func (m *remedy) trial() forecast.Trial {
+	return forecast.Trial{
 		Window: m.window, ConfirmWindow: m.window, StoreAndForward: m.isBridged, TerminateTLS: m.hasCertificate,
 	}
 }

@@ -122,7 +122,7 @@ func TestLongRecordingGetsTheSameRemedy(t *testing.T) {
 	}
 }
 
-// BenchmarkReport measures whole commands. The long log is beyond the bound of the trials' sample.
+// BenchmarkReport measures whole commands.
 func BenchmarkReport(b *testing.B) {
 	for _, c := range []struct {
 		name, stdin string
