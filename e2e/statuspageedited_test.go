@@ -52,7 +52,7 @@ func pageExplainsKeepalives(b *browser) {
 
 	undo := editStatus(b, "s.peers[0].split = "+string(text))
 	defer undo()
-	b.shows("Keepalives about 1,200 stayed local", "about 30 crossed, lately mainly because "+split.Keepalives.Why, "To save more: "+split.Keepalives.Cure)
+	b.shows("Keepalives at least 1,200 stayed local", "about 30 crossed, lately mainly because "+split.Keepalives.Why, "To save more: "+split.Keepalives.Cure)
 }
 
 // pageShowsAdvice shows advice, which a gateway gives only after five minutes. It also shows a saving of 4 %.

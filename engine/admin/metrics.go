@@ -125,7 +125,7 @@ var (
 	splitPings = metric("split_pings_total",
 		"Keepalives that stayed off the link: answered or taken from local hosts, or sent to them.", "peer", "action")
 	splitLocal = metric("split_local_keepalives_total",
-		"Keepalives of the hosts at both ends that stayed off the link. Those of the peer's hosts are estimated.", "peer")
+		"Keepalives of the hosts at both ends that stayed off the link. For the peer's hosts, it is a lower bound.", "peer")
 	splitCrossed = metric("split_crossed_keepalives_total",
 		"Keepalives of the hosts at both ends that crossed the link, by reason. Those inside TLS or compression are estimated.", "peer", "reason")
 	splitResent = metric("split_resent_messages_total",

@@ -42,7 +42,7 @@ func (p *Peer) counters() status.SplitCounters {
 	counts.AvoidedSent, counts.AvoidedReceived = avoided[tunnel.Sent], avoided[tunnel.Received]
 	counts.PingsAnswered = p.link.Counts.PingsAnswered
 	counts.PingsSent = p.link.Counts.PingsSent
-	counts.PingsAssumed = p.link.Tally.Keepalives()
+	counts.PingsAssumed = p.link.Counts.PingsAssumed
 	counts.Expired = p.link.Counts.Expired
 
 	crossed := &p.link.Counts.Crossed

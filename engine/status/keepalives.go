@@ -2,7 +2,7 @@ package status
 
 // Keepalives says how many keepalives of the hosts at both ends have stayed off the link, and why the others have not.
 type Keepalives struct {
-	// Local is the sum of PingsAnswered and PingsAssumed, and therefore an estimate.
+	// Local is the sum of PingsAnswered and PingsAssumed, and therefore a lower bound if the peer takes keepalives too.
 	Local uint64 `json:"local"`
 	// Crossed is the sum of [SplitCounters.Crossings]. Those inside TLS or compression are estimated.
 	Crossed uint64 `json:"crossed"`

@@ -295,6 +295,9 @@ func (c *Conn) countPing(now time.Duration) {
 		c.Meter.Pinged()
 	} else {
 		c.link.Counts.PingsSent++
+		if !c.hasUndelivered() {
+			c.mqtt.countAssumed()
+		}
 	}
 }
 

@@ -51,6 +51,8 @@ type Link struct {
 // Counts are the totals of a link's connections.
 type Counts struct {
 	PingsAnswered, PingsSent uint64
+	// PingsAssumed is a lower bound of the peer's PingsAnswered (assumed.go).
+	PingsAssumed uint64
 	// Crossed counts the keepalives of both ends' hosts that have crossed the link, by reason.
 	Crossed   [beat.Reasons]uint64
 	Expired   uint64 // Expired counts the hosts that were silent for longer than their keepalive allows.
@@ -95,7 +97,10 @@ func (l *Link) isAlive(now time.Duration) bool {
 	return l.Agreed && now < l.aliveUntil()
 }
 
-func (l *Link) aliveUntil() time.Duration { return l.Session.LastHeard() + l.Heartbeat*3/2 }
+func (l *Link) aliveUntil() time.Duration { return l.Session.LastHeard() + l.aliveTime() }
+
+// aliveTime returns how long the peer counts as alive after each of its frames.
+func (l *Link) aliveTime() time.Duration { return l.Heartbeat * 3 / 2 }
 
 // MayBeClosingAll reports whether a FIN or a reset that arrives now may be that of a peer which stops. Such a peer
 // flushes a round trip before its FINs, and again after the last one. At other times, flushes are rare.

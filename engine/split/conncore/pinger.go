@@ -26,6 +26,7 @@ type Pinger struct {
 	hasHinted bool                // hasHinted is set once this end's hint has been set. Until then, a Repeater may own it.
 	traffic   keepalive.Traffic
 	inDoubt   bool // inDoubt is set from such a ping until the peer is heard.
+	assumed   assumedPings
 }
 
 // NewPinger returns the Pinger of a connection whose host at this end is side.
@@ -151,7 +152,15 @@ func (p *Pinger) takeHint() bool {
 	}
 	p.hint = p.stream.Hint()
 	p.SetHint(p.hint)
+	p.assumed.restart()
 	return true
+}
+
+// countAssumed counts the pings that the client's gateway has answered. The broker must have got all bytes that have arrived.
+func (p *Pinger) countAssumed() {
+	if limit := p.UnreportedSilence(); limit != 0 && !p.stream.PeerClosed() {
+		p.assumed.update(p.link, limit, p.Arrived())
+	}
 }
 
 // Recount updates the connection's part in the demand for heartbeats.

@@ -48,6 +48,10 @@ type Repeater struct {
 	traffic   keepalive.Traffic
 	doubtAt   time.Duration // doubtAt is when the beats began to depend on the answer to a probe, or 0.
 	cut       int64         // cut is the offset at which the host's bytes have last filled the stream.
+
+	peerHint uint16 // peerHint is the last one that conn has got.
+	crossed  uint64 // crossed counts the beats of both hosts that have crossed the link.
+	assumed  assumedPings
 }
 
 // NewRepeater returns the Repeater of a stream whose host at this end is side.
@@ -95,7 +99,10 @@ func (r *Repeater) Vouches(now, interval time.Duration) bool {
 }
 
 // Crossed implements [beat.Gateway].
-func (r *Repeater) Crossed(why beat.Reason) { r.link.Counts.Crossed[why]++ }
+func (r *Repeater) Crossed(why beat.Reason) {
+	r.link.Counts.Crossed[why]++
+	r.crossed++
+}
 
 // noteCut records that a write has filled the stream, which then sends its bytes even if they end inside a message.
 func (r *Repeater) noteCut() { r.cut = r.stream.Written() }
@@ -197,8 +204,19 @@ func (r *Repeater) Insert(now time.Duration, b []byte) int {
 	}
 
 	r.link.Counts.PingsSent++
+	r.countAssumed()
 	r.verifyLink(now)
 	return n
+}
+
+// countAssumed counts the beats that the peer has taken.
+func (r *Repeater) countAssumed() {
+	interval := r.conn.Interval()
+	if interval == beat.Never {
+		return
+	}
+	// A pace is rounded, so the host's interval can be somewhat longer. A host may also skip a beat after a message.
+	r.assumed.update(r.link, interval+interval/8, 2*r.conn.Messages()+r.crossed)
 }
 
 // verifyLink probes the peer if the link is in doubt.
@@ -247,7 +265,7 @@ func (r *Repeater) Step(now time.Duration) (deadline time.Duration, mayInsert bo
 	}
 	deadline = stream.Never
 	if r.conn != nil && !r.isStopped {
-		r.conn.SetHint(now, r.stream.Hint())
+		r.takeHint(now)
 		mayInsert = now >= r.conn.Deadline()
 		isUrgent := mayInsert && r.conn.Tick(now)
 		before := r.hint
@@ -264,6 +282,15 @@ func (r *Repeater) Step(now time.Duration) (deadline time.Duration, mayInsert bo
 
 	r.link.beatDemand.Update(r.side, &r.demand, keepalive.PingState{Local: r.IsActive() && !r.isStopped})
 	return deadline, mayInsert
+}
+
+// takeHint applies the peer's hint.
+func (r *Repeater) takeHint(now time.Duration) {
+	if hint := r.stream.Hint(); hint != r.peerHint {
+		r.peerHint = hint
+		r.assumed.restart()
+	}
+	r.conn.SetHint(now, r.peerHint)
 }
 
 // sendHint passes a changed hint to the peer, with the next frame.

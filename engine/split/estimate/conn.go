@@ -282,6 +282,5 @@ func (c *Conn) AssumePings(now, keepalive time.Duration) {
 	} else {
 		c.guess(now, v)
 		c.hosts[1-c.client].owesAck = false
-		c.tally.keepalives += uint64(n)
 	}
 }

@@ -45,7 +45,6 @@ func (c *Conn) AssumeBeats(now time.Duration, d tunnel.Direction, pulses [beat.L
 		}
 		c.guess(now, c.beats(d, int(n), p))
 		c.count(c.records(d, int(n), p))
-		c.tally.keepalives += uint64(n)
 	}
 }
 

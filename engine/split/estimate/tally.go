@@ -81,12 +81,7 @@ type Tally struct {
 	theirs       remoteEstimate
 	last         stream.Statement
 	coveredUntil time.Duration
-
-	keepalives uint64
 }
-
-// Keepalives returns the guess of how many keepalives of the peer's hosts have stayed off the link.
-func (t *Tally) Keepalives() uint64 { return t.keepalives }
 
 // A remoteEstimate is the figure for one gateway's hosts at the other gateway: the last statement's total,
 // and the scaled guesses since then.

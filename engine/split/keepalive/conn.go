@@ -79,13 +79,15 @@ type Conn struct {
 	stalled    bool          // stalled is set while the broker is reported as not answering.
 	silent     bool          // silent is set while the client is overdue.
 	wasSilent  bool          // wasSilent is what silent was at the last call of Hint.
+	wasOverdue bool          // wasOverdue is set once the client's gateway has reported it as silent.
 	enforces   bool          // enforces is set by Enforce.
 
 	inFlight, limit int           // These count the host's publishes that await PUBACK or PUBREC.
 	repeatsFrom     time.Duration // repeatsFrom is MinRetry after its first one that is no duplicate, or 0.
 	resent          int
 
-	delivered int64 // delivered counts the bytes of the other host's publishes.
+	delivered int64  // delivered counts the bytes of the other host's publishes.
+	arrived   uint64 // arrived counts the other host's packets.
 }
 
 // Heartbeat returns how long a gateway that keeps pings local for such a host lets its peer be silent.
@@ -147,6 +149,9 @@ func (c *Conn) Resent() int { return c.resent }
 
 // Delivered returns how many bytes of the other host's PUBLISH packets ToHost has taken.
 func (c *Conn) Delivered() int64 { return c.delivered }
+
+// Arrived returns how many whole packets of the other host ToHost has taken.
+func (c *Conn) Arrived() uint64 { return c.arrived }
 
 // Left reports whether the client has sent DISCONNECT.
 func (c *Conn) Left() bool { return c.left }
@@ -343,6 +348,9 @@ func (c *Conn) ignore() { *c = Conn{host: c.host, state: ignored} }
 
 // complete notes the packet that f has just finished.
 func (c *Conn) complete(now time.Duration, sender Host, f *framer) {
+	if sender != c.host {
+		c.arrived++
+	}
 	switch name, own := f.name(), sender == c.host; {
 	case f.keep:
 		c.handshake(now, sender, f.take())

@@ -101,11 +101,27 @@ func (c *Conn) silentAt() time.Duration {
 	case c.interval == 0:
 		return c.heard + max(minSilence, c.longest*3/2)
 	}
-	punctual := c.interval + pingSlack
+	return c.heard + min(max(c.punctualSilence(), c.longest+pingSlack), c.interval*3/2)
+}
+
+// punctualSilence returns the longest silence of a punctual client that has a keepalive.
+func (c *Conn) punctualSilence() time.Duration {
 	if c.interval > shortKeepalive {
-		punctual = c.interval + longPingSlack
+		return c.interval + longPingSlack
 	}
-	return c.heard + min(max(punctual, c.longest+pingSlack), c.interval*3/2)
+	return c.interval + pingSlack
+}
+
+// UnreportedSilence returns to the broker's gateway how long the client can be silent without a new hint.
+// It is 0 if there is no such limit.
+func (c *Conn) UnreportedSilence() time.Duration {
+	switch {
+	case c.silent:
+		return 0
+	case c.wasOverdue:
+		return c.interval * 3 / 2
+	}
+	return min(c.punctualSilence(), c.interval*3/2)
 }
 
 // updatePace changes the reported pace if it is far from the truth. It returns when the broker's gateway
@@ -151,6 +167,7 @@ func (c *Conn) SetHint(hint uint16) {
 		c.stalled = hint == hintStalled
 	case hint == hintSilent:
 		c.silent = true
+		c.wasOverdue = true
 	default:
 		c.silent = false
 		c.pace = time.Duration(hint) * paceUnit

@@ -25,8 +25,14 @@ func writeKeepalives(w io.Writer, peers []status.Peer, all *status.Split) {
 		return
 	}
 
-	local := describeKeepalives(k.Local, all.PingsAssumed)
-	crossed := describeKeepalives(k.Crossed, all.CrossedTLS+all.CrossedCompression)
+	local := display.Number(k.Local)
+	if all.PingsSent+all.PingsAssumed > 0 { // The peer takes keepalives too, and only it sees them all.
+		local = "at least " + local
+	}
+	crossed := display.Number(k.Crossed)
+	if all.CrossedTLS+all.CrossedCompression > 0 {
+		crossed = "about " + crossed
+	}
 	writeField(w, "keepalives", fmt.Sprintf("%s stayed local, %s crossed", local, crossed))
 	switch {
 	case k.IsRecent:
@@ -42,14 +48,6 @@ func writeKeepalives(w io.Writer, peers []status.Peer, all *status.Split) {
 			writeCrossing(w, "at "+sites+" lately because "+c.Why, c.Cure)
 		}
 	}
-}
-
-// describeKeepalives returns a number of keepalives, of which so many are estimated.
-func describeKeepalives(count, estimated uint64) string {
-	if estimated > 0 {
-		return "about " + display.Number(count)
-	}
-	return display.Number(count)
 }
 
 func writeCrossing(w io.Writer, why, cure string) {

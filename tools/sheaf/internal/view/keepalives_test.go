@@ -18,7 +18,7 @@ func siteWithPayloads(name string, lately uint64) status.Peer {
 
 func TestSummarySaysWhyKeepalivesCross(t *testing.T) {
 	const why, cure = "because the pings have a payload that a program may read", " to save more: if no program reads the payload"
-	clitest.WantWords(t, summary(siteWithPayloads("a", 5)), "keepalives about 10 stayed local, 102 crossed lately mainly "+why+cure)
+	clitest.WantWords(t, summary(siteWithPayloads("a", 5)), "keepalives at least 10 stayed local, 102 crossed lately mainly "+why+cure)
 
 	cured := summary(siteWithPayloads("a", 0))
 	clitest.WantWords(t, cured, "102 crossed mainly "+why)
@@ -27,11 +27,12 @@ func TestSummarySaysWhyKeepalivesCross(t *testing.T) {
 	}
 
 	fleet := []status.Peer{siteWithPayloads("a", 0), siteWithPayloads("b", 1), siteWithPayloads("c", 3), siteWithPayloads("d", 2)}
-	clitest.WantWords(t, summary(fleet...), "about 40 stayed local, 408 crossed", "at c, d, b lately "+why+cure)
+	clitest.WantWords(t, summary(fleet...), "at least 40 stayed local, 408 crossed", "at c, d, b lately "+why+cure)
 	clitest.WantWords(t, summary(append(fleet, siteWithPayloads("e", 9))...), "at e, c, d and 1 other site lately "+why)
 
 	clitest.WantWords(t, summary(status.Peer{Name: "a", Split: &status.Split{PingsAnswered: 3}}), "keepalives 3 stayed local, 0 crossed")
 	clitest.WantWords(t, summary(status.Peer{Name: "a", Split: &status.Split{CrossedTLS: 3}}), "keepalives 0 stayed local, about 3 crossed")
+	clitest.WantWords(t, summary(status.Peer{Name: "a", Split: &status.Split{PingsSent: 9, CrossedFirst: 3}}), "keepalives at least 0 stayed local")
 	if text := summary(status.Peer{Name: "a", Split: &status.Split{Active: true}}); strings.Contains(text, "keepalives") {
 		t.Errorf("want no line without keepalives in:\n%s", text)
 	}
