@@ -68,7 +68,7 @@ func TestBothGatewaysCountHiddenKeepalives(t *testing.T) {
 func TestFarGatewayEstimatesTheLocalKeepalives(t *testing.T) {
 	w := exchange{login: upgrade, accept: upgraded, request: "\x8a\x80abcd"}.run(t)
 	site, hub := &w.gateways[0], &w.gateways[1]
-	if taken, assumed := site.Counts.PingsAnswered, hub.Counts.PingsAssumed; taken != 7 || assumed < 6 || assumed > 8 {
-		t.Errorf("of 10 pongs, the site took %d and the hub assumed %d, want 7 and 6 to 8", taken, assumed)
+	if taken, assumed := site.Counts.PingsAnswered, hub.Counts.PingsAssumed; taken != 7 || assumed < 5 || assumed > taken {
+		t.Errorf("of 10 pongs, the site took %d and the hub assumed %d, want 7 and 5 to 7", taken, assumed)
 	}
 }
