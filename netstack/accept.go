@@ -105,7 +105,7 @@ func (s *Stack) ServeOrPassTLS(
 	}
 
 	defer context.AfterFunc(ctx, server.Reset)()
-	relay.Splice(relay.StreamEnd{Stream: stream}, server, s.memory)
+	s.spliced.Splice(relay.StreamEnd{Stream: stream}, server, hostsLabel)
 }
 
 // passThrough opens the server of a client whose TLS is not terminated. If that fails, it resets the client.

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/netip"
 
+	"sheaf/internal/base/carryover"
 	"sheaf/internal/base/system"
 	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/relay"
@@ -26,7 +27,7 @@ func (s *Stack) Intercept(
 		netip.PrefixFrom(netip.IPv4Unspecified(), 0),
 		netip.PrefixFrom(netip.IPv6Unspecified(), 0),
 	}
-	return s.startTerminator(TerminateConfig{Prefixes: everything, Owner: owner},
+	return s.startTerminator(carryover.Adoption, TerminateConfig{Prefixes: everything, Owner: owner},
 		func(t *Terminator) stack.ListenConfig {
 			return stack.ListenConfig{Serve: func(r *stack.Request) { t.intercept(r, find(r.Addrs())) }}
 		})

@@ -3,6 +3,7 @@ package netstack
 import (
 	"net"
 
+	"sheaf/internal/base/carryover"
 	"sheaf/internal/base/connmem"
 	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/relay"
@@ -22,12 +23,22 @@ func NewSocket(c net.Conn) *Socket { return relay.NewSocket(c) }
 // A SocketRelay relays the host's sockets without a [Stack], so the slim build has it too.
 //
 // Only sheaf itself needs this.
-type SocketRelay struct{ memory *budget.Budget }
+type SocketRelay struct {
+	memory  *budget.Budget
+	spliced relay.Group
+}
+
+// hostsLabel is that of the relays that the gateway splices itself. Their ends show their addresses.
+var hostsLabel = relay.Label{Owner: carryover.Hosts}
 
 // NewSocketRelay returns a relay whose connections may use this many bytes together.
 //
 // Only sheaf itself needs this.
-func NewSocketRelay(memory int64) *SocketRelay { return &SocketRelay{budget.New(memory, memory)} }
+func NewSocketRelay(memory int64) *SocketRelay {
+	r := &SocketRelay{memory: budget.New(memory, memory)}
+	r.spliced.Memory = r.memory
+	return r
+}
 
 // SetPool makes the relay share its memory with the rest of a gateway, as StackConfig.Pool does for a
 // [Stack]. It must be called before the relay is used.
@@ -50,20 +61,25 @@ func (r *SocketRelay) AdmitTLS() (release func(), ok bool) {
 
 // Splice is like [Stack.Splice].
 func (r *SocketRelay) Splice(a *Socket, b Stream) {
-	relay.Splice(a, relay.StreamEnd{Stream: b}, r.memory)
+	r.spliced.Splice(a, relay.StreamEnd{Stream: b}, hostsLabel)
 }
 
 // SpliceSockets is like Splice for two sockets.
-func (r *SocketRelay) SpliceSockets(a, b *Socket) { relay.Splice(a, b, r.memory) }
+func (r *SocketRelay) SpliceSockets(a, b *Socket) { r.spliced.Splice(a, b, hostsLabel) }
 
 // SpliceStreams is like Splice for two streams.
 //
 // Only sheaf itself needs this.
 func (r *SocketRelay) SpliceStreams(a, b Stream) {
-	relay.Splice(relay.StreamEnd{Stream: a}, relay.StreamEnd{Stream: b}, r.memory)
+	r.spliced.Splice(relay.StreamEnd{Stream: a}, relay.StreamEnd{Stream: b}, hostsLabel)
 }
 
 // Stream returns a stream for s, which it owns from now on.
 //
 // Only sheaf itself needs this.
 func (r *SocketRelay) Stream(s *Socket) Stream { return relay.NewSocketStream(s, r.memory) }
+
+// Relays returns those that are running.
+//
+// Only sheaf itself needs this.
+func (r *SocketRelay) Relays() []*Relay { return r.spliced.Relays() }

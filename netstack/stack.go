@@ -40,6 +40,8 @@ type Stack struct {
 	memory *budget.Budget
 	first  [2]netip.Addr // first holds the first IPv4 and the first IPv6 address of StackConfig.
 
+	spliced relay.Group // spliced has the relays that belong to no Forwarder or Terminator.
+
 	forwards, terminals relay.Counters
 	retries             atomic.Uint64 // retries counts the calls of Retry.
 
@@ -60,6 +62,7 @@ func NewStack(cfg StackConfig) (*Stack, error) {
 	buffer := max(positiveOr(cfg.Buffer, defaultBuffer), stack.MinBuffer)
 	s := &Stack{memory: budget.New(0, 2*int64(buffer)), open: make(map[io.Closer]bool)}
 	s.memory.Pool = cfg.Pool
+	s.spliced.Memory = s.memory
 	s.SetMemory(cfg.Memory)
 
 	var err error
@@ -165,7 +168,7 @@ func (s *Stack) HasConnection(local, remote netip.AddrPort) bool {
 // Splice copies bytes between two streams until both have half-closed or one breaks, and closes
 // both. Its copy buffers count towards StackConfig.Memory.
 func (s *Stack) Splice(a, b Stream) {
-	relay.Splice(relay.StreamEnd{Stream: a}, relay.StreamEnd{Stream: b}, s.memory)
+	s.spliced.Splice(relay.StreamEnd{Stream: a}, relay.StreamEnd{Stream: b}, hostsLabel)
 }
 
 // SetMemory changes StackConfig.Memory. Lowering it ends no connection.
@@ -207,9 +210,12 @@ func endStats(c *relay.Counters) EndStats {
 
 // Drain waits until the Forwarders and Terminators have delivered the bytes of the connections whose tunnel side has
 // ended, because Close would discard those. It gives up at the deadline, or if no byte has moved for 5 s.
-func (s *Stack) Drain(deadline time.Time) {
-	var groups []*relay.Group
+func (s *Stack) Drain(deadline time.Time) { relay.Drain(s.groups(), deadline) }
+
+// groups returns the relays of each Forwarder and Terminator.
+func (s *Stack) groups() (groups []*relay.Group) {
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	for c := range s.open {
 		switch c := c.(type) {
 		case *Forwarder:
@@ -218,9 +224,7 @@ func (s *Stack) Drain(deadline time.Time) {
 			groups = append(groups, &c.group)
 		}
 	}
-	s.mu.Unlock()
-
-	relay.Drain(groups, deadline)
+	return groups
 }
 
 // Close resets all connections, closes the Forwarders and Terminators, and waits for their

@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"time"
 
+	"sheaf/internal/base/carryover"
 	"sheaf/netstack/tlsproxy"
 )
 
@@ -46,6 +47,14 @@ type wholeStack interface {
 	SetMemory(bytes int64)
 	Stats() StackStats
 	Drain(deadline time.Time)
+	Relays() []*Relay
+	Others(map[carryover.Part]bool) [][2]netip.AddrPort
+	ResetOthers(map[carryover.Part]bool)
+	Freeze()
+	HasQueued() bool
+	Thaw()
+	Restore(*carryover.TCP) (Stream, error)
+	StreamOf(*Socket) Stream
 	Close() error
 }
 

@@ -12,6 +12,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"sheaf/internal/base/carryover"
 	hostdial "sheaf/internal/base/dial"
 	"sheaf/internal/base/system"
 	"sheaf/netstack/internal/budget"
@@ -24,6 +25,7 @@ import (
 // A Terminator relays the connections that come out of the tunnel for its prefixes to their servers.
 type Terminator struct {
 	cfg      TerminateConfig
+	owner    carryover.Owner
 	stack    *Stack
 	listener *stack.Listener
 	ctx      context.Context
@@ -42,20 +44,20 @@ type Terminator struct {
 //
 // UDP is relayed too. Each pair of client and server gets a socket until it is idle or evicted.
 func (s *Stack) Terminate(cfg TerminateConfig) (*Terminator, error) {
-	return s.startTerminator(cfg, func(t *Terminator) stack.ListenConfig {
+	return s.startTerminator(carryover.Terminator, cfg, func(t *Terminator) stack.ListenConfig {
 		return stack.ListenConfig{Serve: t.dispatch, ServeUDP: t.serveUDP}
 	})
 }
 
 // startTerminator starts a Terminator whose listener has the handlers that the function returns.
 func (s *Stack) startTerminator(
-	cfg TerminateConfig, handlers func(*Terminator) stack.ListenConfig,
+	owner carryover.Owner, cfg TerminateConfig, handlers func(*Terminator) stack.ListenConfig,
 ) (*Terminator, error) {
 	if err := cfg.complete(); err != nil {
 		return nil, err
 	}
 
-	t := &Terminator{cfg: cfg, stack: s, group: relay.Group{Counters: &s.terminals, Memory: s.memory}}
+	t := &Terminator{cfg: cfg, owner: owner, stack: s, group: relay.Group{Counters: &s.terminals, Memory: s.memory}}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.sessions = t.newSessionTable()
 
@@ -162,8 +164,24 @@ func (t *Terminator) serve(r Request) {
 
 // splice relays the two ends of an accepted request.
 func (t *Terminator) splice(r Request, client, server relay.End) {
-	origin, _ := r.(relay.Origin) // Only the stack's own requests have one.
-	t.group.Splice(client, server, origin)
+	label := t.label(r.Addrs())
+	label.Origin, _ = r.(relay.Origin) // Only the stack's own requests have one.
+	t.group.Splice(client, server, label)
+}
+
+// label returns that of a client's relay, without its origin.
+func (t *Terminator) label(client, server netip.AddrPort) relay.Label {
+	label := relay.Label{Owner: t.owner, From: client, To: server}
+	switch upstream, front := t.cfg.Upstreams[server], t.cfg.TLS[server]; {
+	case t.owner != carryover.Terminator:
+	case upstream != nil:
+		label.Backend = upstream.Address
+	case front != nil:
+		label.Backend = tlsproxy.Backend(front).String()
+	default:
+		label.Backend = t.cfg.Map(server).String()
+	}
+	return label
 }
 
 // reportLimit reports a request that was not admitted to its upstream, if it has one. To the client,

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"sheaf/internal/base/carryover"
 	"sheaf/internal/base/system"
 	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/relay"
@@ -78,6 +79,9 @@ func (e *upstreamEnd) CloseWrite() error {
 	return e.End.CloseWrite()
 }
 
+// Parts implements [carryover.Saver].
+func (e *upstreamEnd) Parts() []carryover.Part { return carryover.PartsOf(e.End) }
+
 func (e *upstreamEnd) Reset() {
 	e.aborted.Store(true)
 	e.End.Reset()
@@ -136,6 +140,9 @@ func (e *tlsSocketEnd) readFirst() error {
 	return err
 }
 
+// Parts implements [carryover.Saver].
+func (e *tlsSocketEnd) Parts() []carryover.Part { return nil }
+
 func (e *tlsSocketEnd) Send(b []byte) error {
 	_, err := e.conn.Write(b)
 	return err
@@ -183,13 +190,7 @@ type socketConn struct {
 
 func connOf(socket *relay.Socket) net.Conn { return socketConn{socket.Conn, socket} }
 
-func (c socketConn) Read(b []byte) (int, error) {
-	n, err := c.Conn.Read(b)
-	if err == io.EOF {
-		err = relay.EndOfFile(c.socket)
-	}
-	return n, err
-}
+func (c socketConn) Read(b []byte) (int, error) { return relay.Read(c.socket, b) }
 
 func (c socketConn) Write(b []byte) (int, error) {
 	if err := c.socket.Send(b); err != nil {

@@ -1,5 +1,11 @@
 package mqttpacket
 
+import (
+	"slices"
+
+	"sheaf/internal/base/carryover"
+)
+
 // A Framer finds the boundaries of packets in one direction of a connection. The zero value is at a boundary.
 type Framer struct {
 	// header holds the first headerLen bytes of the current packet's fixed header.
@@ -42,4 +48,32 @@ func (f *Framer) Advance(b []byte) (n int, ok bool) {
 		}
 	}
 	return n, true
+}
+
+// Save returns the framer's position.
+func (f *Framer) Save() carryover.Packet {
+	if f.AtBoundary() {
+		return carryover.Packet{}
+	}
+	saved := carryover.Packet{Header: slices.Clone(f.header[:f.headerLen])}
+	if f.inBody {
+		saved.Remaining = f.remaining
+	}
+	return saved
+}
+
+// Restore undoes Save, and reports false if the position is not valid.
+func (f *Framer) Restore(saved carryover.Packet) bool {
+	*f = Framer{}
+	n, ok := f.Advance(saved.Header)
+	if !ok || n != len(saved.Header) || int(f.headerLen) != n {
+		return false
+	}
+	if !f.inBody {
+		return saved.Remaining == 0
+	}
+
+	isValid := 0 < saved.Remaining && saved.Remaining <= f.remaining
+	f.remaining = saved.Remaining
+	return isValid
 }

@@ -1,6 +1,10 @@
 package relay
 
-import "time"
+import (
+	"time"
+
+	"sheaf/internal/base/carryover"
+)
 
 const (
 	// drainPoll is how often a drain looks at its connections.
@@ -9,7 +13,7 @@ const (
 	drainStallTimeout = 5 * time.Second
 )
 
-// An Origin is the TCP connection below the tunnel side of a pair.
+// An Origin is the TCP connection below the tunnel side of a relay.
 type Origin interface {
 	// HasPeerEnded reports whether a FIN or a reset has arrived, even if bytes before that are still unread.
 	HasPeerEnded() bool
@@ -18,15 +22,15 @@ type Origin interface {
 // Drain waits until the hosts have the bytes of the connections whose tunnel side has ended, because [Group.Close]
 // would discard those. It gives up at the deadline, or once the bytes have stalled.
 func Drain(groups []*Group, deadline time.Time) {
-	var pairs []*pair
+	var relays []*Relay
 	for _, g := range groups {
-		pairs = append(pairs, g.all()...)
+		relays = append(relays, g.Relays()...)
 	}
 	var before int64
 	movedAt := time.Now()
-	for len(pairs) > 0 && time.Since(movedAt) < drainStallTimeout && time.Now().Before(deadline) {
+	for len(relays) > 0 && time.Since(movedAt) < drainStallTimeout && time.Now().Before(deadline) {
 		time.Sleep(drainPoll) // The first pause lets the stack process the FINs and resets that it has just been given.
-		progress, isPending := drainProgress(pairs)
+		progress, isPending := drainProgress(relays)
 		if !isPending {
 			return
 		}
@@ -38,14 +42,18 @@ func Drain(groups []*Group, deadline time.Time) {
 }
 
 // drainProgress returns a number that changes while the bytes of the ended connections move, and whether any remain.
-func drainProgress(pairs []*pair) (progress int64, isPending bool) {
-	for _, p := range pairs {
-		if p.origin == nil || !p.origin.HasPeerEnded() {
+func drainProgress(relays []*Relay) (progress int64, isPending bool) {
+	for _, r := range relays {
+		if origin := r.label.Origin; origin == nil || !origin.HasPeerEnded() {
 			continue
 		}
-		isCopying := !p.toHost.hasEnded() // The backlog is final only if it is read after the direction's end.
-		backlog := p.toHost.dst.backlog().Bytes
-		progress += p.toHost.sent.Load() - int64(backlog)
+		toHost := r.toServer
+		if r.label.Owner == carryover.Forwarder {
+			toHost = r.toClient
+		}
+		isCopying := !toHost.hasEnded() // The backlog is final only if it is read after the direction's end.
+		backlog := toHost.dst.backlog().Bytes
+		progress += toHost.sent.Load() - int64(backlog)
 		isPending = isPending || isCopying || backlog > 0
 	}
 	return progress, isPending

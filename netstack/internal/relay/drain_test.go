@@ -30,7 +30,7 @@ func TestDrainWaitsWhileTheBytesOfEndedConnectionsMove(t *testing.T) {
 			g, host := &Group{Counters: new(Counters), Memory: budget.New(1<<30, 1<<20)}, newFakeEnd()
 			defer g.Close()
 			host.unacknowledged.Store(2)
-			go g.Splice(newGoneEnd(io.EOF, "a", "b"), host, c.origin)
+			go g.Splice(newGoneEnd(io.EOF, "a", "b"), host, Label{Origin: c.origin})
 			synctest.Wait()
 			took, began := make(chan time.Duration), time.Now()
 			go func() {

@@ -19,59 +19,62 @@ type Counters struct {
 
 // A Group is a set of spliced connections that can be reset together.
 type Group struct {
-	Counters *Counters
+	Counters *Counters // Counters may be nil.
 	Memory   *budget.Budget
 
-	mu      sync.Mutex // mu guards closed and pairs.
+	mu      sync.Mutex // mu guards closed and relays.
 	closed  bool
-	pairs   map[*pair]bool
+	relays  map[*Relay]bool
 	running sync.WaitGroup
 }
 
-type pair struct {
-	toHost *direction
-	origin Origin
-}
-
-// Splice is like the function [Splice], but resets both ends at once if the group is closed. If origin is nil, [Drain]
-// does not wait for the connection.
-func (g *Group) Splice(tunnel, host End, origin Origin) {
-	p := &pair{newDirection(host, tunnel, g.Memory), origin}
-	if !g.add(p) {
-		tunnel.Reset()
-		host.Reset()
-		tunnel.Close()
-		host.Close()
+// Splice is like the function [Splice], but resets both ends at once if the group is closed.
+func (g *Group) Splice(client, server End, label Label) {
+	r := newRelay(client, server, g.Memory)
+	r.label = label
+	if !g.add(r) {
+		client.Reset()
+		server.Reset()
+		client.Close()
+		server.Close()
 		return
 	}
-	g.Counters.Opened.Add(1)
-	g.Counters.Active.Add(1)
-	p.toHost.splice()
-	g.Counters.Active.Add(-1)
-	g.mu.Lock()
-	delete(g.pairs, p)
-	g.mu.Unlock()
-	g.running.Done()
+	defer g.remove(r)
+
+	if g.Counters != nil {
+		g.Counters.Opened.Add(1)
+		g.Counters.Active.Add(1)
+		defer g.Counters.Active.Add(-1)
+	}
+	r.run()
 }
 
-func (g *Group) add(p *pair) bool {
+func (g *Group) add(r *Relay) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.closed {
 		return false
 	}
-	if g.pairs == nil {
-		g.pairs = make(map[*pair]bool)
+	if g.relays == nil {
+		g.relays = make(map[*Relay]bool)
 	}
-	g.pairs[p] = true
+	g.relays[r] = true
 	g.running.Add(1)
 	return true
 }
 
-func (g *Group) all() []*pair {
+func (g *Group) remove(r *Relay) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return slices.Collect(maps.Keys(g.pairs))
+	delete(g.relays, r)
+	g.running.Done()
+}
+
+// Relays returns the relays that are running.
+func (g *Group) Relays() []*Relay {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return slices.Collect(maps.Keys(g.relays))
 }
 
 // Close resets the group's connections and waits for them to end.
@@ -79,9 +82,9 @@ func (g *Group) Close() {
 	g.mu.Lock()
 	g.closed = true
 	g.mu.Unlock()
-	for _, p := range g.all() {
-		p.toHost.src.Reset()
-		p.toHost.dst.Reset()
+	for _, r := range g.Relays() {
+		r.toServer.src.Reset()
+		r.toServer.dst.Reset()
 	}
 	g.running.Wait()
 }

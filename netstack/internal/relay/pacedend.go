@@ -26,7 +26,9 @@ const (
 // The messages wait in a queue of up to [budget.Budget.Share] bytes. Pings and acknowledgements overtake them, so that
 // no keepalive expires, but cannot do so while Send blocks at a full queue. If a client is too fast for good, its excess
 // at QoS 0 is therefore sent at once, and the broker treats that as it would without the gateway.
-func Pace(broker End, rate int, memory *budget.Budget) End {
+func Pace(broker End, rate int, memory *budget.Budget) End { return newPacedEnd(broker, rate, memory) }
+
+func newPacedEnd(broker End, rate int, memory *budget.Budget) *pacedEnd {
 	e := &pacedEnd{End: broker, quota: quota{rate: rate}, memory: memory}
 	e.shrunk.L = &e.mu
 	return e
@@ -83,6 +85,8 @@ type pacedEnd struct {
 	isHolding bool
 	timer     *time.Timer
 	err       error // err is the first failure.
+	// isFrozen is set once the held bytes are left to the gateway's next process.
+	isFrozen bool
 }
 
 // Send implements [End]. It returns before the broker has the messages that wait, unless those fill the queue.
@@ -103,7 +107,7 @@ func (e *pacedEnd) Send(b []byte) error {
 	e.write(b[unsent:])
 
 	e.release()
-	for e.isFull() {
+	for e.isFull() && !e.isFrozen {
 		e.shrunk.Wait()
 	}
 	return e.err
@@ -161,6 +165,10 @@ func (e *pacedEnd) hold(b []byte) {
 
 // release sends the held packets that the quota permits, and sets the timer for the others.
 func (e *pacedEnd) release() {
+	if e.isFrozen {
+		return
+	}
+
 	n := 0
 	for n < len(e.held) && e.admit(e.held[n:]) {
 		var packet mqttpacket.Framer
@@ -222,18 +230,19 @@ func (e *pacedEnd) write(b []byte) {
 }
 
 // awaitRelease waits until no bytes are held, and returns the failure that has discarded any.
-func (e *pacedEnd) awaitRelease() error {
+// It also returns if the bytes are left to the next process.
+func (e *pacedEnd) awaitRelease() (isLeft bool, _ error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	for len(e.held) > 0 {
+	for len(e.held) > 0 && !e.isFrozen {
 		e.shrunk.Wait()
 	}
-	return e.err
+	return len(e.held) > 0, e.err
 }
 
 // CloseWrite implements [End].
 func (e *pacedEnd) CloseWrite() error {
-	if err := e.awaitRelease(); err != nil {
+	if isLeft, err := e.awaitRelease(); isLeft || err != nil {
 		return err
 	}
 	return e.End.CloseWrite()
@@ -241,7 +250,7 @@ func (e *pacedEnd) CloseWrite() error {
 
 // Flush implements [End].
 func (e *pacedEnd) Flush() {
-	_ = e.awaitRelease() // The caller resets the connection in any case.
+	_, _ = e.awaitRelease() // The caller resets the connection in any case.
 	e.End.Flush()
 }
 

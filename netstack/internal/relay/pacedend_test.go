@@ -244,7 +244,7 @@ func TestDrainWaitsForPacedMessages(t *testing.T) {
 		sendAll(t, end, connectPacket)
 		sendAll(t, end, publications(count, atMostOnce, 10)...)
 		g := &Group{Counters: new(Counters), Memory: budget.New(1<<30, 1<<20)}
-		go g.Splice(new(quotaBroker), end, endedOrigin{})
+		go g.Splice(new(quotaBroker), end, Label{Origin: endedOrigin{}})
 		synctest.Wait()
 
 		Drain([]*Group{g}, time.Now().Add(30*time.Second))

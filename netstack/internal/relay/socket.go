@@ -23,7 +23,10 @@ type Socket struct {
 	closing sync.Once
 	closed  chan struct{} // Reset and Close close it.
 	// isSending is set during Send, and stays set if that fails.
-	isSending atomic.Bool
+	isSending     atomic.Bool
+	isWriteClosed atomic.Bool
+	// frozen is nil unless the socket is left to the gateway's next process.
+	frozen atomic.Pointer[Frozen]
 
 	// These fields are the argument and the results of poll.
 	memory *budget.Budget
@@ -60,19 +63,16 @@ func (e *Socket) Receive(memory *budget.Budget) (*budget.Chunk, int, error) {
 			w.WaitRead()
 		}
 		c := memory.Chunk()
-		n, err := e.Conn.Read(c.Bytes)
+		n, err := Read(e, c.Bytes)
 		if n == 0 && err != nil {
 			memory.Put(c)
-			if err == io.EOF {
-				err = EndOfFile(e)
-			}
 			return nil, 0, err
 		}
 		return c, n, nil // The next Read repeats any error.
 	}
 	e.memory = memory
 	if err := e.raw.Read(e.poll); err != nil {
-		return nil, 0, err
+		return nil, 0, e.readError(err)
 	}
 	c := e.got
 	e.got = nil
@@ -80,16 +80,30 @@ func (e *Socket) Receive(memory *budget.Budget) (*budget.Chunk, int, error) {
 	case e.err == nil && e.n > 0:
 		return c, e.n, nil
 	case e.err == nil:
-		e.err = EndOfFile(e)
+		e.err = e.endOfFile()
 	}
 	memory.Put(c)
 	return nil, 0, e.err
 }
 
+// Read is like the Read of the socket's connection, for a layer that has its own buffer. Like Receive, it does not
+// take a reset for an end of file.
+func Read(e *Socket, b []byte) (int, error) {
+	n, err := e.Conn.Read(b)
+	if err == io.EOF {
+		return n, e.endOfFile()
+	}
+	return n, e.readError(err)
+}
+
 // Send implements [End].
 func (e *Socket) Send(b []byte) error {
 	e.isSending.Store(true)
-	_, err := e.Conn.Write(b)
+	n, err := e.Conn.Write(b)
+	if f := e.interruption(err); f != nil {
+		f.Keep(b[n:])
+		err = nil
+	}
 	e.isSending.Store(err != nil)
 	return err
 }
@@ -97,9 +111,13 @@ func (e *Socket) Send(b []byte) error {
 // CloseWrite implements [End]. It resets a connection that cannot half-close, which makes [Splice]
 // end both directions.
 func (e *Socket) CloseWrite() error {
+	if e.frozen.Load() != nil { // The next process finds the end of file again, behind the bytes that it has to send.
+		return nil
+	}
 	if c, ok := e.Conn.(interface{ CloseWrite() error }); ok {
 		err := c.CloseWrite()
 		if err == nil {
+			e.isWriteClosed.Store(true)
 			e.setLinger(lingerClose) // The bytes before the FIN now outlast the process.
 		}
 		return err
@@ -108,9 +126,9 @@ func (e *Socket) CloseWrite() error {
 	return net.ErrClosed
 }
 
-// EndOfFile returns the error for a read of the socket that has found an end of file. The kernel reports a reset only
+// endOfFile returns the error for a read of the socket that has found an end of file. The kernel reports a reset only
 // once, so after a Send has taken it, the read cannot tell it from a FIN.
-func EndOfFile(e *Socket) error {
+func (e *Socket) endOfFile() error {
 	if e.isSending.Load() && e.isDisconnected() {
 		return system.ECONNRESET
 	}

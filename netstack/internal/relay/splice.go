@@ -29,14 +29,14 @@ type End interface {
 
 // Splice copies bytes between a and b until both have half-closed. If either breaks, both are reset, after the other
 // has been given all bytes that had arrived from the broken one. It closes both before it returns.
-func Splice(a, b End, memory *budget.Budget) {
-	newDirection(b, a, memory).splice()
-}
+func Splice(a, b End, memory *budget.Budget) { newRelay(a, b, memory).run() }
 
 // A direction is one half of a splice.
 type direction struct {
+	relay    *Relay
 	dst, src End
 	memory   *budget.Budget
+	outcome  outcome // The relay's lock guards outcome.
 	// moved gets a token for each chunk that dst has taken.
 	moved chan struct{}
 	// sent counts the bytes of those chunks.
@@ -45,26 +45,20 @@ type direction struct {
 	ended chan struct{}
 }
 
-func newDirection(dst, src End, memory *budget.Budget) *direction {
-	return &direction{dst: dst, src: src, memory: memory, moved: make(chan struct{}, 1), ended: make(chan struct{})}
-}
-
-// splice runs the direction and its reverse, and then closes both ends.
-func (d *direction) splice() {
-	back := newDirection(d.src, d.dst, d.memory)
-	var running sync.WaitGroup
-	running.Go(func() { back.run(d) })
-	d.run(back)
-	running.Wait()
-	d.src.Close()
-	d.dst.Close()
+func newDirection(r *Relay, dst, src End, memory *budget.Budget) *direction {
+	return &direction{
+		relay: r, dst: dst, src: src, memory: memory, moved: make(chan struct{}, 1), ended: make(chan struct{}),
+	}
 }
 
 // run copies the direction's bytes, and passes on how they end.
 func (d *direction) run(reverse *direction) {
 	readErr, writeErr := d.copy()
 	close(d.ended)
-	switch {
+	switch released := d.relay.noteEnd(d, readErr, writeErr); {
+	case released != nil:
+		<-released
+		d.reset()
 	case readErr != nil:
 		d.dst.Flush()
 		d.reset()

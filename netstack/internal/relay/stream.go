@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 
+	"sheaf/internal/base/carryover"
 	"sheaf/netstack/internal/budget"
 )
 
@@ -89,5 +90,8 @@ func (e StreamEnd) Receive(memory *budget.Budget) (*budget.Chunk, int, error) {
 
 // Flush implements [End].
 func (e StreamEnd) Flush() { Flush(e.Stream) }
+
+// Parts implements [carryover.Saver].
+func (e StreamEnd) Parts() []carryover.Part { return carryover.PartsOf(e.Stream) }
 
 func (StreamEnd) backlog() Backlog { return Backlog{} }

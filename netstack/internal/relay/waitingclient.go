@@ -2,8 +2,10 @@ package relay
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"sheaf/internal/base/carryover"
 	"sheaf/netstack/internal/budget"
 )
 
@@ -22,6 +24,8 @@ type WaitingClient struct {
 	End
 	memory *budget.Budget
 	done   chan struct{} // done is closed when reading ahead has stopped.
+	// hasCaughtUp is set once the relay has passed on all but the last read's bytes.
+	hasCaughtUp atomic.Bool
 
 	mu sync.Mutex
 	// ahead holds the bytes that have been read and not yet received. It is owned, and charged to memory.
@@ -79,6 +83,7 @@ func (c *WaitingClient) Receive(memory *budget.Budget) (*budget.Chunk, int, erro
 	if chunk, n := c.take(memory); n > 0 {
 		return chunk, n, nil
 	}
+	c.hasCaughtUp.Store(true)
 	<-c.done // A read cannot be cancelled, so the last one may still add bytes.
 	if chunk, n := c.take(memory); n > 0 {
 		return chunk, n, nil
@@ -103,6 +108,14 @@ func (c *WaitingClient) take(memory *budget.Budget) (*budget.Chunk, int) {
 	c.ahead = c.ahead[n:]
 	c.memory.Charge(-int64(n))
 	return chunk, n
+}
+
+// Parts implements [carryover.Saver]. Until the relay has caught up, a read that parks would not show that it is at rest.
+func (c *WaitingClient) Parts() []carryover.Part {
+	if !c.hasCaughtUp.Load() {
+		return nil
+	}
+	return carryover.PartsOf(c.End)
 }
 
 // Close implements [End]. It discards the bytes that have not been received.

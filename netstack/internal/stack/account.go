@@ -38,6 +38,8 @@ type account struct {
 	isDialled bool                     // isDialled is set if the stack has opened the connection.
 	handover  atomic.Pointer[handover] // handover is nil until the other side has sent a retained message.
 
+	conn atomic.Pointer[conn] // conn is nil until a client's handshake is complete.
+
 	isReaderIdle atomic.Bool // isReaderIdle is set if the last read has found nothing.
 
 	// mu guards the fields below. Take it after the endpoint's lock, whose holder may be waiting for Stack.Read.

@@ -22,6 +22,8 @@ type endpoint struct {
 	closing chan struct{} // Once this is closed, writers no longer block.
 	closed  chan struct{} // Once this is closed, no more packets are queued.
 	dropped atomic.Uint64
+	// isFrozen is set while no packet passes in either direction.
+	isFrozen atomic.Bool
 }
 
 func newEndpoint(mtu, queue int) *endpoint {
@@ -81,6 +83,9 @@ func copyPacket(dst []byte, p *stack.PacketBuffer) int {
 
 // WritePackets implements stack.LinkWriter.
 func (e *endpoint) WritePackets(packets stack.PacketBufferList) (int, tcpip.Error) {
+	if e.isFrozen.Load() {
+		return packets.Len(), nil
+	}
 	for _, p := range packets.AsSlice() {
 		q := p.Clone() // TCP keeps the original for retransmission.
 		if !e.push(q, !expendable(p)) {

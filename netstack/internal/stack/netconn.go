@@ -36,7 +36,7 @@ type netConn struct {
 
 // DialConn is like Dial for a relay that expects a socket. That relay must have reserved its own memory.
 func (s *Stack) DialConn(ctx context.Context, source, to netip.AddrPort) (net.Conn, error) {
-	c, err := s.dial(ctx, source, to, budget.EndpointCost)
+	c, err := s.dial(ctx, source, to, budget.EndpointCost, nil)
 	if err != nil {
 		return nil, &net.OpError{
 			Op:     "dial",
@@ -82,6 +82,10 @@ func (c *netConn) read(b []byte) (int, error) {
 		if c.readErr != nil {
 			return 0, c.readErr
 		}
+		if f := c.frozen.Load(); f != nil {
+			f.Park(c.broken)
+			return 0, net.ErrClosed
+		}
 		select {
 		case <-c.readable:
 		case <-expired:
@@ -106,13 +110,6 @@ func (c *netConn) take(b []byte) (n int) {
 	return n + more
 }
 
-func (c *netConn) wakeReader() {
-	select {
-	case c.readable <- struct{}{}:
-	default:
-	}
-}
-
 func (c *netConn) Write(b []byte) (int, error) {
 	c.writeMu.Lock()
 	defer c.writeMu.Unlock()
@@ -130,6 +127,9 @@ func (c *netConn) Close() error {
 	wasClosed := c.isClosed.Swap(true)
 	if wasClosed {
 		return net.ErrClosed
+	}
+	if c.frozen.Load() != nil { // Only a reset ends a parked read.
+		c.Reset()
 	}
 	c.wakeReader()
 	c.readMu.Lock()

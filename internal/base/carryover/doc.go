@@ -1,0 +1,17 @@
+// Package carryover has the state with which a gateway's next process continues the connections that end in the gateway.
+// All that crosses a restart is declared here, so this package is also the definition of the stored format.
+//
+//	State                       state.go
+//	  Peer                      peer.go   the session of split mode with one other gateway, and its streams
+//	  Relay                     relay.go  two ends, between which the gateway copies bytes
+//	    End                               a connection of a stack, a socket of the kernel, or a stream
+//	      TCP                   tcp.go    the sequence numbers and options of a stack's connection
+//	      TLS                   tls.go    the secrets and counters of a session that the gateway terminates
+//
+// Each layer of a relay saves itself as a [Part]. Package engine/restart takes the steps of a restart.
+//
+// The format is JSON with the names of the Go fields. A release reads the state of the one before it, so a field may be
+// added only if its zero value is right for an older state. Any other change needs a new [Version].
+//
+// A state holds session keys. It must stay in memory, and be used at most once, because a second use repeats nonces.
+package carryover

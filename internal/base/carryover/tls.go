@@ -1,0 +1,4 @@
+package carryover
+
+// A TLS is a session that the gateway terminates.
+type TLS struct{}
