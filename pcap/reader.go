@@ -67,7 +67,7 @@ type Reader struct {
 //
 // The error is a *FileError if r is empty, damaged or no capture (then wrapping
 // ErrFormat), and a *LinkTypeError for a classic pcap file of a link type that
-// is not supported.
+// is not supported. A zstd file can also cause ErrLargeWindow.
 func NewReader(r io.Reader) (*Reader, error) {
 	src, err := newSource(r)
 	if err != nil {

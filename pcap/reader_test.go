@@ -100,9 +100,20 @@ func TestReaderZstdDamage(t *testing.T) {
 	if got, err := readAll(t, z); !errors.Is(err, zstd.ErrCRCMismatch) {
 		t.Errorf("wrong checksum: got %d packets, %v", len(got), err)
 	}
-	// A window of 1 GiB: magic, no flags, 2^(10 + 20).
-	if _, err := NewReader(bytes.NewReader(hexBytes("28b52ffd 00 a0", "000000", strings.Repeat("00", 20)))); !errors.Is(err, zstd.ErrWindowSizeExceeded) {
-		t.Errorf("a window of 1 GiB: got %v", err)
+}
+
+func TestZstdWindowLimit(t *testing.T) {
+	// Each frame has the magic number, the flags, the window or the size of the content, and one empty block.
+	for header, isTooLarge := range map[string]bool{
+		"00 88":       false, // 2^(10 + 17)
+		"00 89":       true,  // an eighth more
+		"a0 00000008": false, // a single segment of 128 MiB
+		"a0 01000008": true,
+	} {
+		_, err := Decompress(bytes.NewReader(hexBytes("28b52ffd", header, "010000")))
+		if errors.Is(err, ErrLargeWindow) != isTooLarge {
+			t.Errorf("header %s: got %v, want an error about the window: %v", header, err, isTooLarge)
+		}
 	}
 }
 

@@ -17,6 +17,10 @@ const bufferSize = 64 << 10
 // memory is allocated only if the stream requires it.
 const maxWindow = 128 << 20
 
+// ErrLargeWindow is the error for a zstd file that needs more memory than the limit allows.
+var ErrLargeWindow = fmt.Errorf(
+	`its zstd window is larger than the limit of %d MiB; decompress the file first with "zstd -d --long=31"`, maxWindow>>20)
+
 // A source is the byte stream of a capture, decompressed.
 type source struct {
 	in  counter       // the caller's reader, with a count of the bytes read
@@ -39,7 +43,7 @@ func (c *counter) Read(p []byte) (int, error) {
 }
 
 // Decompress returns the content of r, which may be compressed with gzip or zstd. It lets a
-// caller that also accepts other formats inspect the first bytes. The error is a *FileError.
+// caller that also accepts other formats inspect the first bytes. The error is a *FileError or ErrLargeWindow.
 func Decompress(r io.Reader) (*bufio.Reader, error) {
 	s, err := newSource(r)
 	if err != nil {
@@ -49,6 +53,9 @@ func Decompress(r io.Reader) (*bufio.Reader, error) {
 }
 
 func compressionError(err error) error {
+	if errors.Is(err, ErrLargeWindow) {
+		return err
+	}
 	return &FileError{What: "the header of the compressed stream is damaged", Err: unexpected(err)}
 }
 
@@ -66,6 +73,9 @@ func newSource(r io.Reader) (*source, error) {
 		}
 		s.br = bufio.NewReaderSize(z, bufferSize)
 	case bytes.HasPrefix(magic, []byte{0x28, 0xb5, 0x2f, 0xfd}): // RFC 8878 section 3.1.1
+		if windowOf(s.raw) > maxWindow {
+			return nil, ErrLargeWindow
+		}
 		// With a concurrency of 1, the decoder starts no goroutines and needs no Close.
 		z, err := zstd.NewReader(s.raw, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindow))
 		if err != nil {
@@ -74,6 +84,20 @@ func newSource(r io.Reader) (*source, error) {
 		s.br = bufio.NewReaderSize(z, bufferSize)
 	}
 	return s, nil
+}
+
+// windowOf returns the window of the zstd frame that comes next, or 0 if its header is damaged. The decoder's own error
+// for a large window is also that for some kinds of damage.
+func windowOf(r *bufio.Reader) uint64 {
+	head, _ := r.Peek(zstd.HeaderMaxSize)
+	var h zstd.Header
+	switch {
+	case h.Decode(head) != nil:
+		return 0
+	case h.SingleSegment: // RFC 8878 section 3.1.1.1.2
+		return h.FrameContentSize
+	}
+	return h.WindowSize
 }
 
 // archives lists the magic numbers of unsupported compression formats, so that errors can name them.

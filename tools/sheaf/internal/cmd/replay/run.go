@@ -306,7 +306,7 @@ func headerError(err, reading error) error {
 	switch {
 	case reading != nil:
 		return fmt.Errorf("cannot be read: %w", reading)
-	case errors.As(err, &link):
+	case errors.As(err, &link), errors.Is(err, pcap.ErrLargeWindow):
 		return err
 	case errors.Is(err, pcap.ErrFormat):
 		return fmt.Errorf("%w; expected %s", err, captureFile)
