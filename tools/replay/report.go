@@ -93,6 +93,8 @@ type Synthesised struct {
 	Clients  uint64 `json:"clients"`
 	// Retained counts the retained messages that were left out. Messages excludes them.
 	Retained uint64 `json:"retained,omitempty"`
+	// LacksTopics is set if no topics show that the records of the log are messages.
+	LacksTopics bool `json:"lacks_topics,omitempty"`
 }
 
 // Exact reports whether every packet came out as it went in. If an Error ended the replay early, it

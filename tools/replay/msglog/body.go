@@ -11,9 +11,13 @@ import (
 // A bodyFormat reads lines that have a time and a payload, but no topic.
 type bodyFormat struct{ *text }
 
-// detectBodies returns nil unless most lines have a time and a JSON payload. If the user has said that there are no
-// topics, the payload can be any text.
+// detectBodies returns nil unless most lines have a time, and then JSON or numbers. If the user has said that there are
+// no topics, the payload can be any text.
 func detectBodies(t *text, lines []string) *bodyFormat {
+	const parts = 2
+	if t.names.highestNumber() > parts {
+		return nil
+	}
 	lines = slices.DeleteFunc(slices.Clone(lines), isFiller)
 	fitting := 0
 	for i, line := range lines {
@@ -23,7 +27,7 @@ func detectBodies(t *text, lines []string) *bodyFormat {
 		if t.names.denies(roleTopic) {
 			_, _, ok = cutBody(line)
 		}
-		if ok {
+		if ok || hasOnlyReadings(line) {
 			fitting++
 		} else if _, _, hasTime := cutBody(line); i == 0 && !hasTime {
 			return nil // The lines may be a table below a title.
@@ -49,6 +53,13 @@ func cutJSON(line string) (at, payload string, ok bool) {
 	lastWord := at[strings.LastIndexAny(at, " "+separators)+1:]
 	endsTime := strings.IndexFunc(lastWord, unicode.IsDigit) == 0 || lastWord == strings.ToUpper(lastWord)
 	return at, unquote(line[len(before):]), endsTime && isTime(at)
+}
+
+// hasOnlyReadings reports whether a line has a time and then numbers, with spaces between them.
+func hasOnlyReadings(line string) bool {
+	at, rest, ok := cutTime(line, " ")
+	isText := func(word string) bool { return !isNumber(word) }
+	return ok && isTimeValue(at) && !slices.ContainsFunc(strings.Fields(rest), isText)
 }
 
 // cutBody splits a line after its time.

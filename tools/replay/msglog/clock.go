@@ -16,6 +16,9 @@ import (
 // maxSeconds is the latest time that a pcap file can hold.
 const maxSeconds = 1<<32 - 1
 
+// maxTime bounds the text of a time.
+const maxTime = 80
+
 // A timestamp is a logged time. Some have two readings, and only the whole log shows which is meant.
 type timestamp struct {
 	// Readings are in microseconds since 1970, or noReading. An unambiguous time has two equal ones.
@@ -47,6 +50,23 @@ type clock struct {
 	notes *notes
 	// previous is the last time that lacked a date or a year. The next one is placed near it.
 	previous time.Time
+	// These describe the steps between times without a date: their sum, and the longest in each direction.
+	elapsed, longestForward, longestBack time.Duration
+}
+
+// doubts returns the cause and the remedy if times without a date seem to belong to several days, which would then
+// be replayed on top of each other. A log may have the newest message first.
+func (c *clock) doubts() []string {
+	const summerTime = time.Hour
+	step := c.longestBack
+	if c.elapsed < 0 {
+		step = c.longestForward
+	}
+	if step <= summerTime {
+		return nil
+	}
+	return []string{fmt.Sprintf("the times have no date and jump by %v against their order, so they may belong to several days; "+
+		"name the date with --fields date=NAME, or add --fields date= if they belong to one day", step.Round(time.Second))}
 }
 
 func (c *clock) stamp(f *fields) (timestamp, error) {
@@ -59,11 +79,11 @@ func (c *clock) stamp(f *fields) (timestamp, error) {
 		date = ""
 	}
 	if text == "" {
-		return timestamp{}, fmt.Errorf("no time: give the messages per second with --rate, or %s",
+		return timestamp{}, fmt.Errorf("%w: give the messages per second with --rate, or %s", errNoTime,
 			cmp.Or(f.untimed, "name the field that has the time with --fields time=NAME"))
 	}
 	if date != "" && onlyClock().MatchString(text) {
-		text = date + " " + text
+		text = plainDate(date) + " " + text
 	}
 	s, err := c.parse(text, v.unit, f.spreadsheet)
 	if err != nil {
@@ -73,10 +93,26 @@ func (c *clock) stamp(f *fields) (timestamp, error) {
 	return s, nil
 }
 
+// These three days begin the years 2000, 2100 and 1970 in a spreadsheet.
+const (
+	firstDay = 36526
+	lastDay  = 73051
+	unixDay  = 25569
+)
+
+// plainDate undoes what a spreadsheet does to a date: it saves the number of the day, or appends midnight.
+func plainDate(date string) string {
+	if day, err := strconv.Atoi(date); err == nil && day >= firstDay && day < lastDay {
+		return time.Unix(0, 0).UTC().AddDate(0, 0, day-unixDay).Format(time.DateOnly)
+	}
+	return anyClock().ReplaceAllString(date, "")
+}
+
+var errNoTime = errors.New("no time")
+
 var errTime = errors.New("expected a number since 1970, or a time such as 2026-01-31 09:00:00.250, before the year 2106")
 
 func (c *clock) parse(text string, unit time.Duration, spreadsheet bool) (s timestamp, err error) {
-	const maxTime = 80
 	if len(text) > maxTime {
 		return s, errTime
 	}
@@ -134,13 +170,7 @@ var epochUnits = []struct {
 }
 
 func (c *clock) fromNumber(text string, n float64, unit time.Duration, spreadsheet bool) (timestamp, error) {
-	const (
-		// The three days begin the years 2000, 2100 and 1970 in a spreadsheet.
-		firstDay   = 36526
-		lastDay    = 73051
-		unixDay    = 25569
-		firstEpoch = 1e8
-	)
+	const firstEpoch = 1e8
 	micros := func(n float64, unit time.Duration) int64 {
 		n *= float64(unit) / 1e3
 		if n >= 0 && n <= maxSeconds*1e6 {
@@ -180,10 +210,11 @@ const clockPattern = `(\d{1,2}):(\d\d)(?::(\d\d))?(?:[.,:](\d{1,9}))?[\s\x{a0}\x
 	` ?(?:[Zz]|UTC|GMT)? ?(?:([+-])(\d\d?):?(\d\d)?)?(?: ?[A-Z]{1,4}T\b| UTC| \(.*\))?`
 
 var (
-	anyClock   = lazyregexp.New(clockPattern)
-	onlyClock  = lazyregexp.New(`^` + clockPattern + `$`)
-	compactISO = lazyregexp.New(`^(\d{4})(\d\d)(\d\d)[T_ -](\d\d)(\d\d)(\d\d)`)
-	dateToken  = lazyregexp.New(`\d+|\pL+`)
+	anyClock    = lazyregexp.New(clockPattern)
+	onlyClock   = lazyregexp.New(`^` + clockPattern + `$`)
+	compactISO  = lazyregexp.New(`^(\d{4})(\d\d)(\d\d)[T_ -](\d\d)(\d\d)(\d\d)`)
+	compactDate = lazyregexp.New(`^((?:19|20)\d\d)(\d\d)(\d\d)$`)
+	dateToken   = lazyregexp.New(`\d+|\pL+`)
 
 	months   = strings.Fields("jan feb mar apr may jun jul aug sep oct nov dec")
 	weekdays = strings.Fields("mon tue wed thu fri sat sun")
@@ -240,6 +271,10 @@ func (c *clock) fromCalendar(text string) (timestamp, error) {
 	t := time.Date(undatedYear, 1, 1, 0, 0, 0, 0, time.UTC).Add(sinceMidnight)
 	if !c.previous.IsZero() {
 		t = t.Add(c.previous.Sub(t).Round(period))
+		step := t.Sub(c.previous)
+		c.elapsed += step
+		c.longestForward = max(c.longestForward, step)
+		c.longestBack = max(c.longestBack, -step)
 	}
 	c.previous = t
 	return exactly(t.UnixMicro()), nil
@@ -248,6 +283,7 @@ func (c *clock) fromCalendar(text string) (timestamp, error) {
 func (c *clock) onDate(date string, sinceMidnight time.Duration) (timestamp, error) {
 	var n []int
 	month := 0
+	date = compactDate().ReplaceAllString(date, "$1-$2-$3")
 	for _, token := range dateToken().FindAllString(strings.ToLower(date), -1) {
 		name := token[:min(3, len(token))]
 		if i, err := strconv.Atoi(token); err == nil {

@@ -53,7 +53,6 @@ type decoder struct {
 	messages  *messageFilter // messages is nil until the format is known.
 	clock     *clock         // clock is nil if times are ignored.
 	ledger    ledger
-	evidence  evidence
 	lookalike string // lookalike says what else the lines of the file seem to be, or is empty.
 }
 
@@ -78,15 +77,21 @@ func (d *decoder) Account() []string { return d.ledger.account() }
 // Doubts returns the cause and the remedy for each ambiguity so far.
 func (d *decoder) Doubts() []string {
 	isConfirmed := d.text.names.states(roleTopic) || d.text.names.states(rolePayload)
+	if l := &d.ledger; l.isComplete && l.records() == 1 && !l.hasClearTopic && !isConfirmed {
+		if advice := l.first.nestingAdvice(); advice != "" {
+			return []string{advice}
+		}
+	}
 	if other := cmp.Or(d.lookalike, d.ledger.lookalike()); other != "" && !isConfirmed {
 		return []string{
 			other + `; if it is a message log, add --fields topic=NAME, or --fields topic= if it has no topics`,
 		}
 	}
-	if doubts := d.ledger.doubts(); doubts != nil || len(d.text.names) > 0 { // Whoever names a field means a log.
-		return doubts
+	doubts := d.ledger.doubts()
+	if d.clock != nil && !d.text.names.states(roleDate) {
+		doubts = append(doubts, d.clock.doubts()...)
 	}
-	return d.evidence.doubts()
+	return doubts
 }
 
 // Notes returns the sentences that say how the log has been interpreted so far.
@@ -111,6 +116,7 @@ func (d *decoder) first() (logRecord, error) {
 	if isLines {
 		d.lookalike = lookalikeOfLines(sampleLines(d.text.sample()))
 	}
+	guessFields(d.text, format, d.clock != nil)
 	d.messages = newMessageFilter(d.text, format, &d.ledger)
 
 	r, err := d.next()
@@ -127,12 +133,16 @@ func (d *decoder) next() (r logRecord, err error) {
 	} else if err == nil {
 		r, err = f.record(d.text, d.clock)
 	}
+	if errors.Is(err, errNoTime) && f.lacksTopic {
+		if advice := f.nestingAdvice(); advice != "" {
+			err = fmt.Errorf("%w: %s", errNoTime, advice)
+		}
+	}
 	if err != nil {
 		return r, fmt.Errorf("line %d: %w", line, err)
 	}
 	r.Line = line
 	d.ledger.use(f, r.Retained)
-	d.evidence.add(f)
 	return r, nil
 }
 
@@ -170,6 +180,19 @@ var unreadable = []struct{ pattern, problem string }{
 
 const packetList = "this looks like a list of packets, and replay needs the capture itself"
 
+// otherJSON lists the exports that have times, but whose records are not messages.
+var otherJSON = []struct {
+	start   func() *regexp.Regexp
+	problem string
+}{
+	{
+		lazyregexp.New(`^\s*\{\s*"log"\s*:\s*\{(?s:.*)"(creator"\s*:\s*\{|startedDateTime")`),
+		"this looks like a browser's HAR file; for its HTTP requests, replay needs a capture; for its WebSocket messages, " +
+			"add --fields records=log.entries._webSocketMessages,payload=data (with b64=data instead if they are binary)",
+	},
+	{lazyregexp.New(`^[\s\[]*\{\s*"_?index"\s*:(?s:.*)"layers"\s*:\s*\{`), packetList},
+}
+
 // lookalikes lists other text that has a time and a word at the start of its lines.
 var lookalikes = []struct {
 	line    func() *regexp.Regexp
@@ -198,6 +221,11 @@ func lookalikeOfLines(lines []string) string {
 func detect(t *text, timed bool) (f format, likely bool, err error) {
 	sample := t.sample()
 	if jsonStart().Match(sample) {
+		for _, other := range otherJSON {
+			if len(t.names) == 0 && other.start().Match(sample) {
+				return nil, true, errors.New(other.problem)
+			}
+		}
 		return &jsonFormat{text: t}, true, nil
 	}
 	if err := usertext.CheckMark(sample); err != nil {
@@ -205,6 +233,9 @@ func detect(t *text, timed bool) (f format, likely bool, err error) {
 	}
 	lines := sampleLines(sample)
 	if f := detectNATS(t, lines); f != nil {
+		return f, true, nil
+	}
+	if f := detectInflux(t, lines); f != nil {
 		return f, true, nil
 	}
 	table, headerErr := detectTable(t, lines)
@@ -225,23 +256,25 @@ func detect(t *text, timed bool) (f format, likely bool, err error) {
 	if t.names.needHeader() {
 		return nil, true, missingField(t, lines)
 	}
-	if headerErr != nil {
-		return tableWithoutTopic(t, lines, headerErr)
+	g := findGrid(lines)
+	if headerErr != nil && !g.isData(1) {
+		return tableWithoutTopic(t, lines, g, headerErr)
 	}
 	if f := detectBodies(t, lines); f != nil {
 		return f, true, nil
 	}
+
 	layout, likely := detectLines(t, lines)
-	if timed && !layout.readsFirst(lines) {
-		if err := explainTable(lines); err != nil {
-			t.notes = nil // They describe the layout, which is not used.
-			return tableWithoutTopic(t, lines, err)
-		}
-	}
-	if err := layout.checkColumns(lines, timed); err != nil {
+	switch {
+	case g == nil:
+	case g.suitsBetter(layout, timed):
+		t.notes = nil // They describe the layout, which is not used.
+		return tableWithoutTopic(t, lines, g, nil)
+	case timed && !layout.readsFirst(lines):
 		t.notes = nil
-		return nil, true, err
+		return tableWithoutTopic(t, lines, g, g.refusal())
 	}
+	layout.noteColumns(lines)
 	return layout, likely, nil
 }
 

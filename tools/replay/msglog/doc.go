@@ -3,16 +3,18 @@
 //
 //	text -> Reader -> Message -> Synthesiser -> pcap.Packet
 //
-// A log is JSON, CSV, or the output of mosquitto_sub or "nats sub". docs/reference/recordings.md lists the forms.
+// A log is JSON, CSV, InfluxDB's line protocol, or the output of mosquitto_sub or "nats sub".
+// docs/reference/recordings.md lists the forms.
 // The Reader sorts the messages by time, and leaves out retained ones.
 //
 // # Formats
 //
 // Inside the Reader, a decoder recognises the format and parses the records:
 //
-//	bytes -> text -> JSON, table, nats, bodies or lines -> fields -> messageFilter -> logRecord
+//	bytes -> text -> JSON, table, nats, influx, bodies or lines -> fields -> messageFilter -> logRecord
 //
-// The start of the text decides the format. Whatever the text does not state, such as the unit
+// The start of the text decides the format. If no usual name shows the time or the date of a table or of JSON, a guess
+// finds them by the values in the first 64 KiB. Whatever the text does not state, such as the unit
 // of its times, is reported in a note. A ledger accounts for every record and field, and raises a doubt if
 // what was left out may decide a forecast. [Fields] from the user settle the doubt.
 //

@@ -32,6 +32,7 @@ const (
 	roleQoS
 	roleRetain
 	roleSent
+	roleRecords // roleRecords is the JSON array that has the messages. Only the user can name it.
 	roles
 )
 
@@ -82,6 +83,10 @@ var units = map[string]time.Duration{
 // A column is a name in a table's header or a JSON key.
 type column struct {
 	name string
+	// address is the number of a table's column, or the path of a JSON field. isNested is set if that path has several keys.
+	address  string
+	isNested bool
+
 	role role
 	rank int           // If several columns have the same role, the one with the lowest rank is used.
 	unit time.Duration // unit is zero unless the name states the unit of a time.
@@ -98,7 +103,7 @@ func parseColumn(name string) column {
 	if len(name) > maxName {
 		return column{}
 	}
-	c := column{name: name}
+	c := column{name: name, address: name}
 	var all, essential string
 	for _, w := range word().FindAllString(name, -1) {
 		w = strings.ToLower(w)
@@ -158,6 +163,8 @@ type fields struct {
 	size    int
 	// isPositional is set if the members are named by their positions in a line.
 	isPositional bool
+	// isJSON is set if the texts of the members are JSON values.
+	isJSON bool
 	// lacksTopic is set if the topic is assumed, and isWhole if the payload is the whole record.
 	lacksTopic, isWhole bool
 	// spreadsheet marks a row of a table, whose numbers a spreadsheet may have rewritten.
@@ -176,7 +183,9 @@ func (f *fields) set(c column, text string) { f.offer(value{column: c, text: tex
 func (f *fields) add(c column, text string) {
 	v := value{column: c, text: text, present: true, position: len(f.members) + 1}
 	f.offer(v)
-	f.size += len(text)
+	if !c.isNested {
+		f.size += len(text)
+	}
 	if len(f.members) < maxColumns {
 		f.members = append(f.members, v)
 	}
@@ -278,6 +287,12 @@ func (f *fields) payload(t *text) ([]byte, error) {
 		encoding = "hex"
 	case !f.has(rolePayload):
 		return nil, errors.New(`expected "payload", "b64" or "hex"; name another field with --fields payload=NAME, or add --fields payload= to use the whole record`)
+	}
+	if t.guess.isHex && !f.isWhole {
+		if payload, err := hex.DecodeString(text); err == nil {
+			t.notes.add("the payloads were read as hexadecimal where they are valid; if they are text, add --fields encoding=")
+			return payload, nil
+		}
 	}
 	switch encoding {
 	case "base64":

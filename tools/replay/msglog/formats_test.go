@@ -140,23 +140,31 @@ var formats = []struct{ name, text, want string }{
 	{"JSON in Markdown", "```json\n" + jsonA + jsonB + "\n```", two},
 	{"CSV with comments", "```csv\nt,topic,payload\n# restarted\n1e9,#a,1\n```", "0 #a 1"},
 	{"lines with comments", "# time, place\n1767600000 a/b 1\n// end", "0 a/b 1 | the lines were..."},
-	{"no known column", "when,celsius\nnoon,21\n", `error: line 1: this looks like CSV, but its header "when,celsius" has no topic column...`},
+	{"no known column", "when,celsius\nnoon,21\n", `error: line 1: this looks like CSV, but no column of "when,celsius" has dates with times...`},
 	{"no topic below a title", "Pumps\nDate/Time;bar;rpm\n1e9;1;2\n1000000000.5;1;2", "0 data 1e9;1;2 | 500 data 1000000000.5;1;2 | the lines above... | " + noTopic + wholeRecord},
 	{"slash in the header", "Date/Time,bar\n01/02/2026 10:00,1\n01/02/2026 10:01,1", "0 data 01/02/2026 10:00,1 | 60000 data ... | " + noTopic + wholeRecord + " | dates such as..."},
 	{"dots in the header", "ip.src,mqtt.len\n10.0.0.1,3\n10.0.0.1,3", "error: line 1: this looks like CSV..."},
 	{"no payload column", "time,topic\n1,a", `error: line 1: this looks like CSV, but its header "time,topic" has no payload column...`},
 	{"unknown columns", "time,sensor,celsius\n1e9,a,2", "0 data 1e9,a,2 | " + noTopic + wholeRecord},
-	{"extra cells", "payload,topic,t\n1,2,a,1e9", "error: line 2: the header has 3 columns, but this row has 4..."},
+	{"extra cells", "payload,topic,t\n1,2,a,1e9", "error: line 2: the table has 3 columns, but this row has 4..."},
 	{"open quote", "t,topic,payload\n1e9,a,\"x\n", "error: line 2: a quote is never closed..."},
 	{"unnamed QoS", "1767600000 1 a/b x", `the lines were... | error: line 1: found the number "1" in place of the topic...`},
-	{"no header", "a/b,41,0,False,1700000000.5,0.1\na/c,42,0,False,1700000001.5,1.0", "error: line 1: this looks like CSV without a header..."},
-	{"no header, with JSON and dates", `a/b;"{""x"":1}";2026-01-05 09:00:00;0`, "error: line 1: this looks like CSV without a header..."},
+	{"no header", "a/b,41,0,False,1700000000.5,0.1\na/c,42,0,False,1700000001.5,1.0",
+		"0 data a/b,41,... | 1000 data a/c,42,... | the table has no header... | the time was recognised... | " + noTopic + wholeRecord},
+	{"no header, with JSON and dates", `a/b;"{""x"":1}";2026-01-05 09:00:00;0` + "\na/c;{};2026-01-05 09:00:01;0",
+		"0 data a/b;... | 1000 data a/c;... | the table has no header... | the time was recognised... | " + noTopic + wholeRecord},
 	{"no header, with further columns", "1700000000,a/b,41,0,False", "0 a/b 41,0,False | the lines were... | several cells of each line were read as its payload..."},
 	{"no header and no times", "a/b,41", "the lines were... | error: line 1: no time: give the messages per second with --rate, or add a header row..."},
 	{"no times", "a/b 1", "error: line 1: no time: give the messages per second with --rate..."},
 	{"nats without times", "[#1] Received on \"a\"\n1\n", "error: line 1: no time: give the messages per second with --rate, or record with nats sub --timestamp"},
 	{"nats without payloads", "[#1] Received on \"a\"\n[#2] Received on \"a\"\n", "error: line 1: the message has no payload line..."},
 	{"damaged heading", "[#1] @ 1s Received on \"a\"\n1\n\n[#2]\u00a0Received", "0 a 1 | error: line 4: expected a heading of nats sub..."},
+	{"line protocol", "# DML\ncpu,host=a\\ b idle=1,n=2i 1767600000000000000\nmem s=\"x 1\" 1767600001500000000\nend",
+		`0 data cpu,host=a\ b idle=1,n=2i 1767600000000000000 | 1500 data mem s="x 1" 1767600001500000000 | the lines were read as InfluxDB's... | ` +
+			"the times were read as nano... | " + noTopic + " | error: line 4: expected a point..."},
+	{"line protocol without times", "cpu,host=a idle=1", "the lines were read as InfluxDB's... | error: line 1: no time..."},
+	{"line protocol as a payload", "1767600000 a/b cpu,host=a idle=1 1767600000", "0 a/b cpu,host=a idle=1 1767600000 | the lines were read as time..."},
+	{"Wireshark's JSON", `[{"_index":"packets","_source":{"layers":{"frame":{"frame.time_epoch":"1767600000.5"}}}}]`, "error: line 1: this looks like a list of packets..."},
 	{"xlsx", "PK\x03\x04\x14\x00xl/workbook.xml", "error: line 1: this looks like a spreadsheet..."},
 	{"xls", "\xd0\xcf\x11\xe0\xa1\xb1", "error: line 1: this looks like a spreadsheet..."},
 	{"XML", `<?xml version="1.0"?>`, "error: line 1: this looks like XML..."},
@@ -284,6 +292,10 @@ func FuzzReader(f *testing.F) {
 	}
 	for _, c := range formats {
 		f.Add(c.text, false)
+	}
+	for _, c := range timesByValue {
+		log, _ := shifts(c.header, c.line)
+		f.Add(log, false)
 	}
 	f.Fuzz(func(t *testing.T, text string, paced bool) {
 		r := NewReader(strings.NewReader(text), map[bool]float64{true: 10}[paced])

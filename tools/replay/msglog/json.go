@@ -38,9 +38,10 @@ var containers = strings.Fields("messages records rows items results entries eve
 // because an export may be one value that is larger than the memory.
 type jsonFormat struct {
 	*text
-	open       []byte // open holds the brackets around the current position.
-	size       int    // size counts the bytes of the current object.
-	members    []byte // members has the text of the current object's members, while it may become the payload.
+	open       []byte   // open holds the brackets around the current position.
+	paths      []string // paths has the path of each open bracket.
+	size       int      // size counts the bytes of the current object.
+	members    []byte   // members has the text of the current object's members, while it may become the payload.
 	columns    map[string]column
 	hasMessage bool // hasMessage is set once a complete message has been read.
 	// These describe the output of mosquitto_sub -F %J.
@@ -80,13 +81,13 @@ func (j *jsonFormat) message() (*fields, error) {
 			return nil, fmt.Errorf("the messages are nested more than %d deep", maxDepth-1)
 		case inObject || c == '{':
 			if !inObject {
-				j.enter(c)
+				j.enter(c, j.path())
 			}
 			if f, err := j.object(inObject); f != nil || err != nil {
 				return f, err
 			}
 		case c == '[':
-			j.enter(c)
+			j.enter(c, j.path())
 		case c == ']' && len(j.open) > 0:
 			j.leave()
 		default:
@@ -101,14 +102,24 @@ func (j *jsonFormat) message() (*fields, error) {
 
 var errCut = errors.New("the JSON is cut off; remove the incomplete message, or export it again")
 
-func (j *jsonFormat) enter(bracket byte) {
+// path returns the keys that lead to the current position.
+func (j *jsonFormat) path() string {
+	if len(j.paths) == 0 {
+		return ""
+	}
+	return j.paths[len(j.paths)-1]
+}
+
+func (j *jsonFormat) enter(bracket byte, path string) {
 	j.in.Discard(1)
 	j.open = append(j.open, bracket)
+	j.paths = append(j.paths, path)
 }
 
 func (j *jsonFormat) leave() {
 	j.in.Discard(1)
 	j.open = j.open[:len(j.open)-1]
+	j.paths = j.paths[:len(j.paths)-1]
 }
 
 // skipSpace returns the next significant byte without consuming it. It also skips comments, commas, and
@@ -162,7 +173,10 @@ func (j *jsonFormat) skipBlockComment() error {
 // object reads the members of the open object. It returns nil if the object is no message: either
 // it has entered a container, or it has read the members that follow one.
 func (j *jsonFormat) object(afterContainer bool) (*fields, error) {
-	var raw fields
+	if records := j.names[roleRecords]; records != "" && !strings.EqualFold(j.path(), records) {
+		return j.envelope(records)
+	}
+	raw := fields{isJSON: true}
 	j.members = j.members[:0]
 	for {
 		c, err := j.inside()
@@ -188,19 +202,24 @@ func (j *jsonFormat) object(afterContainer bool) (*fields, error) {
 		}
 		col := j.column(key[1 : len(key)-1])
 		if c == '[' && !raw.has(roleTopic) && j.isContainer(col.name) {
-			j.enter(c)
+			j.enter(c, j.path())
 			return nil, nil
 		}
 		text, ok := j.unescapedTopic(col)
 		if !ok {
-			if text, err = j.value(); err != nil {
-				return nil, err
-			}
+			text, err = j.value()
+		}
+		if err == errTooLong && c == '[' {
+			return nil, fmt.Errorf("%w; if the messages are nested in %.80q, add %s",
+				err, col.name, fieldsFlag(roleRecords, col.name))
+		} else if err != nil {
+			return nil, err
 		}
 		if col.role == roleTopic && col.rank > 0 && text[0] != '"' { // A "channel" may be the number of an input.
-			col = column{name: col.name}
+			col = j.guess.apply(column{name: col.name, address: col.address})
 		}
 		raw.add(col, text)
+		j.addNested(&raw, col.name, text)
 		if j.needsWhole(&raw) {
 			j.members = fmt.Appendf(j.members, "%s:%s,", key, text)
 		}
@@ -253,7 +272,7 @@ func (j *jsonFormat) column(key string) column {
 		if strings.Contains(key, `\`) {
 			json.Unmarshal([]byte(`"`+key+`"`), &name) // The key is a valid string.
 		}
-		c = j.names.column(name)
+		c = j.guess.apply(j.names.column(name))
 		if c.name != "" { // An overlong key has no name, and is not kept.
 			j.columns[key] = c
 		}
@@ -265,7 +284,7 @@ var firstTopic = lazyregexp.New(`(?i)^\[\s*\{[^\]]*"(topic|subject)"\s*:`)
 
 // isContainer reports whether the array that comes next holds messages, and is not a payload.
 func (j *jsonFormat) isContainer(key string) bool {
-	if j.names.roleOf(key) != roleNone {
+	if j.names.roleOf(key) != roleNone || j.names.states(roleRecords) {
 		return false
 	}
 	key = strings.ToLower(key)

@@ -68,6 +68,7 @@ type ledger struct {
 	rivalBytes, payloadBytes int
 	remarkBytes              int // remarkBytes is how much of rivalBytes a logger's own sentences can explain.
 
+	first   *fields     // first is the first record, which may turn out to be an envelope.
 	fields  []*fieldUse // fields has the first maxColumns names.
 	byName  map[string]*fieldUse
 	hasRole [roles]bool
@@ -89,6 +90,7 @@ func (l *ledger) field(c column) *fieldUse {
 
 // begin enters the fields of the next record.
 func (l *ledger) begin(f *fields) {
+	l.first = cmp.Or(l.first, f)
 	l.doubtful += l.trailer
 	l.trailer = 0
 	for _, m := range f.members {
@@ -133,7 +135,7 @@ func (l *ledger) use(f *fields, isRetained bool) {
 
 func (l *ledger) useMember(f *fields, m value) {
 	u := l.field(m.column)
-	u.isInWhole = u.isInWhole || f.isWhole
+	u.isInWhole = u.isInWhole || (f.isWhole && !m.isNested)
 	switch {
 	case f.uses(m):
 		u.role = m.role
@@ -159,11 +161,22 @@ func (l *ledger) useMember(f *fields, m value) {
 // finish ends the log. It returns an error if the user has named a field that no record has.
 func (l *ledger) finish() error {
 	l.isComplete = true
-	r := l.names.missing(func(r role) bool { return l.hasRole[r] })
+	if path := l.names[roleRecords]; path != "" && l.records() == 0 {
+		return fmt.Errorf("--fields names %.80q as the records, but the log has no objects there", path)
+	}
+	r := l.names.missing(func(r role) bool { return l.hasRole[r] || r == roleRecords })
 	if r == roleNone || l.records() == 0 {
 		return nil
 	}
-	return l.names.missingError(r, l.namesOf(func(*fieldUse) bool { return true }))
+	err := l.names.missingError(r, l.namesOf(func(*fieldUse) bool { return true }))
+	advice := l.first.pathAdvice(r, l.names[r])
+	if advice == "" || l.records() == 1 {
+		advice = cmp.Or(l.first.nestingAdvice(), advice)
+	}
+	if advice != "" {
+		return fmt.Errorf("%w; %s", err, advice)
+	}
+	return err
 }
 
 func (l *ledger) records() int { return l.used + l.retained + l.skipped }

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"unicode"
@@ -47,11 +46,8 @@ type linesFormat struct {
 	hex       bool
 }
 
-var (
-	hexPayload = lazyregexp.New(`^([0-9a-fA-F]{2})*$`)
-	// spacedTopic matches the rest of a topic with spaces, and the JSON object that shows its end.
-	spacedTopic = lazyregexp.New(`^([^{\["]+) (\{".*\})$`)
-)
+// spacedTopic matches the rest of a topic with spaces, and the JSON object that shows its end.
+var spacedTopic = lazyregexp.New(`^([^{\["]+) (\{".*\})$`)
 
 // detectLines chooses the layout that fits the most lines. Among equals it prefers one with a
 // time, and then the shortest topics.
@@ -80,9 +76,7 @@ func detectLines(t *text, lines []string) (best *linesFormat, likely bool) {
 	if best.separator != " " || best.time != timeAbsent {
 		t.notes.add(fmt.Sprintf("the lines were read as %s, separated by %q", layoutNames[best.time], best.separator))
 	}
-	// Short runs of digits are more likely to be numbers.
-	const leastHex = 16
-	best.hex = bestFit.hex == bestFit.lines && bestFit.hexLetters && bestFit.payloadBytes >= leastHex
+	best.hex = areHex(bestFit.payloads)
 	if best.hex {
 		t.notes.add("the payloads were read as hexadecimal; if they are text, " + recordJSON)
 	}
@@ -103,43 +97,33 @@ func (l *linesFormat) readsFirst(lines []string) bool {
 	return false
 }
 
-// checkColumns looks for CSV that lacks only its header, whose further columns would become part of the payloads.
-// That is an error if the needed times are among them, and otherwise gets a note.
-func (l *linesFormat) checkColumns(lines []string, timed bool) error {
-	const addHeader = `add a header row that names every column, with "time", "topic" and "payload" among them`
+// noteColumns looks for CSV that lacks only its header, whose further columns become part of the payloads.
+func (l *linesFormat) noteColumns(lines []string) {
 	if l.separator == " " {
-		return nil
+		return
 	}
-	var rows, wide, withTime int
+	var rows, wide int
 	for _, line := range lines {
 		_, _, payload, ok := l.split(line)
 		if !ok || isFiller(line) {
 			continue
 		}
 		rows++
-		cells, err := splitRow(line, l.separator, -1, func() (string, error) { return "", io.EOF })
-		if err != nil || len(cells) <= len(layoutRoles[l.time]) || json.Valid([]byte(payload)) {
-			continue
+		cells, err := splitLine(line, l.separator)
+		if err == nil && len(cells) > len(layoutRoles[l.time]) && !json.Valid([]byte(payload)) {
+			wide++
 		}
-		wide++
-		if slices.ContainsFunc(cells[1:], func(cell string) bool { return isTime(cell) && isAbsolute(cell) }) {
-			withTime++
-		}
-	}
-	if timed && l.time == timeAbsent && 2*withTime > rows {
-		return errors.New("this looks like CSV without a header; " + addHeader)
 	}
 	if 2*wide > rows {
-		l.notes.add("several cells of each line were read as its payload; if they are columns, " + addHeader)
+		l.notes.add("several cells of each line were read as its payload; " +
+			"if they are columns, name them by their numbers, as in --fields time=1,topic=2,payload=4")
 	}
-	return nil
 }
 
 // A fit counts the lines of a sample that suit a layout.
 type fit struct {
-	lines, paths, hex        int
-	topicBytes, payloadBytes int
-	hexLetters               bool
+	lines, paths, topicBytes int
+	payloads                 []string
 }
 
 func (l *linesFormat) fit(lines []string) (f fit) {
@@ -150,13 +134,9 @@ func (l *linesFormat) fit(lines []string) (f fit) {
 		}
 		f.lines++
 		f.topicBytes += len(topic)
-		f.payloadBytes += len(payload)
+		f.payloads = append(f.payloads, payload)
 		if strings.ContainsAny(strings.Trim(topic, "./"), "./") {
 			f.paths++
-		}
-		if hexPayload().MatchString(payload) {
-			f.hex++
-			f.hexLetters = f.hexLetters || strings.ContainsFunc(payload, unicode.IsLetter)
 		}
 	}
 	return f
@@ -223,7 +203,7 @@ func isAbsolute(at string) bool {
 // unquote removes the quoting of a CSV cell, if the text is exactly one.
 func unquote(text string) string {
 	if strings.HasPrefix(text, `"`) {
-		if cells, err := splitRow(text, "\n", -1, func() (string, error) { return "", io.EOF }); err == nil {
+		if cells, err := splitLine(text, "\n"); err == nil {
 			return cells[0]
 		}
 	}

@@ -2,8 +2,11 @@ package msglog
 
 import (
 	"fmt"
+	"maps"
 	"slices"
+	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"sheaf/internal/base/lazyregexp"
 	"sheaf/internal/base/usertext"
@@ -23,10 +26,12 @@ var roleLabels = [roles]string{
 	roleQoS:      "qos",
 	roleRetain:   "retain",
 	roleSent:     "direction",
+	roleRecords:  "records",
 }
 
 // Fields says which fields of a log have the time, the topic, the payload and so on. An empty name says that no
-// field has the role. A role without an entry is found by its usual names, so the zero value finds all of them.
+// field has the role. A name can also be the number of a column, or the keys of a nested field with dots between them.
+// A role without an entry is found by its usual names, so the zero value finds all of them.
 type Fields map[role]string
 
 // ParseFields parses a list such as "time=ts,topic=destination,payload=raw". "topic=" says that the log has no
@@ -46,7 +51,7 @@ func ParseFields(list string) (Fields, error) {
 				entry, strings.Join(roleLabels[roleNone+1:], ", "))
 		case n.states(r):
 			return nil, fmt.Errorf("%.80q: the %s is named twice", entry, roleLabels[r.kind()])
-		case n.roleOf(name) != roleNone:
+		case r != roleRecords && n.roleOf(name) != roleNone:
 			return nil, fmt.Errorf("%.80q: that field is the %s already", entry, roleLabels[n.roleOf(name)])
 		case r == rolePayload && parseColumn(name).role.kind() == rolePayload:
 			r = parseColumn(name).role // A field "hex" is still decoded.
@@ -96,7 +101,7 @@ func (n Fields) denies(r role) bool {
 // roleOf returns the role that the user has given to a field.
 func (n Fields) roleOf(field string) role {
 	for r, name := range n {
-		if name != "" && strings.EqualFold(name, field) {
+		if r != roleRecords && name != "" && strings.EqualFold(name, field) {
 			return r
 		}
 	}
@@ -110,6 +115,11 @@ func (n Fields) column(field string) column {
 		c.name = field // It may be too long for parseColumn.
 	}
 	return n.apply(c)
+}
+
+// nestedColumn returns a field inside a JSON record, which has no usual role.
+func (n Fields) nestedColumn(path string) column {
+	return column{name: path, address: path, isNested: true, role: n.roleOf(path)}
 }
 
 // apply replaces the usual role of a column with the user's.
@@ -140,9 +150,33 @@ func (n Fields) excludes(f *fields) bool {
 	}) != roleNone
 }
 
+// number returns the number that the user has given as the name for a role or one of its encodings, or else 0.
+func (n Fields) number(r role) int {
+	for named, name := range n {
+		if number, err := strconv.Atoi(name); err == nil && number > 0 && named.kind() == r.kind() {
+			return number
+		}
+	}
+	return 0
+}
+
+func (n Fields) highestNumber() (highest int) {
+	for r := range n {
+		highest = max(highest, n.number(r))
+	}
+	return highest
+}
+
+// withoutNumbers returns the entries that can be looked for in a header.
+func (n Fields) withoutNumbers() Fields {
+	words := maps.Clone(n)
+	maps.DeleteFunc(words, func(r role, name string) bool { return name != "" && n.number(r) > 0 })
+	return words
+}
+
 // needHeader reports whether a name is not just the position of a field in a line.
 func (n Fields) needHeader() bool {
-	return n.missing(func(r role) bool { return strings.Trim(n[r], "0123456789") == "" }) != roleNone
+	return n.withoutNumbers().missing(func(role) bool { return false }) != roleNone
 }
 
 // appearIn reports whether JSON text has a named field as a key.
@@ -161,5 +195,14 @@ func (n Fields) missingError(r role, fields []string) error {
 		return fmt.Errorf("--fields names %.80q as the %s, but the fields of this log have no names",
 			n[r], roleLabels[r])
 	}
-	return fmt.Errorf("--fields names %.80q as the %s, but the log has only %s", n[r], roleLabels[r], quoteAll(fields))
+	return fmt.Errorf("--fields names %.80q as the %s, but the log has only %s%s",
+		n[r], roleLabels[r], quoteAll(fields), codePageAdvice(fields))
+}
+
+// codePageAdvice returns a clause for the end of an error if the user cannot type the names of a header.
+func codePageAdvice(names []string) string {
+	if utf8.ValidString(strings.Join(names, " ")) {
+		return ""
+	}
+	return "; the header is not UTF-8, so save the file as UTF-8, or name a column by its number"
 }

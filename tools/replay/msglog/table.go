@@ -1,12 +1,13 @@
 package msglog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
-	"unicode/utf8"
 )
 
 // separators lists the characters that may stand between the cells of a row.
@@ -20,42 +21,75 @@ const (
 
 var errTooManyColumns = fmt.Errorf("more than %d columns", maxColumns)
 
-// A table is CSV with a header row. It does not use encoding/csv, because that neither bounds a
+// A table is CSV. It does not use encoding/csv, because that neither bounds a
 // row nor reads an unquoted JSON payload, which is what mosquitto_sub -F writes.
 type table struct {
 	*text
 	separator  string
+	header     string // header is empty if the table has none, and the rows then begin after headerLine.
 	headerLine int
-	header     string
+	titles     []string // titles has the cells of the header, or else the numbers of the columns.
 	columns    []column
-	needed     int // needed is the number of cells up to the last one that has a role.
+	needed     int    // needed is the number of cells up to the last one that has a role.
+	untimed    string // untimed is the advice for a row without a time.
+}
+
+func newTable(t *text, separator, header string, headerLine int, titles []string) *table {
+	tb := &table{text: t, separator: separator, header: header, headerLine: headerLine}
+	for _, title := range titles {
+		tb.titles = append(tb.titles, strings.TrimSpace(title))
+	}
+	tb.untimed = "name the column that has the time with --fields time=NAME" + codePageAdvice(titles)
+	tb.assignRoles()
+	return tb
+}
+
+// assignRoles finds the role of each column from its title, its number and the guess.
+func (tb *table) assignRoles() {
+	tb.columns = nil
+	tb.needed = 0
+	for i, title := range tb.titles {
+		number := strconv.Itoa(i + 1)
+		c := tb.names.column(title)
+		if r := tb.names.roleOf(number); r != roleNone && !slices.Contains(tb.titles, number) {
+			c.role = r
+			c.rank = 0
+		}
+		c.name = cmp.Or(c.name, number)
+		c.address = number
+		c = tb.guess.apply(c)
+
+		tb.columns = append(tb.columns, c)
+		if c.role != roleNone {
+			tb.needed = len(tb.columns)
+		}
+	}
 }
 
 // A tableHeader is a line that may name the columns of a table.
 type tableHeader struct {
-	*table
-	names []string
-	found fields // found has the roles of the names.
+	text      string
+	line      int
+	separator string
+	names     []string
+	found     fields // found has the roles of the names.
 }
+
+func (h *tableHeader) table(t *text) *table { return newTable(t, h.separator, h.text, h.line, h.names) }
 
 // headers returns each way to read one of the first lines as a header.
 func headers(t *text, lines []string) (all []*tableHeader) {
+	named := t.names.withoutNumbers() // A number fits any line.
 	for i, line := range lines[:min(len(lines), maxTitleRows+1)] {
 		for _, separator := range separators {
-			names, err := splitRow(line, string(separator), -1, func() (string, error) { return "", io.EOF })
+			names, err := splitLine(line, string(separator))
 			if err != nil || len(names) < 2 || strings.Contains(line, `":`) { // That would be a JSON payload.
 				continue
 			}
-			h := &tableHeader{
-				table: &table{text: t, separator: string(separator), headerLine: i + 1, header: line},
-				names: names,
-			}
+			h := &tableHeader{text: line, line: i + 1, separator: string(separator), names: names}
 			for _, name := range names {
-				c := t.names.column(strings.TrimSpace(name))
-				h.columns = append(h.columns, c)
-				if c.role != roleNone {
+				if c := named.column(strings.TrimSpace(name)); c.role != roleNone {
 					h.found.set(c, name)
-					h.needed = len(h.columns)
 				}
 			}
 			all = append(all, h)
@@ -70,7 +104,7 @@ func wideHeader(sample []byte) error {
 	lines := strings.SplitN(string(sample), "\n", maxTitleRows+2)
 	for i, line := range lines[:min(len(lines), maxTitleRows+1)] {
 		for _, separator := range separators {
-			_, err := splitRow(line, string(separator), -1, func() (string, error) { return "", io.EOF })
+			_, err := splitLine(line, string(separator))
 			first, _, _ := strings.Cut(line, string(separator))
 			beginsMessage := strings.ContainsAny(first, "0123456789/{[")
 			if err == errTooManyColumns && !beginsMessage {
@@ -93,16 +127,16 @@ func detectTable(t *text, lines []string) (*table, error) {
 		hasKnownColumn := h.found.hasTime() || h.found.has(roleTopic) || h.found.hasPayload()
 		switch {
 		case t.names.needHeader():
-			if t.names.missing(h.found.has) == roleNone {
-				return h.table, nil
+			if t.names.withoutNumbers().missing(h.found.has) == roleNone {
+				return h.table(t), nil
 			}
-		case h.found.has(roleTopic) && (h.found.hasPayload() || t.names.denies(rolePayload)):
-			return h.table, nil
-		case closest != nil, isFiller(h.header):
+		case h.found.has(roleTopic) && (h.found.hasPayload() || t.names.states(rolePayload)):
+			return h.table(t), nil
+		case closest != nil, isFiller(h.text):
 		case slices.Contains(h.names, "messages") && slices.Contains(h.names, "clientId"):
 			closest = errOldMQTTX
-		case h.headerLine == 1 && hasKnownColumn && !strings.Contains(h.names[0], "/"):
-			closest = missingColumn(h.header, h.names)
+		case h.line == 1 && hasKnownColumn && !strings.Contains(h.names[0], "/"):
+			closest = missingColumn(h.text, h.names)
 		}
 	}
 	return nil, closest
@@ -111,63 +145,52 @@ func detectTable(t *text, lines []string) (*table, error) {
 // missingField returns the error for a text in which no header has all fields that the user has named.
 func missingField(t *text, lines []string) error {
 	closest := new(tableHeader)
+	g := findGrid(lines)
 	for _, h := range headers(t, lines) {
-		isFirst := h.headerLine == 1
-		if (isFirst || h.needed > 0) && len(h.names) > len(closest.names) {
+		hasRole := slices.ContainsFunc(h.found.values[:], func(v value) bool { return v.present })
+		isAboveRows := g != nil && h.line == g.headerLine
+		if (h.line == 1 || hasRole || isAboveRows) && len(h.names) > len(closest.names) {
 			closest = h
 		}
 	}
-	return t.names.missingError(t.names.missing(closest.found.has), closest.names)
+	return t.names.missingError(t.names.withoutNumbers().missing(closest.found.has), closest.names)
 }
 
 // tableWithoutTopic is the last resort of detect for CSV, which would otherwise be refused with the given error. It
-// takes the widest header that has a time or a payload, and no topic.
-func tableWithoutTopic(t *text, lines []string, refusal error) (f format, likely bool, err error) {
-	var widest *table
+// takes the widest header that has a time or a payload, and no topic. The grid may be nil.
+func tableWithoutTopic(t *text, lines []string, g *grid, refusal error) (f format, likely bool, err error) {
+	var widest *tableHeader
 	for _, h := range headers(t, lines) {
-		fits := (h.found.hasTime() || h.found.hasPayload()) && !isFiller(h.header)
+		fits := (h.found.hasTime() || h.found.hasPayload()) && !isFiller(h.text)
 		switch {
-		case h.found.has(roleTopic), refusal == errOldMQTTX:
+		case refusal == errOldMQTTX:
 			return nil, true, refusal
-		case fits && (widest == nil || len(h.columns) > len(widest.columns)):
-			widest = h.table
+		case g.isData(h.line):
+		case h.found.has(roleTopic):
+			return nil, true, missingColumn(h.text, h.names)
+		case fits && (widest == nil || len(h.names) > len(widest.names)):
+			widest = h
 		}
 	}
-	if widest == nil {
-		return nil, true, refusal
+	switch {
+	case widest != nil && (g == nil || len(widest.names) >= len(g.header)): // A narrower line is a title.
+		return widest.table(t), true, nil
+	case g != nil && refusal == nil, widest != nil:
+		return g.table(t), true, nil
 	}
-	return widest, true, nil
+	return nil, true, refusal
 }
 
-// explainTable returns an error if the lines are a table, although detectTable has found no header.
-// They count as one if most of them have the same number of cells.
-func explainTable(lines []string) error {
-	lines = slices.DeleteFunc(slices.Clone(lines), isFiller)
-	for _, separator := range separators {
-		rows := make(map[int][][]string) // The key is the number of cells.
-		for _, line := range lines {
-			cells, err := splitRow(line, string(separator), -1, func() (string, error) { return "", io.EOF })
-			if err != nil || len(cells) < 2 || !utf8.ValidString(line) || strings.Contains(cells[0], `{"`) {
-				continue
-			}
-			n := len(cells)
-			rows[n] = append(rows[n], cells)
-			if len(rows[n]) > max(1, len(lines)/2) {
-				return missingColumn(strings.Join(rows[n][0], string(separator)), rows[n][0])
-			}
-		}
-	}
-	return nil
-}
-
-// missingColumn returns the error for a header that lacks the topic or the payload.
+// missingColumn returns the error for a header that has a topic but no payload, or else no time.
 func missingColumn(header string, names []string) error {
-	const problem = "this looks like CSV, but its header %.80q has no %s column; %s"
 	if slices.ContainsFunc(names, func(name string) bool { return parseColumn(name).role == roleTopic }) {
-		return fmt.Errorf(problem, header, "payload",
-			"name it with --fields payload=NAME, or add --fields payload= to use each whole row")
+		return fmt.Errorf("this looks like CSV, but its header %.80q has no payload column; "+
+			"name it with --fields payload=NAME, or add --fields payload= to use each whole row%s",
+			header, codePageAdvice(names))
 	}
-	return fmt.Errorf(problem, header, "topic", "name the columns as in --fields time=NAME,topic=NAME,payload=NAME")
+	return fmt.Errorf("this looks like CSV, but no column of %.80q has dates with times; name the time with "+
+		"--fields time=NAME or by its number, or add --fields topic= and give the rows per second with --rate%s",
+		header, codePageAdvice(names))
 }
 
 func (tb *table) next() (*fields, error) {
@@ -176,14 +199,19 @@ func (tb *table) next() (*fields, error) {
 		if err != nil {
 			return nil, err
 		}
-		if tb.start < tb.headerLine && !strings.HasPrefix(line, "sep=") {
+		switch {
+		case tb.start > tb.headerLine, strings.HasPrefix(line, "sep="):
+		case tb.header == "":
+			tb.notes.add(fmt.Sprintf("the lines above line %d were skipped", tb.headerLine+1))
+		case tb.start < tb.headerLine:
 			tb.notes.add(fmt.Sprintf("the lines above the header in line %d were skipped", tb.headerLine))
 		}
 		if tb.start <= tb.headerLine || line == tb.header || strings.Trim(line, tb.separator+`" `) == "" {
 			continue
 		}
 		rest := -1
-		if last := len(tb.columns) - 1; tb.columns[last].role == rolePayload {
+		endsWithJSON := strings.HasSuffix(line, "}") || strings.HasSuffix(line, "]")
+		if last := len(tb.columns) - 1; tb.columns[last].role == rolePayload || tb.header == "" || endsWithJSON {
 			rest = last
 		}
 		cells, err := splitRow(line, tb.separator, rest, tb.readLine)
@@ -193,10 +221,10 @@ func (tb *table) next() (*fields, error) {
 		if n := len(tb.columns); len(cells) < tb.needed ||
 			(len(cells) > n && strings.TrimSpace(strings.Join(cells[n:], "")) != "") {
 			return nil, fmt.Errorf(
-				"the header has %d columns, but this row has %d; remove rows that are not messages, and quote cells that contain %q",
+				"the table has %d columns, but this row has %d; remove rows that are not messages, and quote cells that contain %q",
 				n, len(cells), tb.separator)
 		}
-		f := &fields{spreadsheet: true, untimed: "name the column that has the time with --fields time=NAME"}
+		f := &fields{spreadsheet: true, untimed: tb.untimed}
 		for i, c := range tb.columns {
 			var cell string
 			if i < len(cells) {
@@ -213,6 +241,13 @@ func (tb *table) next() (*fields, error) {
 		return f, nil
 	}
 }
+
+// splitLine splits a row that has only one line.
+func splitLine(line, separator string) ([]string, error) {
+	return splitRow(line, separator, -1, noMoreLines)
+}
+
+func noMoreLines() (string, error) { return "", io.EOF }
 
 // splitRow splits a row as in RFC 4180, and calls more while a quoted cell continues. The cell with
 // the index rest extends to the end of the line unless it is quoted.

@@ -25,6 +25,7 @@ type text struct {
 	start int // start is the first line of the current record.
 	notes notes
 	names Fields
+	guess guess
 }
 
 func newText(r io.Reader) *text {

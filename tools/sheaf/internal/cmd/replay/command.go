@@ -121,15 +121,19 @@ standard input. Each file starts with empty compression state. A packet that was
 captured on several interfaces counts once.
 
 FILE can also be a message log: JSON or CSV with a time, a topic and a payload, an
-MQTTX export, or the output of mosquitto_sub or "nats sub". A log without times needs
---rate. Retained messages are left out. The packets are synthesised, as MQTT over one
-connection per client.
+MQTTX export, InfluxDB's line protocol, or the output of mosquitto_sub or "nats sub". In
+a table without topics, each row counts as a message. A log without times needs --rate.
+Retained messages are left out. The packets are synthesised, as MQTT over one connection
+per client.
 
 Notes say which records, fields and gaps in time were left out. If the input is
 ambiguous, replay names the cause and gives no verdict. These flags decide then:
 
   --fields time=ts,topic=destination,payload=raw
-                     names the fields; also client, qos, retain, hex and b64
+                     names the fields; also date, client, qos, retain, hex and b64
+  --fields time=2    names a column by its number
+  --fields time=a.b  names the field b inside the JSON object a
+  --fields records=a the messages are in the JSON array a
   --fields topic=    the log has no topics
   --fields payload=  each whole record is a payload
   --gaps keep        a long gap is part of the traffic
