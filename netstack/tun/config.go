@@ -2,6 +2,7 @@ package tun
 
 import (
 	"net/netip"
+	"os"
 	"time"
 )
 
@@ -15,6 +16,9 @@ type Config struct {
 	Metric    uint32         // Zero selects the kernel's default route metric, or the best one with Standby.
 	Standby   bool           // Routes override the host's own, but only once SetInstalled asks for them.
 	Offload   bool           // Super-segments are exchanged with the kernel.
+	// Kept is a result of [Interface.Detach], or nil. Open borrows it, and continues its interface. If that interface has
+	// another name, first IPv4 address or Offload, Open closes Kept and creates a new one.
+	Kept *os.File
 }
 
 // Stats holds the counters since Open.

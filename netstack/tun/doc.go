@@ -3,6 +3,7 @@
 // [Open] creates the interface. The kernel removes it, with its addresses and routes, when it
 // is closed or the process ends. Only the unreachable routes of Config.Fallback and their pins stay behind,
 // until [DropFallbacks] removes them. [Interface.Keep] restores what other programs delete.
+// [Interface.Detach] leaves the interface to the gateway's next process instead (kept.go).
 // [Interface.Exempt] keeps the tunnel's own packets out of its routes (bypass.go).
 // [Interface.Steer] sends the connections to single servers into it (steering.go), except those of
 // [Interface.DialDirect] (direct.go) and [Interface.DialDirectFor] (exit.go).

@@ -218,6 +218,9 @@ func (t *Interface) sortedRoutes() []netip.Prefix {
 
 func (t *Interface) putRoute(r route) error {
 	defer t.policy.invalidate() // Keep does not see the interface's own changes.
+	if t.kept.claim(r) {
+		return nil
+	}
 
 	flags := uint16(unix.NLM_F_EXCL)
 	if t.standby { // The host may have a route with the same metric, and this one must go before it.

@@ -118,6 +118,7 @@ func (t *Interface) steeringRules() ruleSet {
 			}
 		}
 	}
+	set.wanted = append(set.wanted, t.kept.steeringRules...)
 	return set
 }
 

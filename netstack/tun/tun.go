@@ -72,6 +72,7 @@ type Interface struct {
 	blocks Blocks
 	// steeringRoutes holds the routes of the steering table. It is nil until a server has been steered.
 	steeringRoutes map[netip.Prefix]route
+	kept           kept
 
 	policy policyWatch
 
@@ -186,11 +187,18 @@ func (cfg *Config) check() error {
 }
 
 func (t *Interface) open(cfg *Config) error {
+	isKept := t.findKept(cfg)
 	if err := t.checkHost(cfg.Name); err != nil {
 		return err
 	}
 
-	fd, err := openDriver(cfg.Name, cfg.Offload)
+	var fd int
+	var err error
+	if isKept {
+		fd, err = duplicate(cfg.Kept)
+	} else {
+		fd, err = openDriver(cfg.Name, cfg.Offload)
+	}
 	if err != nil {
 		return err
 	}
@@ -231,6 +239,10 @@ func (t *Interface) open(cfg *Config) error {
 	// if the interface had the flag.
 	if err := t.handle.LinkSetMulticastOff(t.link); err != nil {
 		return fmt.Errorf("TUN interface %s: turning multicast off: %w", t.name, err)
+	}
+
+	if isKept {
+		return t.takeOver()
 	}
 
 	// The first IPv4 address becomes the source of the host's connections, and a program such as dhcpcd may add its
@@ -416,11 +428,6 @@ func (t *Interface) Close() error {
 		return nil
 	}
 
-	// Close also cleans up after a failed Open, so any socket may be missing.
-	if t.events != nil {
-		t.events.Close()
-	}
-
 	// The kernel does not remove policy rules together with the interface. The pins of the fallback routes stay, and so
 	// do their exceptions for the tunnel's own packets, which the next gateway needs too.
 	t.closing.Store(true)
@@ -428,16 +435,26 @@ func (t *Interface) Close() error {
 	t.exempt.listeners = nil
 	t.exempt.covered = nil
 	t.updateBypass()
-	if t.steeringRoutes != nil {
+	if t.steeringRoutes != nil || len(t.kept.steeringRules) > 0 {
 		_ = ruleSet{owns: t.ownsSteeringRule}.update(t.kernel) // A rule that stays is harmless, and the next start removes it.
 	}
 	if len(t.blocks) > 0 {
 		_ = t.applyBlocks() // This parks the blocks, which also work where they are.
 	}
 
+	return t.release()
+}
+
+// release closes the sockets and the interface's descriptor. The caller holds the routing lock.
+func (t *Interface) release() error {
+	t.closing.Store(true)
 	t.closed = true
 	clear(t.routes)
 
+	// After a failed Open, any socket may be missing.
+	if t.events != nil {
+		t.events.Close()
+	}
 	if t.handle != nil {
 		t.handle.Close()
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"runtime"
 
 	"sheaf/internal/base/supersegment"
@@ -56,6 +57,9 @@ type linuxDevice interface {
 	WatchPolicy(ctx context.Context, report func(fault string))
 	Faults() ([]Fault, error)
 	Restore() ([]Fault, error)
+	Detach() (*os.File, error)
+	DropKeptRoutes() error
+	DropKeptSteering() error
 	Close() error
 }
 
