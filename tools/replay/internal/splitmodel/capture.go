@@ -22,6 +22,9 @@ const maxConnections = stream.MaxStreams / 2
 // A Capture turns the segments of a capture into what the applications wrote. Several models can
 // share one.
 type Capture struct {
+	// ClientsNeverWait keeps the times of messages that seem to have waited for an answer.
+	ClientsNeverWait bool
+
 	registry *parsers.Registry
 	mqtt     parsers.ProtocolID
 	conns    map[stream.Key]*captured
@@ -52,6 +55,7 @@ type captured struct {
 	isn     uint32
 	isMQTT  bool
 	search  loginSearch
+	turns   turns
 	standIn *standIn // standIn is nil unless the site terminates the connection's TLS.
 	// decrypter is nil unless the session keys may still replace the stand-in, or have done so.
 	decrypter *decrypter
@@ -192,6 +196,7 @@ func (c *Capture) Add(at time.Duration, from End, seg *parsers.Segment) (Write, 
 		c.scan(&w, &seg.Key, payload)
 	}
 	c.findLogin(&w)
+	c.followTurns(at, &w, seqnum.Value(seg.Ack))
 	w.fin = seg.Flags&parsers.FlagFIN != 0 && !way.ended
 	w.rst = seg.Flags&parsers.FlagRST != 0
 	if closes := w.fin || w.rst; closes && len(w.data) == 0 {
@@ -209,6 +214,27 @@ func (c *Capture) Add(at time.Duration, from End, seg *parsers.Segment) (Write, 
 		return c.forward(w), true
 	}
 	return w, true
+}
+
+// followTurns makes a client's write depend on the server's last answer, if the client has waited for that. ack is the
+// segment's acknowledgement number.
+func (c *Capture) followTurns(at time.Duration, w *Write, ack seqnum.Value) {
+	conn := w.conn
+	isAnsweredAtSite := c.isBridged && conn.isMQTT
+	if len(w.data) == 0 || c.ClientsNeverWait || isAnsweredAtSite {
+		return
+	}
+
+	hasReceivedAll := ack == conn.ways[1-w.from].next
+	if w.from == Hub {
+		if hasReceivedAll {
+			conn.turns.answered(at)
+		}
+		return
+	}
+	if hasWaited := conn.turns.wrote(at); hasWaited && hasReceivedAll {
+		w.after = conn.ways[Hub].written
+	}
 }
 
 // isKeepalive reports whether a client's segment is a TCP keepalive, which begins one before the next sequence number,
@@ -277,7 +303,7 @@ func (c *Capture) addNext(at time.Duration, w *Write, key parsers.FlowKey, gap i
 // A capture shows a reply directly after its request, but in split mode the request may first wait for a
 // window. The model therefore treats each write as a reaction to all that the other host has sent before
 // it. Keepalives and messages are exceptions, apart from a connection's first message, which depends on its
-// handshake.
+// handshake. followTurns finds the other messages that are reactions.
 func (c *Capture) scan(w *Write, key *parsers.FlowKey, payload []byte) {
 	way := &w.conn.ways[w.from]
 	c.spans = way.scanner.ScanInner(c.registry, key, payload, c.spans[:0])
@@ -303,6 +329,9 @@ func (c *Capture) scan(w *Write, key *parsers.FlowKey, payload []byte) {
 			(message && way.messages)
 		if len(c.data) == 0 && !spontaneous {
 			w.after = w.conn.ways[1-w.from].written
+		}
+		if message && w.from == Site {
+			w.conn.turns.scanned(span)
 		}
 		c.data = append(c.data, b...)
 		way.messages = way.messages || message

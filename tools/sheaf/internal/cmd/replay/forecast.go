@@ -165,8 +165,8 @@ func (r *runner) startForecast(main *replay.Config, in *input, bar *progress) (f
 		keepalive = 0
 	}
 	if in != nil && in.log != nil {
-		cfg.Replay.Split = withoutServers(cfg.Replay.Split)
-		main.Split = withoutServers(main.Split)
+		cfg.Replay.Split = forLog(cfg.Replay.Split)
+		main.Split = forLog(main.Split)
 		log, err := forecast.NewLog(cfg)
 		if err != nil {
 			return nil, r.opts.sitesError(err)
@@ -188,14 +188,15 @@ func (r *runner) startForecast(main *replay.Config, in *input, bar *progress) (f
 	return capture, nil
 }
 
-// withoutServers returns a copy of cfg that splits every broker's connections. A log's broker has a
-// synthesised address, which no configuration lists.
-func withoutServers(cfg *replay.SplitConfig) *replay.SplitConfig {
+// forLog returns a copy of cfg that splits every broker's connections. A log's broker has a
+// synthesised address, which no configuration lists. The times of its acknowledgements are synthesised too.
+func forLog(cfg *replay.SplitConfig) *replay.SplitConfig {
 	if cfg == nil {
 		return nil
 	}
 	cfg = new(*cfg)
 	cfg.Servers = nil
+	cfg.ClientsNeverWait = true
 	return cfg
 }
 

@@ -84,11 +84,17 @@ func TestVerdictOffersTheRemedyThatSavesMost(t *testing.T) {
 	}
 }
 
+// windowedHub returns the file of a hub that gives its sites windows of 4 s.
+func windowedHub(t *testing.T) string {
+	t.Helper()
+	return clitest.Edited(t, meteredHub(t), "enabled = true", "window = '4s'\nconfirm_window = '4s'")
+}
+
 // The month with the remedy is the verdict that its command leads to, and not a row of the table of modes.
 func TestRemedyHoldsOnceItIsSet(t *testing.T) {
 	capture := exchangeCaptureEvery(t, time.Second, 60,
 		exchange{"192.0.2.2:4222", []byte("PUB a 2\r\n21\r\n"), nil}, exchange{"10.1.0.9:502", make([]byte, 12), make([]byte, 49)})
-	hub := clitest.Edited(t, meteredHub(t), "enabled = true", "window = '4s'\nconfirm_window = '4s'")
+	hub := windowedHub(t)
 	wantNear(t, "the remedy", billOf(t, replayText(t, capture), "with longer windows"), verdictOf(t, capture, "-c", hub).With, 0.005)
 }
 
