@@ -9,7 +9,7 @@ const maxHosts = 1 << 16
 type distance int
 
 const (
-	unrouted   distance = iota // No router forwards the packets, as with broadcasts.
+	unrouted   distance = iota // No router forwards the packets, as with broadcasts, or within one host.
 	sameSubnet                 // The hosts are in one /24 or /64.
 	sameSite                   // The hosts have private addresses, and at most one router is between them.
 	remote
@@ -39,7 +39,7 @@ func (t hopTable) between(a, b netip.Addr) distance {
 	switch {
 	case !a.IsValid() || !b.IsValid():
 		return remote
-	case t.isUnrouted(a) || t.isUnrouted(b):
+	case a == b || t.isUnrouted(a) || t.isUnrouted(b):
 		return unrouted
 	case shareSubnet(a, b):
 		return sameSubnet

@@ -10,6 +10,9 @@ import (
 	"sheaf/tools/replay"
 )
 
+// strayRatio is how many times more bytes must stay within a host or go to a group for those in a LAN to count as strays.
+const strayRatio = 10
+
 // LocalTraffic is the part of a capture that stays within its site.
 type LocalTraffic struct {
 	// Bytes counts the packets that were left out.
@@ -42,7 +45,8 @@ type network struct {
 	named   replay.Endpoint // named is the broker that the user has given, if any.
 	servers serverTable
 	hops    hopTable
-	// farthest is the distance of the most distant broker. Unless hasBroker is set, it is that of any server.
+	// farthest is the distance of the most distant broker. Unless hasBroker is set, it is that of any
+	// server that is no stray.
 	farthest  distance
 	hasBroker bool
 	local     LocalTraffic
@@ -79,17 +83,25 @@ func (n *network) isBroker(s service) bool { return n.isNamed(s) || n.servers.is
 // locateLink brings the answers of crosses and the adoption up to date with the packets so far.
 func (n *network) locateLink() {
 	var ofBrokers, ofAll distance
+	var bytes [remote + 1]uint64
 	n.hasBroker = false
 	for _, s := range n.servers.all {
+		bytes[n.distanceOf(s)] += s.bytes
 		ofAll = max(ofAll, n.distanceOf(s))
 		if n.isBroker(s.service) {
 			n.hasBroker = true
 			ofBrokers = max(ofBrokers, n.distanceOf(s))
 		}
 	}
-	n.farthest = ofAll
-	if n.hasBroker {
+
+	switch {
+	case n.hasBroker:
 		n.farthest = ofBrokers
+	case ofAll == sameSubnet && bytes[sameSubnet] < bytes[unrouted]/strayRatio:
+		// Nothing has passed a router, so only the bytes show what the capture is about.
+		n.farthest = unrouted
+	default:
+		n.farthest = ofAll
 	}
 	n.adoption = n.chooseAdoption()
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -62,17 +63,21 @@ func TestWhatCrossesTheLink(t *testing.T) {
 	}
 	cloud, plc, web := talk{"192.0.2.2:1883", 52, "x", true}, talk{"192.168.1.2:502", 30, "x", false}, talk{"192.0.2.9:443", 52, tlsRecord, true}
 	for name, talks := range map[string][]talk{
-		"PLC":               {plc, cloud, web},
-		"large LAN":         {{"192.168.7.2:502", 128, "x", false}, cloud},
-		"other VLAN":        {{"10.0.0.2:502", 254, "x", false}, cloud},
-		"VPN":               {{"10.0.0.2:502", 62, "x", true}, {"10.0.0.3:514", 0, "x", true}, cloud},
-		"groups":            {{"224.0.0.251:5353", 0, "x", false}, {"192.168.255.255:137", 0, "x", false}, {"255.255.255.255:67", 0, "x", false}, cloud},
-		"two brokers":       {{"192.168.1.1:1883", 64, mqttConnect, false}, cloud},
-		"broker one hop on": {{"192.168.1.1:6379", 64, "x", false}, {"10.2.0.10:1883", 63, "x", true}},
-		"desk":              {plc, web, {"192.168.1.1:1883", 64, "x", true}},
-		"desk, odd port":    {plc, web, {"192.168.1.1:7000", 64, mqttConnect, true}},
-		"desk, no broker":   {{"192.168.1.1:7000", 64, "x", true}, {"224.0.0.251:5353", 0, "x", false}},
-		"no broker":         {plc, web},
+		"PLC":                        {plc, cloud, web},
+		"large LAN":                  {{"192.168.7.2:502", 128, "x", false}, cloud},
+		"other VLAN":                 {{"10.0.0.2:502", 254, "x", false}, cloud},
+		"VPN":                        {{"10.0.0.2:502", 62, "x", true}, {"10.0.0.3:514", 0, "x", true}, cloud},
+		"groups":                     {{"224.0.0.251:5353", 0, "x", false}, {"192.168.255.255:137", 0, "x", false}, {"255.255.255.255:67", 0, "x", false}, cloud},
+		"two brokers":                {{"192.168.1.1:1883", 64, mqttConnect, false}, cloud},
+		"broker one hop on":          {{"192.168.1.1:6379", 64, "x", false}, {"10.2.0.10:1883", 63, "x", true}},
+		"desk":                       {plc, web, {"192.168.1.1:1883", 64, "x", true}},
+		"desk, odd port":             {plc, web, {"192.168.1.1:7000", 64, mqttConnect, true}},
+		"desk, no broker":            {{"192.168.1.1:7000", 64, "x", true}, {"224.0.0.251:5353", 0, "x", false}},
+		"loopback, stray to itself":  {{"127.0.0.1:4840", 64, "x", true}, {"192.168.1.10:59742", 64, "x", true}},
+		"loopback, stray in the LAN": {{"127.0.0.1:4840", 64, strings.Repeat("x", 500), true}, {"192.168.1.1:7000", 64, "x", true}},
+		"loopback beside a LAN":      {{"127.0.0.1:4840", 64, strings.Repeat("x", 300), false}, {"192.168.1.1:7000", 64, "x", true}},
+		"loopback beside an uplink":  {{"127.0.0.1:4840", 64, strings.Repeat("x", 500), false}, {"10.2.0.10:7000", 63, "x", true}},
+		"no broker":                  {plc, web},
 	} {
 		n := emptyNetwork()
 		for _, c := range talks {
