@@ -12,15 +12,20 @@ import (
 // maxRoutes bounds the addresses that are routed one by one. More of them need a subnet, which only the user knows.
 const maxRoutes = 16
 
+// firstDynamicPort begins the ports that Linux hands out. Such a port may differ for the next connection, as in FTP.
+const firstDynamicPort = 32768
+
 // An adoption is the set of servers that a site would move into the tunnel. The zero value has none.
 type adoption struct {
 	// brokers has one entry for each HOST:PORT that the hub adopts. The first is the named one, or else the busiest.
 	brokers []Broker
-	// servers has each of their addresses.
+	// others has the adopted servers that are no brokers.
+	others []Broker
+	// servers has each address of both.
 	servers map[netip.AddrPort]Broker
 	// routes has the addresses that need a route besides, from the busiest on.
 	routes []netip.Addr
-	// isEnough is set if the brokers and the routes are all that the site needs. Otherwise all its traffic uses the tunnel.
+	// isEnough is set if the servers and the routes are all that the site needs. Otherwise all its traffic uses the tunnel.
 	isEnough bool
 	usesTLS  bool
 }
@@ -51,10 +56,31 @@ func (n *network) chooseAdoption() adoption {
 	})
 	a.isEnough = len(surplus) == 0 && len(a.brokers) > 0 && bytesOf(n.across(a.has)) >= bytesOf(rest)
 	if !a.isEnough {
-		a.routes = n.routesTo(slices.Concat(surplus, rest))
-		a.isEnough = len(a.routes) > 0
+		further := slices.Concat(surplus, rest)
+		hosts := n.routesTo(further)
+		a.isEnough = len(hosts) > 0
+		for _, host := range hosts {
+			n.addHost(&a, slices.DeleteFunc(slices.Clone(further), func(s *server) bool { return s.Addr() != host }))
+		}
 	}
 	return a
+}
+
+// addHost moves the servers of one host into the tunnel. It prefers their adoption, because a route takes all of the
+// host's ports, and makes them unreachable while the gateway is stopped.
+func (n *network) addHost(a *adoption, servers []*server) {
+	needsRoute := func(s *server) bool { return s.proto != ip.TCP || s.Port() >= firstDynamicPort }
+	hasRoom := len(a.brokers)+len(a.others)+len(servers) <= brokeraddr.MaxAdopted
+	if !hasRoom || slices.ContainsFunc(servers, needsRoute) {
+		a.routes = append(a.routes, servers[0].Addr())
+		return
+	}
+
+	for _, s := range servers {
+		other := n.describe(s)
+		a.others = append(a.others, other)
+		a.servers[other.Address] = other
+	}
 }
 
 func bytesOf(servers []*server) (sum uint64) {
@@ -105,6 +131,11 @@ func (a *adoption) has(s service) bool {
 	return ok && s.proto == ip.TCP
 }
 
+// hasBroker reports whether a server is adopted as a broker.
+func (a *adoption) hasBroker(s service) bool {
+	return a.has(s) && !slices.ContainsFunc(a.others, func(other Broker) bool { return other.Address == s.AddrPort })
+}
+
 // moves reports whether a server is adopted or routed.
 func (a *adoption) moves(s service) bool { return a.has(s) || slices.Contains(a.routes, s.Addr()) }
 
@@ -121,7 +152,7 @@ func (a *adoption) takes(packet []byte) bool {
 
 // ports returns the ports of the adopted servers.
 func (a *adoption) ports() (all []uint16) {
-	for _, b := range a.brokers {
+	for _, b := range slices.Concat(a.brokers, a.others) {
 		all = append(all, b.Address.Port())
 	}
 	return all

@@ -346,10 +346,13 @@ func (c *Capture) measure(site string, length time.Duration) (Usage, error) {
 // Brokers returns the servers to adopt. The first is the named one, or else the busiest. It must be called after Finish.
 func (c *Capture) Brokers() []Broker { return c.network.adoption.brokers }
 
+// OtherServers returns the further servers to adopt, whose protocol is unknown. It must be called after Finish.
+func (c *Capture) OtherServers() []Broker { return c.network.adoption.others }
+
 // Local returns the traffic that stays within the site. It must be called after Finish.
 func (c *Capture) Local() LocalTraffic { return c.network.local }
 
-// Other returns the traffic that crosses the link, but belongs to none of the Brokers. It must be called after Finish.
+// Other returns the traffic that crosses the link, but belongs to no adopted server. It must be called after Finish.
 func (c *Capture) Other() OtherTraffic {
 	n := c.network
 	other := OtherTraffic{Bytes: n.other}
@@ -358,7 +361,7 @@ func (c *Capture) Other() OtherTraffic {
 		other.Routes = n.adoption.routes
 	}
 
-	s := n.busiestOther(n.adoption.has)
+	s := n.busiestOther(n.adoption.hasBroker)
 	other.MayHideBroker = s != nil && s.usesTLS && !n.hasBroker && len(c.Brokers()) == 0
 	if !other.MayHideBroker {
 		s = n.busiestOther(n.adoption.moves)

@@ -54,6 +54,7 @@ func (r *runner) qualify(res *result, capture *forecast.Capture) {
 	v.isEncrypted = b != nil && b.UsesTLS && !hasSessionKeys(res.Report)
 	v.hidden = hiddenServers(v.encryptedBrokers(res.Report))
 	v.Assumptions = append(v.Assumptions, scope...)
+	v.others = capture.OtherServers()
 	v.routes = other.Routes
 	if r.forecast.AdoptsBrokers {
 		v.Assumptions = append(v.Assumptions, v.otherTraffic(other, crossing)...)

@@ -66,6 +66,8 @@ func (v *verdict) candidates() []remedy {
 			all[i].hasCertificate = true
 		}
 		return all
+	case len(v.brokers) == 0 && len(v.others) > 0: // The bytes of an unknown protocol wait for no window.
+		return nil
 	case v.IsSplit:
 		return slices.Clone(remedies)
 	}

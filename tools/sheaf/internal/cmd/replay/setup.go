@@ -2,7 +2,6 @@ package replay
 
 import (
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -30,28 +29,32 @@ func newStep(text string, commands ...string) step { return step{text: text, com
 // String returns the step's lines in the text report.
 func (s step) String() string { return strings.Join(append([]string{s.text}, s.commands...), "\n  ") }
 
-// setupAdvice recommends a set-up for the brokers, from the main one on, and for the servers that need a route.
-// A log shows neither.
-func setupAdvice(brokers []forecast.Broker, routes []netip.Addr) step {
-	s := adoptionAdvice(brokers)
-	if len(routes) == 0 {
+// setupAdvice recommends a set-up for the servers to adopt, and for those that need a route. A log shows neither.
+func (v *verdict) setupAdvice() step {
+	adopted := slices.Concat(v.brokers, v.others)
+	kind := "broker"
+	if len(v.others) > 0 {
+		kind = "server"
+	}
+	s := adoptionAdvice(adopted, kind)
+	if len(v.routes) == 0 {
 		return s
 	}
 
-	if len(brokers) == 0 {
+	if len(adopted) == 0 {
 		s.text = "Next, route the traffic through the tunnel (see docs/getting-started.md):"
 	}
 	// A route takes every port of an address, so the hub must permit them all.
 	var addresses []string
-	for _, a := range routes {
+	for _, a := range v.routes {
 		addresses = append(addresses, a.String())
 	}
 	s.commands = append(s.commands, "sudo sheaf set "+display.ShellQuote("reach+="+strings.Join(addresses, ",")))
 	return s
 }
 
-// adoptionAdvice is setupAdvice without the routes.
-func adoptionAdvice(brokers []forecast.Broker) step {
+// adoptionAdvice is setupAdvice without the routes. kind is what its text calls the brokers.
+func adoptionAdvice(brokers []forecast.Broker, kind string) step {
 	if len(brokers) == 0 || !brokeraddr.IsRemote(brokers[0].Address.Addr()) {
 		return newStep("Next, choose a set-up in docs/getting-started.md. "+
 			"If devices already dial your broker, begin on its host with:", initCommand)
@@ -78,9 +81,9 @@ func adoptionAdvice(brokers []forecast.Broker) step {
 		commands[0] += " --broker " + display.ShellQuote(strings.Join(slices.Compact(clouds), ","))
 	}
 
-	subject := "the broker"
+	subject := "the " + kind
 	if len(brokers) > 1 {
-		subject = "each broker"
+		subject = "each " + kind
 	}
 	text := fmt.Sprintf("Next, adopt %s, so that the devices need no change (see docs/existing-fleet.md):", subject)
 	switch provider := brokeraddr.Provider(brokers[0].Name); {

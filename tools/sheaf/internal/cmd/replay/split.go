@@ -120,7 +120,7 @@ func splitNote(p result, o *options) string {
 	case ok:
 		return note + "\n  " + portAdvice(port)
 	case p.hasVerdict() && p.Verdict.IsSplit:
-		return "Only the verdict has split mode, because it adopts the broker."
+		return "Only the verdict has split mode, because it adopts the server."
 	}
 	return note
 }

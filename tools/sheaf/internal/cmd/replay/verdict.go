@@ -47,6 +47,7 @@ type verdict struct {
 	Assumptions  []string      `json:"assumptions"`
 
 	brokers     []forecast.Broker   // brokers has the servers to adopt, from the main one on.
+	others      []forecast.Broker   // others has the further servers to adopt, which are no brokers.
 	routes      []netip.Addr        // routes has the servers that need a route instead.
 	hidden      []string            // hidden names the brokers whose TLS hides their protocol.
 	isEncrypted bool                // isEncrypted is set if the main broker's TLS was not decrypted.
@@ -249,9 +250,9 @@ func nextSteps(v *verdict, o *options) []step {
 		text := fmt.Sprintf(`Next: "%s" shows and changes the settings; see docs/lower-the-bill.md.`, set)
 		return []step{{text: text, quoted: set}}
 	case v.remedy != nil:
-		return []step{setupAdvice(v.brokers, v.routes), v.remedy.step()}
+		return []step{v.setupAdvice(), v.remedy.step()}
 	case v.Helps || v.isEncrypted || v.helpsAt(v.WithCertificate.Low):
-		return []step{setupAdvice(v.brokers, v.routes)}
+		return []step{v.setupAdvice()}
 	}
 	return []step{newStep("Next: docs/reference/guarantees.md describes the traffic that gains little, and why.")}
 }
