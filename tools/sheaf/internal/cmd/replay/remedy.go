@@ -37,17 +37,18 @@ func (m *remedy) label() string {
 // delay states the price of the remedy.
 func (m *remedy) delay() string { return fmt.Sprintf("up to %d s late", m.window/time.Second) }
 
-// step says how to get the remedy.
+// step says how to get the remedy, and at what price.
 func (m *remedy) step() step {
+	const exemption = "split.urgent exempts topics"
+	seconds := m.window / time.Second
 	if m.isBridged {
-		return newStep("For store and forward, add a broker at the site (see docs/store-and-forward.md).")
+		return newStep(fmt.Sprintf("If every message may be %d s late, also a request at QoS 0, add a broker at the site. "+
+			"%s (see docs/store-and-forward.md).", seconds, exemption))
 	}
-	advice := fmt.Sprintf("If clients can wait %d s for each acknowledgement", m.window/time.Second)
-	if !m.hasCertificate { // The answer for TLS has no line to spare on a terminal.
-		advice += ", lengthen the windows"
-	}
-	return newStep(advice+" (see docs/lower-the-bill.md):",
-		fmt.Sprintf("sudo sheaf set split.window=%v split.confirm_window=%[1]v", m.window))
+
+	text := fmt.Sprintf("If every message and acknowledgement may be %d s late, also a request at QoS 0, set the windows. "+
+		"%s (see docs/lower-the-bill.md):", seconds, exemption)
+	return newStep(text, fmt.Sprintf("sudo sheaf set split.window=%v split.confirm_window=%[1]v", m.window))
 }
 
 // offersRemedy reports whether the output has room for a remedy. The sites of a fleet would each need their own,

@@ -78,6 +78,9 @@ func TestVerdictOffersTheRemedyThatSavesMost(t *testing.T) {
 	} {
 		text := verdictText(replayText(t, c.input))
 		clitest.WantWords(t, text, c.want...)
+		if strings.Contains(text, " s late") {
+			clitest.WantWords(t, text, "every message", "also a request at QoS 0", "split.urgent")
+		}
 		if bills := strings.Count(text, "  A month "); bills != 2+min(len(c.want), 1) {
 			t.Errorf("%s: %d bills in:\n%s", c.name, bills, text)
 		}

@@ -96,7 +96,11 @@ func modesNote(res result, o *options) string {
 	for _, s := range res.Split {
 		longest = max(longest, s.ConfirmWindow)
 	}
-	lines := display.ConfirmWindowCaution(longest)
+	var lines []string
+	if longest >= time.Second {
+		lines = append(lines, "A window delays every message, also a request at QoS 0, unless split.urgent has its topic.")
+	}
+	lines = append(lines, display.ConfirmWindowCaution(longest)...)
 	if note := splitNote(res, o); note != "" {
 		lines = append(lines, note)
 	}
