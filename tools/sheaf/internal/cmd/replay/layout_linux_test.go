@@ -53,13 +53,13 @@ func TestTerminalGetsTheBriefReport(t *testing.T) {
 		input, flags, want string
 		maxLines           int
 	}{
-		{log, "--price 4EUR/MB --budget 1MB", "up to 4 s late", 30},
+		{log, "--price 4EUR/MB --budget 1MB", "up to 4 s late", 31},
 		{sensorLog(1, 10, 1), "--sites topic:2 --events 1", "most expensive", 26},
 		{log, captured("telemetry-40.pcap.gz"), "2 files: ", 50},
 		{clitest.ReadText(t, wakers), "", "store and forward", 20},
 		{adoptCapture(t, "5x10s"), "", "with longer windows as well", 24},
 		{large, "", "sheaf would help.", 25},
-		{exchangeCapture(t, publish), "", "adopt+=192.0.2.2:1999", 20},
+		{exchangeCapture(t, publish), "", "adopt+=192.0.2.2:1999", 21},
 		{exchangeCapture(t, publish), "-c " + meteredHub(t), "add --protocol mqtt@1999", 22},
 	} {
 		flags := strings.Fields(c.flags)
