@@ -93,7 +93,7 @@ func TestOtherTrafficCountsInFull(t *testing.T) {
 func TestVerdictSaysThatMostTrafficNeedsARoute(t *testing.T) {
 	mqtt := exchange{"192.0.2.2:1883", append([]byte("\x30\xb1\x06\x00\x01t"), make([]byte, 814)...), nil}
 	for size, want := range map[int]bool{len(mqtt.request): false, len(mqtt.request) + 1: true} {
-		v := verdictOf(t, exchangeCapture(t, mqtt, exchange{"192.0.2.9:502", make([]byte, size), nil}))
+		v := verdictOf(t, exchangeCapture(t, mqtt, exchange{"192.0.2.9:39502", make([]byte, size), nil}))
 		isRouted := v.With < v.Without/2
 		if got := strings.Join(v.Assumptions, " "); isRouted != want || strings.Contains(got, "needs a route") != want {
 			t.Errorf("beside %d bytes: got %+v and %q, want a route: %v", size, v.Usage, got, want)

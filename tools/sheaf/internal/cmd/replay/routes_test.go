@@ -59,12 +59,12 @@ func TestHostIsRoutedUnlessAllItsServersCanBeAdopted(t *testing.T) {
 }
 
 func TestVerdictPrintsTheRoutesThatItAssumes(t *testing.T) {
-	capture := captureOf(t, polling("192.0.2.9:40502"))
+	capture := captureOf(t, polling("192.0.2.9:39502"))
 	clitest.WantWords(t, replayText(t, capture), "Next, route the traffic", initCommand+" sudo sheaf set reach+=192.0.2.9")
 
 	// HTTPS gets no route, so it counts in full.
 	https := tlsExchange("192.0.2.7:443", 200, 900).repeatedBy(1, time.Minute, time.Second)
-	mixed := captureOf(t, polling("192.0.2.9:40502"), https)
+	mixed := captureOf(t, polling("192.0.2.9:39502"), https)
 	alone, both := verdictOf(t, capture), verdictOf(t, mixed)
 	wantNear(t, "the traffic without a route", both.With-alone.With, both.Without-alone.Without, 0.01)
 	clitest.WantWords(t, replayText(t, mixed), "reach+=192.0.2.9 ", "counts in full", "add --broker 192.0.2.7:443")
@@ -81,7 +81,7 @@ func TestPrintedRoutesAreBounded(t *testing.T) {
 	for servers, want := range map[int]bool{16: true, 17: false} {
 		var exchanges []exchange
 		for i := range servers {
-			exchanges = append(exchanges, exchange{fmt.Sprintf("192.0.2.%d:40502", i+1), make([]byte, 400), nil})
+			exchanges = append(exchanges, exchange{fmt.Sprintf("192.0.2.%d:39502", i+1), make([]byte, 400), nil})
 		}
 		report := replayText(t, exchangeCapture(t, exchanges...))
 		if !strings.Contains(report, "sheaf would help.") || strings.Contains(report, "reach+=") != want {
@@ -93,7 +93,7 @@ func TestPrintedRoutesAreBounded(t *testing.T) {
 // The certificate does not take the routes away, so it must not seem to raise the bill.
 func TestRangeIncludesTheRoutes(t *testing.T) {
 	readings := tlsExchange("192.0.2.2:8883", 146, 4).repeatedBy(2, time.Minute, time.Second)
-	capture := captureOf(t, readings, polling("192.0.2.9:40502"))
+	capture := captureOf(t, readings, polling("192.0.2.9:39502"))
 	clitest.WantWords(t, replayText(t, capture), "needs a route", "--key FILE sudo sheaf set reach+=192.0.2.9")
 	if v := verdictOf(t, capture); v.WithCertificate.Low == 0 || v.WithCertificate.Low > v.With {
 		t.Errorf("got %+v, want a range that begins below the month without the certificate", v.Usage)
