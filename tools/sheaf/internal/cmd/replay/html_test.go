@@ -222,7 +222,7 @@ func TestHTMLListsTheAdvice(t *testing.T) {
 	for input, wants := range map[string][]string{
 		adoptCapture(t, "5x10s"): {
 			"<li>All traffic crosses one link.", "<pre>" + initCommand + "</pre><pre>sudo sheaf set adopt+=",
-			"<pre>sudo sheaf set split.window=4s split.confirm_window=4s</pre>", "1.4 to 3.4x less",
+			"<pre>sudo sheaf set split.window=4s split.confirm_window=4s</pre>", "3.4 to 1.4x less",
 			"The month with longer windows as well can differ because it is for decrypted TLS.",
 		},
 		clitest.ReadText(t, captured("telemetry-40.pcap.gz")): {

@@ -32,6 +32,8 @@ type linkOptions struct {
 
 	flat    bool           // flat is true if --carrier-overhead was given.
 	gateway *engine.Config // gateway is the --config file, if any, with profile, price and budget applied.
+	// hasSiteBudget is set if that file is a hub's, and its budget for each site has replaced its own.
+	hasSiteBudget bool
 }
 
 func (o *linkOptions) addFlags(cmd *cobra.Command) {
@@ -143,7 +145,7 @@ func (r *runner) price(p result) {
 }
 
 // writeBill writes what a capture would cost.
-func writeBill(w io.Writer, p *replay.Report) {
+func writeBill(w io.Writer, p *replay.Report, o *options) {
 	b := p.Bill
 	if b == nil {
 		return
@@ -155,6 +157,10 @@ func writeBill(w io.Writer, p *replay.Report) {
 			captureLength(p), view.Monthly(b.Month.Bytes, b.Tariff), view.Priced(b.MonthPlain.Bytes, b.Tariff))
 	}
 	if b.SoFar != nil {
-		fmt.Fprintf(w, "  the gateway's month so far: %s\n", view.Monthly(b.SoFar.Bytes, b.Tariff))
+		format := view.Monthly
+		if o.hasSiteBudget { // The hub's month has all sites.
+			format = view.Priced
+		}
+		fmt.Fprintf(w, "  the gateway's month so far: %s\n", format(b.SoFar.Bytes, b.Tariff))
 	}
 }

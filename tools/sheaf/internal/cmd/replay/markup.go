@@ -87,6 +87,10 @@ func (d *document) page(res result, o *options) {
 	answer, detail := headline(res)
 	d.add("</style>\n</head>\n<body>\n<header>\n<h1><small>Would sheaf help?</small> %s</h1>\n", answer)
 	d.addIf(detail != "", `<p class="lead">%s</p>`+"\n", detail)
+	if res.hasVerdict() {
+		warning := res.Verdict.budgetWarning(o)
+		d.addIf(warning != "", `<p class="lead trouble">%p</p>`+"\n", warning)
+	}
 	d.add("<p")
 	d.addIf(!res.Exact() || res.Error+res.Damage+dropWarning(res.Report) != "", ` class="trouble"`)
 	overview := textOf(func(w io.Writer) { writeOverview(w, res) })
@@ -181,19 +185,23 @@ func (d *document) bills(res result, o *options) {
 	width := func(bytes uint64) string { return number(scaled(float64(bytes), float64(most), 100)) }
 
 	tariff := o.gateway.Tariff()
+	budget := uint64(tariff.Budget)
 	d.add(`<section class="bills" aria-label="Monthly bills"><dl>` + "\n")
 	for _, b := range bars {
 		d.add("<div><dt>%p</dt><dd><b>%s</b> ", b.Title, sizeRange(b.Bytes))
 		d.addIf(tariff.Currency != "", "<span>%s</span> ", moneyRange(b.Bytes, tariff))
-		if tariff.Budget > 0 {
-			b.Note += "; " + budgetShare(b.Bytes, uint64(tariff.Budget))
+		if budget > 0 {
+			b.Note += "; " + budgetShare(b.Bytes, budget)
 		}
-		d.add(`<small>%s</small><svg class="%s" aria-hidden="true">`, b.Note, b.Class)
+		d.add(`<small>%s</small><svg class="%s" aria-hidden="true">`, b.Note, b.classWith(budget))
 		d.addIf(b.Bytes.High > b.Bytes.Low, `<rect class="range" width="%s%" height="100%"/>`, width(b.Bytes.High))
-		d.add(`<rect width="%s%" height="100%"/></svg></dd></div>`+"\n", width(b.Bytes.Low))
+		d.add(`<rect width="%s%" height="100%"/>`, width(b.Bytes.Low))
+		d.addIf(budget > 0 && budget < most, `<rect class="budget" x="%s%" width="2" height="100%"/>`, width(budget))
+		d.add("</svg></dd></div>\n")
 	}
 	d.add("</dl>\n")
 
+	d.addIf(budget > 0 && budget < most, "<p>The mark on each bar is the budget.</p>\n")
 	if res.Verdict.hasRange() {
 		d.add("<p>The pale part of a bar is its range.</p>\n")
 	} else {

@@ -3,11 +3,14 @@
 package replay
 
 import (
+	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
+	"testing/iotest"
 
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
@@ -86,6 +89,23 @@ func TestOutputsArePrivate(t *testing.T) {
 		}
 		if n, _ := reader.Read(make([]byte, 1)); n > 0 {
 			t.Errorf("%s: a reader of the replaced file can read the new one", flag)
+		}
+	}
+}
+
+func TestFailedReplayKeepsAnEarlierPage(t *testing.T) {
+	page := filepath.Join(t.TempDir(), "report.html")
+	replayText(t, sensorLog(1, 3, 1), "--html", page)
+	good := clitest.ReadText(t, page)
+	unreadable := iotest.ErrReader(errors.New("the disk has failed"))
+	for name, input := range map[string]io.Reader{
+		"no messages":     strings.NewReader(`{"unknown":1}`),
+		"no known input":  strings.NewReader("\x00\x01\x02"),
+		"a reading error": io.MultiReader(strings.NewReader(readings(t, "192.0.2.2:5683", steadyTimes(3))), unreadable),
+	} {
+		got := sheaf(t, input, "replay", "--html", page, "-")
+		if got.Code == cli.ExitOK || clitest.ReadText(t, page) != good {
+			t.Fatalf("%s: want a failure and the earlier page, got %+v", name, got)
 		}
 	}
 }

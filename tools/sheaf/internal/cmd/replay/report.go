@@ -40,7 +40,7 @@ func writeTables(w io.Writer, res result, o *options) {
 	if res.isTypical() {
 		writeModes(w, res, o)
 	}
-	writeBill(w, p)
+	writeBill(w, p, o)
 	table("The purpose of the bytes", func(w io.Writer) { writeBreakdown(w, p) })
 	table("TLS records", func(w io.Writer) {
 		up, down := p.Directions.Up.TLS, p.Directions.Down.TLS

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"sheaf/engine"
+	"sheaf/engine/bill"
 	"sheaf/engine/config"
 	"sheaf/engine/config/setkeys"
 	"sheaf/engine/config/sitekeys"
@@ -28,6 +29,11 @@ func (o *options) load(stderr io.Writer) error {
 	}
 	c = new(*c) // The result of WithHubSettings must not be modified.
 	applySiteSettings(c)
+	// A hub's own budget is for all its sites together, but replay forecasts one site's link.
+	o.hasSiteBudget = c.Listen != "" && c.PeerBudget != (bill.Budget{})
+	if o.hasSiteBudget {
+		c.Budget = c.PeerBudget
+	}
 	return o.inherit(c)
 }
 

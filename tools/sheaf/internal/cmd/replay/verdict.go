@@ -166,6 +166,9 @@ func writeVerdict(w io.Writer, res result, o *options) {
 		row(m.label(), saving(m.bytes.Low)+", "+m.delay())
 	}
 	bills.Flush()
+	if warning := v.budgetWarning(o); warning != "" {
+		fmt.Fprintln(w, warning)
+	}
 	writeAdvice(w, res, o)
 }
 
