@@ -267,3 +267,20 @@ func TestCauseOf(t *testing.T) {
 		t.Error("no error has a cause")
 	}
 }
+
+func TestDiscardDoesNotBlameTheSettings(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBenchWith(t, func(int, *Lane) {}, wirePair(0, 1<<20), wirePair(0, 1<<20))
+		defer b.stop()
+		l := b.ends[0]
+		time.Sleep(time.Second)
+
+		l.DiscardUnsent()
+		time.Sleep(time.Second)
+
+		got := fmt.Sprintf("%+v", l.Snapshot(nil).Status)
+		if !strings.Contains(got, "direct path") || strings.Contains(got, "settings") {
+			t.Errorf("the lane's status is %s, want the direct path as the reason for the epoch's end", got)
+		}
+	})
+}

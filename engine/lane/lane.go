@@ -157,15 +157,26 @@ func (l *Lane) Probe() {
 	}
 }
 
-// errRenewed ends an epoch whose offer is out of date.
-var errRenewed = fmt.Errorf("the settings have changed: %w", tunnel.ReasonClosed)
+// These end an epoch on purpose.
+var (
+	errRenewed   = fmt.Errorf("the settings have changed: %w", tunnel.ReasonClosed)
+	errDiscarded = fmt.Errorf("a device has moved to the direct path, so its unsent data is dropped: %w", tunnel.ReasonClosed)
+)
 
 // Renew ends the current epoch, so that the next one makes a new offer of split mode.
-func (l *Lane) Renew() {
+func (l *Lane) Renew() { l.endEpoch(errRenewed) }
+
+// DiscardUnsent drops the queued packets, and ends the current epoch with the frames that the peer has not received.
+func (l *Lane) DiscardUnsent() {
+	l.Queue.Clear()
+	l.endEpoch(errDiscarded)
+}
+
+func (l *Lane) endEpoch(cause error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.stream != nil {
-		l.stream.Reset(errRenewed)
+		l.stream.Reset(cause)
 	}
 }
 

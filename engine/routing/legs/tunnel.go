@@ -56,10 +56,8 @@ func (t Tunnel) SearchHub() {
 // The queue and the frames are dropped as a whole, so the other connections retransmit the data that they had there.
 func (t Tunnel) DiscardUnsent(client netip.Addr, server netip.AddrPort) {
 	for _, hub := range t.Hubs.all() {
-		messages := hub.Lanes[tunnel.ClassMessages]
 		hub.Split.DiscardReset(client, server)
-		messages.Queue.Clear()
-		messages.Renew()
+		hub.Lanes[tunnel.ClassMessages].DiscardUnsent()
 	}
 }
 
