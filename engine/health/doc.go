@@ -21,6 +21,9 @@
 //   - Disconnects the device with an error, or keeps closing its connections, as it does when two devices have the same
 //     identifier.
 //
+// In other protocols, they warn if a client's connections keep ending at once, and either each ends with an error of
+// Redis or HTTP, or the client stayed connected until the server closed its connection.
+//
 // For an adopted server, they also warn if a device's TLS connections fail on every way, as they do after a certificate
 // has expired or has got a new root. A device that the broker turns away on the direct path too does not count as
 // getting in. If the hub lacks the broker's certificate, run doctor on the site too, which sees more of the failures.

@@ -96,6 +96,8 @@ func (e Reachability) problemOf(c *logins.Client) (p problem) {
 			fix: plain("check the broker's load, quotas and access rules; clients repeat such messages only when they connect again, " +
 				"and a bridge stays below a quota with a lower max_inflight_messages"),
 		}
+	case c.Visits.IsProblem() && !e.isLockedOut(c.Address, c.Server):
+		p = explainVisits(&c.Visits)
 	default:
 		return p
 	}
@@ -235,6 +237,23 @@ func explainDrops(c *logins.Client) problem {
 	return p
 }
 
+func explainVisits(v *logins.Visits) problem {
+	p := problem{
+		action: "turned away", at: v.At,
+		details: fmt.Sprintf(", and %d connections in a row have ended at once", v.Count),
+		reason:  "each was answered with an error",
+		fix:     plain("check the client's password and permissions, and any server behind a proxy; the server's log has the details"),
+	}
+	switch {
+	case !v.HaveErrors:
+		p.action = "seems to have turned away"
+		p.reason = "the client used to stay connected"
+	case v.HTTPStatus != 0:
+		p.reason += fmt.Sprintf(" (HTTP status %d)", v.HTTPStatus)
+	}
+	return p
+}
+
 // judgeLogins adds the clients' problems, unless the server's port has closed since. That must be repaired first.
 func (e Reachability) judgeLogins(a *answers) {
 	var all []problem
@@ -275,15 +294,9 @@ func (e Reachability) hasFailedLogin(client netip.Addr, server netip.AddrPort) b
 // describeAccepted describes the clients that brokers have let in. It returns "" if there are none.
 func (e Reachability) describeAccepted() string {
 	var servers []string
-	var clients, connected int
 	var acknowledged uint64
 	isAccepted := func(c *logins.Client) bool { return c.Result == logins.Accepted }
-	for _, c := range e.Logins.Distinct(isAccepted) {
-		clients += c.Programs()
-		if c.IsConnected {
-			connected += c.Programs()
-		}
-	}
+	clients, connected := e.Logins.CountPrograms(isAccepted)
 	for i := range e.Logins.Clients {
 		if c := &e.Logins.Clients[i]; isAccepted(c) {
 			acknowledged += c.Acknowledged
@@ -305,7 +318,7 @@ func (e Reachability) describeAccepted() string {
 
 // describeUnseen describes the connections whose logins were not seen. It returns "" if there are none.
 func (e Reachability) describeUnseen() string {
-	var servers []string
+	var servers, visitors []string
 	why := "the login is compressed, redirected or not MQTT, NATS, AMQP or STOMP, or the broker has not answered yet"
 	for i := range e.Logins.Clients {
 		c := &e.Logins.Clients[i]
@@ -313,6 +326,9 @@ func (e Reachability) describeUnseen() string {
 			continue
 		}
 		servers = appendNew(servers, c.Server.String())
+		if c.Visits.Count > 0 {
+			visitors = appendNew(visitors, c.Address.String())
+		}
 		if c.Transport == logins.TLS {
 			why = "TLS hides whether the client was let in"
 		}
@@ -325,6 +341,10 @@ func (e Reachability) describeUnseen() string {
 	}
 	if len(servers) == 0 {
 		return ""
+	}
+	if len(visitors) > 0 {
+		why += fmt.Sprintf("; the connections of %s keep ending at once, "+
+			"which is normal only for health checks and for clients that connect for each message", nameSome(visitors))
 	}
 	return fmt.Sprintf("only the TCP connection to %s was seen: %s", nameSome(servers), why)
 }

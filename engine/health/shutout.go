@@ -45,7 +45,7 @@ func (e Reachability) mayBeIn(c logins.Client) bool {
 	isLaterAttempt := func(o logins.Client) bool {
 		return o.Result == logins.Aborted && o.Address == c.Address && o.Server == c.Server && o.At > c.HeardAt
 	}
-	hasFailed := c.Result.Failed() || e.isLockedOut(c.Address, c.Server) ||
+	hasFailed := c.Result.Failed() || c.Visits.IsProblem() || e.isLockedOut(c.Address, c.Server) ||
 		slices.ContainsFunc(e.Logins.Clients, isLaterAttempt)
 	return c.IsConnected || (!hasFailed && !e.hasFailedSince(c.Server, c.HeardAt))
 }

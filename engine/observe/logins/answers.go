@@ -20,6 +20,9 @@ func (t *Table) readServer(now time.Duration, c *conn, p *Packet, isNew, follows
 		c.missAnswers()
 	}
 	for m := range p.pieces {
+		if isNew && c.login == loginHidden {
+			t.noteWord(c, &m)
+		}
 		switch role := t.protocols.roleOf(m.Span); {
 		case role == roleEnd && isNew && m.At == 0:
 			t.readEnd(now, c, &m)

@@ -16,11 +16,6 @@ const (
 	// successorTime is how long a problem outlasts the first login of another client at the same address, which
 	// may be the same device under a corrected name. A client that still has the problem tries again before that.
 	successorTime = time.Minute
-	// Identifiers that one library has generated have one length, and differ in at least minRandom characters. Unless
-	// they are as long as minUnprefixed, their first minPrefix characters name the library.
-	minRandom     = 6
-	minPrefix     = 4
-	minUnprefixed = 20
 
 	// minDrops is how often a broker must close a client's connections before that is a pattern.
 	minDrops = 3
@@ -55,6 +50,14 @@ type client struct {
 	Login
 	hasID bool // hasID is set if ID was read, although it may be empty.
 	conns int  // conns counts the connections that refer to it.
+	// hasReturned is set once a second connection has had its identifier.
+	hasReturned bool
+	// isRenamed is set once it has taken another identifier.
+	isRenamed bool
+	// accepted is its last connection that was let in, or nil once that has been removed.
+	accepted *conn
+	// neighbours counts the other clients on its path that were connected when it was last let in.
+	neighbours int
 	// expiresAt is when it is forgotten, unless it has a connection.
 	expiresAt time.Duration
 
@@ -63,6 +66,8 @@ type client struct {
 	// unexplained counts the drops since the last login that had neither a reason code nor a rival. There can be
 	// several, because connections without an identifier share a client.
 	unexplained int
+
+	visits visitRun
 
 	denial  Denial
 	subject uint16 // subject is that of the denied request.
@@ -88,6 +93,9 @@ func (c *conn) detach() {
 	}
 	c.client = nil
 	cl.conns--
+	if cl.accepted == c {
+		cl.accepted = nil
+	}
 	if cl.denied == c {
 		cl.denied = nil
 	}
@@ -112,48 +120,65 @@ func (t *Table) identify(now time.Duration, c *conn, id string) {
 	}
 }
 
-// attach finds or adds a connection's client. A device that generates a new identifier for each run remains
-// the same client while it has a problem, so that its failures add up.
+// attach finds or adds a connection's client.
 func (t *Table) attach(now time.Duration, c *conn, id string, hasID bool) {
 	from, server := c.endpoints()
-	isNeighbour := func(cl *client) bool {
-		return cl.Address == from.Addr() && cl.Server == server && cl.direction == c.direction && cl.hasID == hasID
-	}
-	i := slices.IndexFunc(t.clients, func(cl *client) bool { return isNeighbour(cl) && cl.ID == id })
-	if i < 0 {
-		i = slices.IndexFunc(t.clients, func(cl *client) bool {
-			return isNeighbour(cl) && cl.conns == 0 && cl.hasProblem() && areGenerated(cl.ID, id)
-		})
-	}
-	if i < 0 {
-		t.makeRoomForClient(now)
-		i = len(t.clients)
-		t.clients = append(t.clients, &client{
-			Login: Login{Address: from.Addr(), direction: c.direction, At: now},
-			hasID: hasID,
-		})
-	}
-	c.client = t.clients[i]
-	c.client.Session = Session{Server: server, ID: id}
-	c.client.conns++
-	c.client.touch(now)
-}
-
-// areGenerated reports whether two identifiers look like the random ones of one library.
-func areGenerated(a, b string) bool {
-	if len(a) != len(b) || len(a) < minPrefix || (len(a) < minUnprefixed && a[:minPrefix] != b[:minPrefix]) {
-		return false
-	}
-	isDigit := func(c byte) bool { return '0' <= c && c <= '9' }
-	differences := 0
-	hasDigit := false
-	for i := range len(a) {
-		if a[i] != b[i] {
-			differences++
-			hasDigit = hasDigit || isDigit(a[i]) || isDigit(b[i])
+	var known *client
+	var failedOnce []*client
+	for _, cl := range t.clients {
+		switch {
+		case cl.path() != path{from.Addr(), server}, cl.direction != c.direction, cl.hasID != hasID:
+		case cl.ID == id:
+			known = cl
+		case cl.conns == 0 && cl.hasProblem() && !cl.hasReturned:
+			failedOnce = append(failedOnce, cl)
 		}
 	}
-	return differences >= minRandom && hasDigit
+
+	if known != nil {
+		known.hasReturned = true
+	} else {
+		known = pickRenamed(now, failedOnce)
+	}
+	if known == nil {
+		t.makeRoomForClient(now)
+		known = &client{Login: Login{Address: from.Addr(), direction: c.direction, At: now}, hasID: hasID}
+		t.clients = append(t.clients, known)
+	}
+
+	c.client = known
+	known.Session = Session{Server: server, ID: id}
+	known.conns++
+	known.touch(now)
+}
+
+// pickRenamed returns the client that a new identifier continues, or nil. It gets the clients on the same path that
+// have had a problem with their only connection. If there are several, a device takes a new identifier for each attempt.
+// That device then remains one client while it has a problem, so that its failures add up.
+func pickRenamed(now time.Duration, failedOnce []*client) *client {
+	if i := slices.IndexFunc(failedOnce, func(cl *client) bool { return cl.isRenamed }); i >= 0 {
+		return failedOnce[i]
+	}
+	if len(failedOnce) < 2 {
+		return nil
+	}
+
+	for _, cl := range failedOnce {
+		cl.expiresAt = min(cl.expiresAt, now+successorTime)
+	}
+	last := failedOnce[len(failedOnce)-1]
+	last.isRenamed = true
+	return last
+}
+
+// countNeighbours counts the other clients on a client's path that are connected, and have not said goodbye.
+func (t *Table) countNeighbours(cl *client) (n int) {
+	for _, other := range t.clients {
+		if other != cl && other.accepted != nil && other.accepted.closing == stillOpen && other.path() == cl.path() {
+			n++
+		}
+	}
+	return n
 }
 
 func (t *Table) expireClients(now time.Duration) {
@@ -231,6 +256,9 @@ func (t *Table) record(now time.Duration, c *conn, r Result) {
 	}
 	cl.NoCertificate = nil
 	if r == Accepted {
+		cl.accepted = c
+		cl.neighbours = t.countNeighbours(cl)
+		cl.visits = visitRun{}
 		cl.drops.IsLatest = false
 		cl.unexplained = 0
 		if cl.denied == nil || !cl.denied.isConnected() { // The client will repeat its request.

@@ -82,6 +82,8 @@ type conn struct {
 	heardAt  time.Duration // heardAt is the time of the last packet in either direction.
 	closedAt time.Duration // closedAt is when the first host closed the connection.
 
+	lastWord lastWord // lastWord is followed while the login is hidden.
+
 	noCertificate error // noCertificate is for [Login.NoCertificate].
 
 	reader *reply.Reader // reader is nil unless it has begun to read a login.

@@ -1,9 +1,6 @@
 package logins
 
-import (
-	"net/netip"
-	"slices"
-)
+import "net/netip"
 
 // A path is shared by the clients that connect from one address to one server.
 type path struct {
@@ -11,7 +8,7 @@ type path struct {
 	server netip.AddrPort
 }
 
-func (c *Client) path() path { return path{c.Address, c.Server} }
+func (l *Login) path() path { return path{l.Address, l.Server} }
 
 // Devices returns one client for each device among the clients that match. Every connected client is a device. Many
 // devices generate an identifier for each connection, so an address without a connection to a server counts once, with
@@ -39,23 +36,24 @@ func (r Report) Devices(matches func(*Client) bool) (devices []*Client) {
 	return devices
 }
 
-// Distinct is like Devices, but merges only the clients whose identifiers look generated. Clients with names of their own
-// still count after they have disconnected, because several programs or a NAT can share an address.
-func (r Report) Distinct(matches func(*Client) bool) []*Client {
-	identifiers := make(map[path][]string)
-	for i := range r.Clients {
-		c := &r.Clients[i]
-		identifiers[c.path()] = append(identifiers[c.path()], c.ID)
-	}
-	isGenerated := func(c *Client) bool {
-		return slices.ContainsFunc(identifiers[c.path()], func(id string) bool { return areGenerated(id, c.ID) })
-	}
-
-	distinct := r.Devices(func(c *Client) bool { return matches(c) && isGenerated(c) })
-	for i := range r.Clients {
-		if c := &r.Clients[i]; matches(c) && !isGenerated(c) {
-			distinct = append(distinct, c)
+// CountPrograms counts the programs among the clients that match, and those of them that are connected. Several programs
+// or a NAT can share an address, so each path counts with the most clients that were lately connected at the same time.
+func (r Report) CountPrograms(matches func(*Client) bool) (all, connected int) {
+	counts := make(map[path]int)
+	for _, c := range r.Devices(matches) {
+		counts[c.path()] += c.Programs()
+		if c.IsConnected {
+			connected += c.Programs()
 		}
 	}
-	return distinct
+	for i := range r.Clients {
+		if c := &r.Clients[i]; matches(c) {
+			counts[c.path()] = max(counts[c.path()], 1+c.neighbours)
+		}
+	}
+
+	for _, n := range counts {
+		all += n
+	}
+	return all, connected
 }

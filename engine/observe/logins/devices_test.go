@@ -2,7 +2,6 @@ package logins
 
 import (
 	"net/netip"
-	"strings"
 	"testing"
 	"time"
 )
@@ -26,26 +25,6 @@ func TestGeneratedIdentifiersAreOneDevice(t *testing.T) {
 		}
 		if got != want {
 			t.Errorf("%s: got %s, want %s", identifiers, got, want)
-		}
-	}
-}
-
-func TestNamedClientsOfOneAddressStayDistinct(t *testing.T) {
-	for identifiers, want := range map[string]int{
-		"sensor-00 sensor-01 sensor-02":                   3,
-		"mqttjs_0a1b2c3d mqttjs_94f5e6d7 mqttjs_7c8d9e0f": 1,
-		"mqttjs_0a1b2c3d sensor-00 mqttjs_94f5e6d7":       2,
-		"mqttjs_0a1b2c3d mqttjs_94f5e6d7 mqttjs_94f5e000": 1, // The last two are alike by chance.
-	} {
-		var r Report
-		for id := range strings.FieldsSeq(identifiers) {
-			var c Client
-			c.ID = id
-			r.Clients = append(r.Clients, c)
-		}
-
-		if got := len(r.Distinct(func(*Client) bool { return true })); got != want {
-			t.Errorf("%s, all disconnected: got %d clients, want %d", identifiers, got, want)
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 // protocols holds a registry's numbers. Those of protocols that it lacks are [parsers.Opaque].
 type protocols struct {
-	mqtt, mqttWebSocket, nats, amqp, amqp10, stomp, webSocket, tls parsers.ProtocolID
+	mqtt, mqttWebSocket, nats, amqp, amqp10, stomp, webSocket, resp, tls parsers.ProtocolID
 }
 
 func protocolsOf(r *parsers.Registry) protocols {
@@ -28,6 +28,7 @@ func protocolsOf(r *parsers.Registry) protocols {
 		amqp10:        id("amqp10"),
 		stomp:         id("stomp"),
 		webSocket:     id("websocket"),
+		resp:          id("redis"),
 		tls:           id("tls"),
 	}
 }

@@ -464,14 +464,19 @@ func TestIncompleteLoginsAreBounded(t *testing.T) {
 func TestDeviceWithGeneratedIdentifiersCountsOnce(t *testing.T) {
 	r := newRig(t, framing{})
 	for i := range 20 {
-		c := r.login(1, 4, fmt.Sprintf("mqttjs_%08x", uint32(i)*0x9e3779b1), 0)
+		c := r.login(1, 4, fmt.Sprintf("ESP32Client-%04x", uint16(i)*0x9e37), 0)
 		c.client.write(publish(4, "t", 1))
 		c.broker.write(puback(1, ""))
 		c.leave()
 	}
 	r.want(`yes .* let 1 client in \(0 connected now\) and acknowledged 20 messages`)
+	var programs []*connection
 	for i := range 3 {
-		r.login(2, 4, fmt.Sprint("program-", i), 0)
+		programs = append(programs, r.login(2, 4, fmt.Sprint("program-", i), 0))
 	}
 	r.want(`yes .* let 4 clients in \(3 connected now\)`)
+	for _, c := range programs {
+		c.leave()
+	}
+	r.want(`yes .* let 4 clients in \(0 connected now\)`)
 }

@@ -104,6 +104,7 @@ type Client struct {
 	Login
 	IsConnected bool
 	connections int
+	neighbours  int // neighbours is that of a recent login.
 	// IsAwaiting is set while a message may await its acknowledgement.
 	IsAwaiting bool
 	HeardAt    time.Duration // HeardAt is the time of its last packet, or else that of its result.
@@ -112,6 +113,7 @@ type Client struct {
 	OldestAt       time.Duration
 	Drops          Drops
 	Denial         Denial
+	Visits         Visits
 }
 
 // Programs returns for how many programs a client stands. Without an identifier, each open connection counts as one.
@@ -191,7 +193,10 @@ func (t *Table) addConnection(now time.Duration, row *Client, c *conn) {
 // describe returns a client's evidence without what its open connections add.
 func (t *Table) describe(now time.Duration, cl *client) Client {
 	touchedAt := cl.expiresAt - status.Recent
-	c := Client{Login: cl.Login, HeardAt: max(cl.At, touchedAt)}
+	c := Client{Login: cl.Login, HeardAt: max(cl.At, touchedAt), Visits: cl.visits.describe(now)}
+	if now-cl.At < status.Recent {
+		c.neighbours = cl.neighbours
+	}
 	// A client stays in the table while it has any connection, but a failed login is reported only while it is recent.
 	if cl.Result.Failed() && now-cl.At >= status.Recent {
 		c.Result = Unseen

@@ -297,9 +297,23 @@ var wholeScripts = map[string]func(r *rig){
 		r.want("no .* of 10.1.0.1, 10.1.0.2, 10.1.0.3 0 s ago: bad user name or password")
 	},
 	"generated identifiers": func(r *rig) {
-		r.login(1, 4, "mqttjs_0a1b2c3d", 5)
+		for i := range 7 {
+			r.wait(10 * second)
+			r.login(1, 4, fmt.Sprint("ESP32Client-", i), 5)
+		}
+		r.wait(20 * second)
+		r.want(`no .* login of 10.1.0.1 \("ESP32Client-6"\) 20 s`)
+		r.login(1, 4, "ESP32Client-7", 0)
+		r.want(letIn)
+	},
+	"generated identifiers that keep being dropped": func(r *rig) {
+		for i := range 4 {
+			r.login(1, 4, fmt.Sprint("ESP32Client-", i), 0).drop()
+		}
+		r.want(`no .* disconnected 10.1.0.1 \("ESP32Client-3"\) .* 3 times`)
+	},
+	"renamed": func(r *rig) {
 		r.login(2, 4, "device-broken", 5)
-		r.login(1, 4, "mqttjs_9f8e7d6c", 0)
 		r.login(2, 4, "device-worker", 0)
 		r.want(`no .* login of 10.1.0.2 \("device-broken"\) 0`)
 		r.wait(time.Minute)

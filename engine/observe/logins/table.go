@@ -266,6 +266,9 @@ func (t *Table) sweep(now time.Duration) {
 	t.sweptAt = now
 	for _, c := range t.conns {
 		t.checkAnswer(now, c)
+		if c.closing.isOpen() {
+			t.followVisit(now, c)
+		}
 		isOpen := c.isEstablished() && c.closing.isOpen() && c.login != loginMissed
 		if silence := now - c.heardAt; (silence >= closingTime && !isOpen) || (silence >= idleTime && !c.isSplit) {
 			t.remove(now, c)
@@ -277,6 +280,7 @@ func (t *Table) sweep(now time.Duration) {
 // remove stops following a connection.
 func (t *Table) remove(now time.Duration, c *conn) {
 	t.checkAnswer(now, c)
+	t.followVisit(now, c)
 	t.stopReading(c)
 	delete(t.conns, c.key)
 	c.detach()

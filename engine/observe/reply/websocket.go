@@ -32,23 +32,34 @@ func CloseReason(payload []byte) Reason {
 	return Reason{WebSocket, binary.BigEndian.Uint16(payload)}
 }
 
+// These describe the start of a response (RFC 9112 section 4).
+const (
+	httpVersion = "HTTP/1."
+	statusAt    = len("HTTP/1.1 ")
+	statusEnd   = len("HTTP/1.1 403")
+)
+
+// HTTPStatus returns the status of the response with which b begins, or 0 if b begins with none.
+func HTTPStatus(b []byte) uint16 {
+	if len(b) < statusEnd || !bytes.HasPrefix(b, []byte(httpVersion)) {
+		return 0
+	}
+	status, _ := strconv.ParseUint(string(b[statusAt:statusEnd]), 10, 16) // After an error, that is 0.
+	return uint16(status)
+}
+
 // nextHTTP reads the response to an upgrade (RFC 6455 section 4.2.2). The status alone decides a refusal.
 func nextHTTP(b []byte) (_ Reply, n int) {
-	const (
-		version    = "HTTP/1."
-		statusAt   = len("HTTP/1.1 ")
-		statusEnd  = len("HTTP/1.1 403")
-		firstFinal = 200
-	)
-	known := min(len(b), len(version))
+	const firstFinal = 200
+	known := min(len(b), len(httpVersion))
 	switch {
-	case !bytes.HasPrefix(b, []byte(version[:known])):
+	case !bytes.HasPrefix(b, []byte(httpVersion[:known])):
 		return Reply{Kind: Foreign}, 0
 	case len(b) < statusEnd:
 		return Reply{}, 0
 	}
-	if status, err := strconv.Atoi(string(b[statusAt:statusEnd])); err == nil && status >= firstFinal {
-		return Reply{Rejects, Reason{WebSocket, uint16(status)}}, 0
+	if status := HTTPStatus(b); status >= firstFinal {
+		return Reply{Rejects, Reason{WebSocket, status}}, 0
 	}
 
 	_, n, err := websocket.Parse(b)
