@@ -186,7 +186,7 @@ func (l *adoptionLab) changePaths(isBlocked, packetMode bool) {
 		l.T.Errorf("split mode has %d connections, want %d", split.Connections, len(clients))
 	}
 	bystanders = append(bystanders, l.subscribe(l.Plant.LAN, l.device, l.otherPort), l.subscribe(l.Plant.LAN, l.outsider, l.server))
-	l.Plant.WantOutput("sheaf status", "adopted +"+regexp.QuoteMeta(l.server.String())+" uses the tunnel")
+	l.Plant.WantOutput("sheaf status", "adopted +TCP to "+regexp.QuoteMeta(l.server.String())+" uses the tunnel")
 	l.Plant.WantOutput(listFindings, `^ok +adoption [^\n]* uses the tunnel[^\n]*\nexit 0`)
 
 	l.T.Log("a network manager deletes the rules")

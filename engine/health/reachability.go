@@ -15,6 +15,9 @@ import (
 // maxNamed limits the failures that are described, and the clients that each of them names.
 const maxNamed = 4
 
+// OnlyTCP is the clause for an adopted server that may use UDP.
+const OnlyTCP = "only TCP can be adopted, and a UDP server needs a route (docs/getting-started.md)"
+
 // Reachability is the evidence on whether clients reach their servers.
 type Reachability struct {
 	Now      time.Duration
@@ -118,6 +121,9 @@ func (e Reachability) explainFailure(f *failure) (string, remedy) {
 	}
 	if clause, fix, ok := e.explainElsewhere(f.Server, f.clients); ok {
 		return why + clause, fix
+	}
+	if len(f.clients) == 0 && slices.Contains(e.Access.Adopted, f.Server) { // No client has shown that it wants TCP.
+		fix += "; if it uses UDP, give it back with adopt-=, because " + OnlyTCP
 	}
 	return why, plain(fix)
 }

@@ -40,6 +40,16 @@ func TestOnlyTheSameServerExcusesAFailure(t *testing.T) {
 	}
 }
 
+func TestAdoptedServerWithoutClientsMayUseUDP(t *testing.T) {
+	access := Access{IsBroker: func(uint16) bool { return true }, Adopted: []netip.AddrPort{broker}}
+	for client, want := range map[netip.Addr]bool{{}: true, device.Addr(): false} {
+		got := Reachability{Access: access, Attempts: []observe.Attempt{attempt(client, observe.Refused, 0)}}.Judge()
+		if strings.Contains(got[0].Fix, "only TCP can be adopted") != want {
+			t.Errorf("client %v: got the fix %q, want UDP named: %t", client, got[0].Fix, want)
+		}
+	}
+}
+
 // wantVerdicts matches each verdict, as "ANSWER TEXT | FIX | COMMAND", against a pattern.
 func wantVerdicts(t *testing.T, name string, got []status.Verdict, patterns ...string) {
 	t.Helper()

@@ -28,7 +28,7 @@ func TestSteeringFindings(t *testing.T) {
 		slim              bool
 		rules, want, omit string
 	}{
-		{steering: tunnel, want: "ok adoption 192.0.2.2:8883 uses the tunnel, from 10.99.0.2/32", omit: "warn"},
+		{steering: tunnel, want: "ok adoption TCP to 192.0.2.2:8883 uses the tunnel, from 10.99.0.2/32", omit: "warn"},
 		{steering: tunnel, rules: forwardChain(""), want: "FAIL adoption devices cannot reach 192.0.2.2:8883: chain c", omit: "ok"},
 		{steering: status.Steering{Server: adoptedServer, From: from, Why: "the tunnel is down"}, want: "warn adoption 192.0.2.2:8883 uses the direct path, because the tunnel is down", omit: "ok"},
 		{steering: status.Steering{Server: adoptedServer, Why: "x", Problem: true}, want: "adopt-=", omit: "ok"},

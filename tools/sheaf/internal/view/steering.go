@@ -42,12 +42,12 @@ func DescribeSteering(s *engine.Status, t *status.Steering) string {
 func describeNewConnections(s *engine.Status, t *status.Steering) string {
 	switch {
 	case t.Tunnel && len(t.From) == 0:
-		return fmt.Sprintf("%v uses the tunnel, because %s", t.Server, t.Why)
+		return fmt.Sprintf("TCP to %v uses the tunnel, because %s", t.Server, t.Why)
 	case t.Tunnel && t.Why != "":
-		return fmt.Sprintf("%v uses the tunnel only from %s, because %s%s",
+		return fmt.Sprintf("TCP to %v uses the tunnel only from %s, because %s%s",
 			t.Server, display.List(t.From), t.Why, describeNextTry(s, t))
 	case t.Tunnel:
-		return fmt.Sprintf("%v uses the tunnel, from %s", t.Server, display.List(t.From))
+		return fmt.Sprintf("TCP to %v uses the tunnel, from %s", t.Server, display.List(t.From))
 	case t.NeedsTLS:
 		return fmt.Sprintf("%v does not use the tunnel, because %s%s; only TLS may take the direct path to a private address",
 			t.Server, t.Why, describeNextTry(s, t))

@@ -13,6 +13,7 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/config/setkeys"
 	"sheaf/engine/credentials/brokercert"
+	"sheaf/engine/health"
 	"sheaf/engine/status"
 	"sheaf/internal/base/cidr"
 	"sheaf/tools/sheaf/internal/base/display"
@@ -119,7 +120,10 @@ func (c *command) examine(ctx context.Context, server string) (_ *adoptee, err e
 		a.notePrivateAddress()
 		conn, err = c.network.connect(ctx, c.cfg, a.table, a.addresses)
 	}
+	isUDP := func(address netip.Addr) bool { return c.network.servesUDP(netip.AddrPortFrom(address, portOf(server))) }
 	switch {
+	case err != nil && slices.ContainsFunc(a.addresses, isUDP):
+		return nil, fmt.Errorf("the server at %s uses UDP and accepts no TCP connection; %s", server, health.OnlyTCP)
 	case err != nil && a.pair != nil:
 		return nil, fmt.Errorf("the hub cannot connect to %s, so it cannot check the certificate: %w", server, err)
 	case err != nil:
@@ -128,6 +132,7 @@ func (c *command) examine(ctx context.Context, server string) (_ *adoptee, err e
 		a.note("The sites will connect their devices directly, where those have a direct path. Correct that, and repeat this command.")
 		a.note("If a router forwards that port, " +
 			"name the broker's private address as to in an [[adoption]] table (docs/reference/configuration.md).")
+		a.note("If the server uses UDP, give it back with adopt-=, because %s.", health.OnlyTCP)
 		return a, nil
 	}
 	defer conn.Close()

@@ -23,6 +23,9 @@ import (
 	"sheaf/tools/sheaf/internal/clitest"
 )
 
+// udpPort is the only port at which a testHub has a UDP server.
+const udpPort = 1700
+
 // A testHub is a stopped hub at 172.31.0.5, with the public address 192.0.2.2 and the sites a and b.
 type testHub struct {
 	t         *testing.T
@@ -108,6 +111,7 @@ func (h *testHub) set(line string, code int, wants ...string) string {
 		},
 		source:     func(net.Addr) netip.Addr { return netip.MustParseAddr("172.31.0.5") },
 		natTargets: func(netip.AddrPort) map[netip.AddrPort]netip.AddrPort { return h.nat },
+		servesUDP:  func(address netip.AddrPort) bool { return address.Port() == udpPort },
 	}))
 	h.accepted = nil
 	got := clitest.Run(h.t, root, nil, slices.Concat([]string{"set", "-c", h.path}, strings.Fields(line))...)
@@ -254,6 +258,7 @@ func TestWhatCannotBeAdoptedChangesNothing(t *testing.T) {
 		h.flags("expired", ca.Issue(t, leaf)) + adopt + "8883":               "expired",
 		"--key own.key " + adopt + "8883":                                    "belong together",
 		flags + "window=1s":                                                  "need adopt+=",
+		adopt + "1700":                                                       "uses UDP",
 		"adopt+=typo.example.net:1883":                                       "has no address",
 		"adopt+=self.example.net:1883":                                       "/etc/hosts",
 		"adopt+=iot.example.net:8883":                                        "AWS IoT Core",
@@ -263,7 +268,24 @@ func TestWhatCannotBeAdoptedChangesNothing(t *testing.T) {
 			t.Fatalf("%s leaves:\n%s", line, after)
 		}
 	}
-	h.set(adopt+"7 adopt+=slow.example.net:1883", 0, "cannot connect to mqtt.example.net:7", "the DNS does not answer")
+	h.set(adopt+"7 adopt+=slow.example.net:1883", 0, "cannot connect to mqtt.example.net:7", "the DNS does not answer",
+		"only TCP can be adopted")
+
+	h.listeners["192.0.2.3:1700"] = nil
+	h.set(adopt+"1700", 0)
+}
+
+func TestUDPServerIsFoundByItsSocket(t *testing.T) {
+	server, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	clitest.Must(t, err)
+	address := server.LocalAddr().(*net.UDPAddr).AddrPort()
+	if !servesUDP(address) {
+		t.Errorf("the server at %v was not found", address)
+	}
+	server.Close()
+	if servesUDP(address) {
+		t.Errorf("the closed server at %v was found", address)
+	}
 }
 
 func TestHubFindsTheDevicesListener(t *testing.T) {

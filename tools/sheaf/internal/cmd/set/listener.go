@@ -16,6 +16,7 @@ import (
 	"sheaf/engine/config/setkeys"
 	"sheaf/engine/host/hostconns"
 	"sheaf/internal/base/brokeraddr"
+	"sheaf/internal/base/system"
 	"sheaf/tools/sheaf/internal/firewall"
 	"sheaf/tunnel"
 )
@@ -36,6 +37,7 @@ type network struct {
 	// source returns this host's address for connections to a server, or zero if it has no route there.
 	source     func(server net.Addr) netip.Addr
 	natTargets func(server netip.AddrPort) map[netip.AddrPort]netip.AddrPort
+	servesUDP  func(address netip.AddrPort) bool
 	firewall   *firewall.Host
 	trySources func(
 		ctx context.Context, hub *engine.Client, site string, servers []netip.AddrPort, serverName string,
@@ -48,8 +50,18 @@ var hostNetwork = network{
 	dial:       (&net.Dialer{Timeout: dialTimeout}).DialContext,
 	source:     tunnel.HostNetwork{}.Source,
 	natTargets: hostconns.NATTargets,
+	servesUDP:  servesUDP,
 	firewall:   firewall.Local(),
 	trySources: trySources,
+}
+
+// servesUDP reports whether a UDP socket of this host has an address. It reports false for another host's.
+func servesUDP(address netip.AddrPort) bool {
+	c, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(address))
+	if err == nil {
+		c.Close()
+	}
+	return errors.Is(err, system.EADDRINUSE)
 }
 
 // errUnanswered marks a failure of the DNS that says nothing about the name.
@@ -126,9 +138,7 @@ type search struct {
 func (n network) connect(
 	ctx context.Context, hub *config.Config, table config.Adoption, addresses []netip.Addr,
 ) (*connection, error) {
-	_, service, _ := net.SplitHostPort(table.Server) // The server has its standard spelling.
-	port, _ := strconv.ParseUint(service, 10, 16)
-	s := search{network: n, port: uint16(port)}
+	s := search{network: n, port: portOf(table.Server)}
 	if to, err := netip.ParseAddrPort(table.To); err == nil {
 		if c := s.tryBehind(ctx, to); c != nil {
 			return c, nil
@@ -143,6 +153,13 @@ func (n network) connect(
 		}
 	}
 	return nil, s.failure
+}
+
+// portOf returns the port of a server that has its standard spelling.
+func portOf(server string) uint16 {
+	_, service, _ := net.SplitHostPort(server)
+	port, _ := strconv.ParseUint(service, 10, 16)
+	return uint16(port)
 }
 
 // tryAddress tries the server's own address first, because a NAT in front of the hub may forward it to another host.
