@@ -119,6 +119,6 @@ func (e *epoch) endFrame(now time.Duration, d tunnel.Direction, n, packets int) 
 			Stream: e.transport, RTT: path.RTT, ReportDelay: lanecore.ReportDelay(e.lane.Stall, path),
 			Thin: e.datagrams != nil && !e.lane.StreamOnly, Reliable: e.overTCP, Split: e.split.agreed,
 		})
-		o.frames[d] = advice.Frame{}
+		o.frames[d] = o.frames[d].Next()
 	}
 }

@@ -14,6 +14,8 @@ type Split struct {
 	PacketMode int `json:"packet_mode_connections,omitempty"`
 	// Heartbeat is the shorter of the two gateways' heartbeats.
 	Heartbeat time.Duration `json:"heartbeat_ns,omitempty"`
+	// LongestWindow is the longer of this gateway's window and confirm_window.
+	LongestWindow time.Duration `json:"longest_window_ns,omitempty"`
 	// Connections is the number of split connections that are open, and LocalKeepalives the number
 	// of those whose keepalives stay off the link.
 	Connections     int `json:"connections"`

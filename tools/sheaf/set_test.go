@@ -148,6 +148,7 @@ func TestSetCautionsAgainstALongConfirmWindow(t *testing.T) {
 	f := newTestFleet(t, consent, "")
 	for _, scope := range []string{"", "--site clients ", "--local "} {
 		f.run(f.Broker, "set "+scope+"split.confirm_window=5s", cli.ExitOK, "common clients time out", "Store and forward")
+		f.run(f.Broker, "set "+scope+"split.window=4s", cli.ExitOK, "late, also a request at QoS 0", "split.urgent")
 	}
 }
 

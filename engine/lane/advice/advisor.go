@@ -14,6 +14,8 @@
 // A confirm_window joins messages of QoS 1. Its estimate counts only what different connections could share, so it
 // is too low for a client that publishes several times within the window.
 //
+// An Advisor also notices messages that their senders have compressed, by the first bytes of gzip and zstd.
+//
 // A [PortFinder] watches the bulk lane for brokers whose ports nobody has named.
 //
 // The package has no goroutine, clock or I/O.
@@ -22,12 +24,14 @@ package advice
 import (
 	"fmt"
 	"math"
+	"strings"
 	"sync"
 	"time"
 
 	"sheaf/engine/split/estimate"
 	"sheaf/engine/split/stream"
 	"sheaf/engine/status"
+	"sheaf/engine/status/statustext"
 	"sheaf/internal/base/linksize"
 	"sheaf/tunnel"
 )
@@ -35,7 +39,7 @@ import (
 const (
 	// minSaving is the share of the link's bytes from which a saving is worth a mention.
 	minSaving = 0.2
-	// No advice is given before this much time has passed and this many bytes have crossed.
+	// No estimate is given before this much time has passed, and no advice before this many bytes have crossed.
 	minPeriod = 5 * time.Minute
 	minBytes  = 4000
 	// An estimate covers the current generation and the one before it.
@@ -78,6 +82,7 @@ type reading struct {
 	models             [numModels]int64
 	encrypted, records int64
 	confirmSaved       int64
+	compression        compression
 }
 
 // An Advisor holds the estimates for one peer. Its methods are safe for concurrent use. Restart and
@@ -92,6 +97,7 @@ type Advisor struct {
 	confirm          confirmModel
 	ciphertext       Ciphertext
 	records          int64
+	compression      compression
 	// from is where the estimates begin, and next is where they will begin in the next generation.
 	from, next reading
 }
@@ -134,6 +140,7 @@ func (a *Advisor) Add(now time.Duration, d tunnel.Direction, f Frame, link Link)
 	}
 	a.ciphertext.add(d, &f)
 	a.records += int64(f.records)
+	a.compression.add(now, d, &f.compressed)
 	a.models[present].add(now, d, f.Size, 0, 0, &link)
 
 	kind := f.kind
@@ -175,6 +182,7 @@ func (a *Advisor) Add(now time.Duration, d tunnel.Direction, f Frame, link Link)
 func (a *Advisor) read(now time.Duration) reading {
 	r := reading{at: now, link: a.linkBytes(), encrypted: int64(a.ciphertext.Bytes), records: a.records}
 	r.confirmSaved = a.confirm.saved
+	r.compression = a.compression
 	for i := range a.models {
 		r.models[i] = a.models[i].bytes
 	}
@@ -188,7 +196,7 @@ func (a *Advisor) Advice(now time.Duration) (list []status.Advice) {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if !a.started || now-a.from.at < minPeriod {
+	if !a.started {
 		return nil
 	}
 	to := a.read(now)
@@ -196,7 +204,10 @@ func (a *Advisor) Advice(now time.Duration) (list []status.Advice) {
 		return nil
 	}
 
-	return a.estimate(a.from, to)
+	if now-a.from.at >= minPeriod {
+		list = a.estimate(a.from, to)
+	}
+	return append(list, compressionAdvice(a.from, to)...)
 }
 
 // estimate returns the changes that would have saved at least minSaving of the link's bytes between two readings.
@@ -234,9 +245,7 @@ func (a *Advisor) estimate(from, to reading) (list []status.Advice) {
 		if base-cost(w.model) >= minSaving*(whole-cost(present)+base) {
 			add("window", w.where, fmt.Sprintf("Using %sa longer window at %s", mode, w.name),
 				(cost(present)-cost(w.model))/whole, 0,
-				fmt.Sprintf(
-					"Messages that nobody waits for, such as QoS 0, are then up to %v late. The estimate assumes that no topic is urgent.",
-					Window))
+				windowCaution(Window)+" The estimate assumes that no topic is urgent.")
 		}
 	}
 	// Decryption also lets the copies of a fan-out share their packets.
@@ -250,6 +259,10 @@ func (a *Advisor) estimate(from, to reading) (list []status.Advice) {
 		add(ConfirmSetting, "peer", "Letting QoS 1 messages wait", saving, 0, confirmCondition())
 	}
 	return list
+}
+
+func windowCaution(window time.Duration) string {
+	return strings.Join(statustext.WindowCaution(window), " ")
 }
 
 func percent(share float64) string { return fmt.Sprintf("%.0f%%", math.Floor(100*share)) }

@@ -2,6 +2,7 @@ package advice
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -177,6 +178,16 @@ func TestAdviceOutlastsTheLullBetweenReports(t *testing.T) {
 		s.send(300*time.Millisecond, time.Minute)
 		if advised := s.send(30*time.Second, 14*time.Minute); cycle > 0 && advised < 14*time.Minute {
 			t.Fatalf("cycle %d had advice for %v", cycle, advised)
+		}
+	}
+}
+
+func TestAdviceOnWindowsNamesLateRequests(t *testing.T) {
+	s := newSite(true)
+	s.publish(time.Second, minPeriod)
+	for _, text := range []string{s.Advice(s.now)[0].Text, confirmCondition()} {
+		if !strings.Contains(text, "also a request at QoS 0") || !strings.Contains(text, "split.urgent") {
+			t.Errorf("got %q, want a caution that names requests and split.urgent", text)
 		}
 	}
 }

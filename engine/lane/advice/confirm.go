@@ -24,9 +24,9 @@ const (
 // confirmCondition says what the user must check before following the advice, and how to go back.
 func confirmCondition() string {
 	return fmt.Sprintf("Do so only if every device can wait %v longer for each PUBACK. "+
-		"A device that blocks until its PUBACK sends less often, and some time out after 1s. "+
+		"A device that blocks until its PUBACK sends less often, and some time out after 1s. %s "+
 		`To go back, replace the setting in this command with "--unset split.confirm_window". `+
-		"See docs/lower-the-bill.md.", ConfirmWindow)
+		"See docs/lower-the-bill.md.", ConfirmWindow, windowCaution(ConfirmWindow))
 }
 
 // A confirmModel adds up what ConfirmWindow at the peer would save on MQTT messages of QoS 1 and their PUBACKs.

@@ -30,6 +30,8 @@ type Frame struct {
 	encrypted, records int
 	// encryptedFlow is the last flow with such data, and decryptedFlow the last whose data was decrypted.
 	encryptedFlow, decryptedFlow parsers.FlowKey
+
+	compressed compressedBodies
 }
 
 // Rules classify packets. They are immutable, and shared by all peers.
@@ -70,6 +72,7 @@ func (r *Rules) Add(f *Frame, seg *parsers.Segment, payload []byte, spans []pars
 	}
 	for i := range spans {
 		s := &spans[i]
+		f.compressed.add(&seg.Key, s, payload[:s.Len])
 		if s.Protocol != r.mqtt || decrypted {
 			f.hasOthers = true
 		} else if s.At == 0 && s.Len > 0 {

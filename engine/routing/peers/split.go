@@ -110,5 +110,6 @@ func (p *Peer) splitStatus() *status.Split {
 		s.Why = "the hub's settings turn it off"
 	}
 	s.PacketMode = p.countPacketMode()
+	s.LongestWindow = p.Split.LongestWindow()
 	return s
 }

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+	"time"
 
 	"sheaf/engine/status"
 	"sheaf/engine/status/waycount"
@@ -23,6 +24,18 @@ func DownReason(p *status.Peer) string {
 		return "waiting for the peer to connect"
 	}
 	return "no answer yet"
+}
+
+// WindowCaution returns the sentences that accompany a window of split mode, or nil if that is too short to matter.
+func WindowCaution(window time.Duration) []string {
+	const harmless = 200 * time.Millisecond // Common clients allow a second or more for an answer.
+	if window <= harmless {
+		return nil
+	}
+	return []string{
+		fmt.Sprintf("Every message can be up to %v late, also a request at QoS 0.", window),
+		"List the topics that cannot wait in split.urgent.",
+	}
 }
 
 // Fix returns a verdict's fix, followed by its command unless the fix quotes it.

@@ -3,8 +3,11 @@ package view
 import (
 	"cmp"
 	"fmt"
+	"io"
+	"strings"
 
 	"sheaf/engine/status"
+	"sheaf/engine/status/statustext"
 	"sheaf/tools/sheaf/internal/base/display"
 )
 
@@ -15,6 +18,7 @@ func sumSplit(sum, p *status.Peer) {
 	}
 	sum.Split = cmp.Or(sum.Split, new(status.Split))
 	sum.Split.Active = sum.Split.Active || p.Split.Active
+	sum.Split.LongestWindow = max(sum.Split.LongestWindow, p.Split.LongestWindow)
 	sum.Split.Connections += p.Split.Connections
 	sum.Split.PacketMode += p.Split.PacketMode
 	sum.Split.Add(p.Split.SplitCounters)
@@ -36,6 +40,13 @@ func describeSplit(s *status.Split) string {
 		text += fmt.Sprintf(", %s sent in the hosts' place", display.Count(s.PingsSent, "ping"))
 	}
 	return text
+}
+
+// writeWindows says what this gateway's windows do to the messages that it sends, if they are long.
+func writeWindows(w io.Writer, s *status.Split) {
+	if caution := statustext.WindowCaution(s.LongestWindow); s.Active && caution != nil {
+		writeField(w, "windows", strings.Join(caution, " "))
+	}
 }
 
 // estimateMark returns what follows a figure of bytes without sheaf. Split mode can only estimate those.

@@ -3,8 +3,10 @@ package view
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"sheaf/engine/status"
+	"sheaf/internal/base/recent"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 
@@ -18,6 +20,28 @@ func TestSummaryOfSplitMode(t *testing.T) {
 	p.Split = &status.Split{Active: true, Connections: 3, Opened: 5, PingsAnswered: 40}
 	clitest.WantWords(t, summary(p), "without sheaf 9.6 kB (estimated)", "split mode 3 connections, 40 pings answered locally")
 	clitest.WantWords(t, summary(p, p), "split mode 6 connections, 80 pings answered locally")
+}
+
+func TestLongWindowsNameTheUrgentTopics(t *testing.T) {
+	p := status.Peer{Name: "hub", Up: true, Split: &status.Split{Active: true, LongestWindow: 200 * time.Millisecond}}
+	if text := summary(p); strings.Contains(text, "urgent") {
+		t.Errorf("want no caution for a short window in:\n%s", text)
+	}
+	p.Split.LongestWindow++
+	clitest.WantWords(t, summary(p), "also a request at QoS 0", "split.urgent")
+}
+
+func TestAdviceOnCompressionReplacesTheHintAboutPorts(t *testing.T) {
+	const hint = "protocols=NAME@PORT"
+	opaque := status.Lane{Events: []status.Event{{Protocol: "opaque", BytesIn: MinOpaqueBytes}}}
+	p := status.Peer{Name: "hub", Up: true, Lanes: []status.Lane{opaque}}
+	p.Recent = map[string]uint64{recent.OpaqueBytes: MinOpaqueBytes, recent.MessageBytes: MinOpaqueBytes}
+	clitest.WantWords(t, summary(p), hint)
+
+	p.Advice = []status.Advice{{Setting: "compression", Text: "Turn gzip off."}}
+	if text := summary(p); strings.Contains(text, hint) || !strings.Contains(text, "gzip") {
+		t.Errorf("want only the advice in:\n%s", text)
+	}
 }
 
 func TestOnlyANoIsAWarning(t *testing.T) {

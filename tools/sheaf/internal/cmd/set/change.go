@@ -13,6 +13,7 @@ import (
 	"sheaf/engine/config/setkeys"
 	"sheaf/engine/fleet/replica"
 	"sheaf/engine/status"
+	"sheaf/engine/status/statustext"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/hostsetup"
@@ -205,11 +206,7 @@ func (c *command) writeNotes(shown, inEffect []status.Setting, changes []setkeys
 		fmt.Fprintf(c.out, "Split mode is off. To turn it on, run:\n  %s\n",
 			c.commandLine(keyEnabled+"=true --reconnect"))
 	}
-	if window, err := time.ParseDuration(setkeys.Find(shown, "split.confirm_window").Value); err == nil {
-		for _, sentence := range display.ConfirmWindowCaution(window) {
-			fmt.Fprintln(c.out, sentence)
-		}
-	}
+	c.writeWindowCautions(shown)
 	if profile := setkeys.Find(shown, "profile").Value; !c.scope.Local && profile != "" &&
 		profile != string(cmp.Or(c.cfg.Profile, config.ProfileDefault)) {
 		fmt.Fprintf(c.out,
@@ -229,6 +226,18 @@ func (c *command) writeNotes(shown, inEffect []status.Setting, changes []setkeys
 	}
 	if c.file.IsChanged() && c.file.HasSeveralHubs() {
 		fmt.Fprintln(c.out, "Make the same change on the other hubs.")
+	}
+}
+
+// writeWindowCautions says what the windows among the shown settings do to the devices, if they are long.
+func (c *command) writeWindowCautions(shown []status.Setting) {
+	// A window that is not shown has no value, and counts as zero.
+	window, _ := time.ParseDuration(setkeys.Find(shown, "split.window").Value)
+	confirmWindow, _ := time.ParseDuration(setkeys.Find(shown, "split.confirm_window").Value)
+
+	late := statustext.WindowCaution(max(window, confirmWindow))
+	for _, sentence := range slices.Concat(late, display.ConfirmWindowCaution(confirmWindow)) {
+		fmt.Fprintln(c.out, sentence)
 	}
 }
 
