@@ -53,6 +53,9 @@ func (t *Interface) Detach() (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	t.events.Close()
+	t.closing.Store(true)
 	_ = t.release() // The copy works even if the original fails to close.
 	return os.NewFile(uintptr(fd), t.name), nil
 }

@@ -428,6 +428,11 @@ func (t *Interface) Close() error {
 		return nil
 	}
 
+	// Close also cleans up after a failed Open, so any socket may be missing.
+	if t.events != nil {
+		t.events.Close()
+	}
+
 	// The kernel does not remove policy rules together with the interface. The pins of the fallback routes stay, and so
 	// do their exceptions for the tunnel's own packets, which the next gateway needs too.
 	t.closing.Store(true)
@@ -445,16 +450,11 @@ func (t *Interface) Close() error {
 	return t.release()
 }
 
-// release closes the sockets and the interface's descriptor. The caller holds the routing lock.
+// release closes the remaining sockets and the interface's descriptor. The caller holds the routing lock.
 func (t *Interface) release() error {
-	t.closing.Store(true)
 	t.closed = true
 	clear(t.routes)
 
-	// After a failed Open, any socket may be missing.
-	if t.events != nil {
-		t.events.Close()
-	}
 	if t.handle != nil {
 		t.handle.Close()
 	}
