@@ -42,5 +42,6 @@
 //   - If both programs also fail at the same step, the second can take a quarter of an hour or more to reach the
 //     encrypted way. It may never connect if it needs the direct path, or if a third program that looks the same keeps
 //     logging in.
-//   - Nothing is stored, so a device that cannot use the cheap way loses some attempts after each restart.
+//   - Only a planned restart passes a ledger on (saved.go). After any other start, a device that cannot use the cheap
+//     way loses some attempts.
 package ways
