@@ -136,6 +136,7 @@ func (ct *connTable) forget(c connection, err error) {
 	}
 
 	p.machine.Closed(time.Now(), ct.index(c), resetOf(err).Remote)
+	p.noteEnd(err)
 	ct.remove(c)
 
 	if ct.first() == nil {

@@ -63,6 +63,7 @@
 //   - QUIC needs a path MTU of 1,228 bytes (1,248 over IPv6), and TCP needs 1,200. Neither
 //     sends larger packets.
 //   - TCP cannot carry the reason for a reset. The other end sees [ReasonUnknown] or io.EOF.
+//     The plain transport cannot announce a restart either.
 //   - A TCP connection with unacknowledged data follows the kernel's retransmission backoff.
 //     If the link returns long before the next retransmission, the connection is replaced.
 //   - Behind a policer that drops a transfer's packets, small messages wait for about 2 s over QUIC at 16 kbit/s, and

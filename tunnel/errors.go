@@ -87,6 +87,7 @@ const (
 	ReasonDraining                 // The listener is being taken out of service.
 	ReasonUnhealthy                // The listener's health check is failing.
 	ReasonStandby                  // The site uses another hub of the same group.
+	ReasonRestarting               // The gateway's next process follows at once. See [Tunnel.SetRestarting].
 )
 
 var reasons = [...]string{
@@ -96,7 +97,7 @@ var reasons = [...]string{
 	"digest mismatch", "malformed frame", "limit exceeded", "the path MTU is too small",
 	"a key was replaced or withdrawn",
 	"the hub is at its memory limit", "the hub is draining", "the hub's health check is failing",
-	"the site uses another hub",
+	"the site uses another hub", "the gateway is restarting",
 }
 
 // String returns a short description.
@@ -169,6 +170,9 @@ func resetOf(err error) *ResetError {
 	if e, ok := errors.AsType[*quic.ApplicationError](err); ok {
 		if d := parseDeferral(e); d != nil {
 			return &ResetError{Reason: d.Reason, Remote: e.Remote, Err: d}
+		}
+		if Reason(e.ErrorCode) == ReasonShutdown && e.ErrorMessage == restartPhrase {
+			return &ResetError{Reason: ReasonRestarting, Remote: e.Remote}
 		}
 		return &ResetError{Reason: Reason(e.ErrorCode), Remote: e.Remote}
 	}
@@ -256,7 +260,7 @@ func isTimeout(err error) bool {
 func causeOf(err error) liveness.Cause {
 	e, ok := errors.AsType[*ResetError](err)
 	switch {
-	case ok && e.Reason == ReasonShutdown:
+	case ok && (e.Reason == ReasonShutdown || e.Reason == ReasonRestarting):
 		return liveness.Stopped
 	case ok && e.Reason == ReasonLost:
 		return liveness.Gone

@@ -149,6 +149,7 @@ func (lt *laneTable) end(l *Lane, code Reason, err error) {
 	if l.ended.CompareAndSwap(nil, &laneEnd{err}) {
 		l.stream.abort(code)
 	}
+	lt.peer.noteEnd(err) // The lane's owner may ask for the status before the connection's end has been processed.
 
 	s := &lt.classes[l.class]
 	if s.active == l {

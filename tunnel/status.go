@@ -52,6 +52,9 @@ type PeerStatus struct {
 	Path  Path
 	// NextAttempt is the time of the next probe or handshake, or zero if none is planned.
 	NextAttempt time.Time
+	// BackBy is when the peer should be connected again after its last announced restart, or zero. It moves if this end
+	// has to wait for its turn. Over TCP, any lane that the peer closes on purpose counts as such an announcement.
+	BackBy time.Time
 	// Deferred is the reason if the peer's last answer was a [Deferral], and otherwise zero.
 	Deferred Reason
 	// Answered reports that a handshake is running, and that the peer has
@@ -78,6 +81,7 @@ func (p *Peer) Status() PeerStatus {
 		State:       p.supervisor.phase().state,
 		Answered:    p.supervisor.phase().answered,
 		NextAttempt: p.machine.NextAttempt(),
+		BackBy:      p.machine.BackBy(),
 		Deferred:    j.deferred,
 	}
 

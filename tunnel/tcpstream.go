@@ -277,8 +277,18 @@ func (s *tcpStream) close(Reason) error {
 // stopped implements stream. TCP carries no reason.
 func (s *tcpStream) stopped() Reason { return ReasonClosed }
 
-// abort resets the connection. TCP cannot carry the reason.
-func (s *tcpStream) abort(Reason) {
+// hasCloseNotify reports whether the io.EOF of Read was TLS's closing alert, and not just the end of the connection.
+func (s *tcpStream) hasCloseNotify() bool { return !s.tcp.HasReadEOF() }
+
+// abort resets the connection, and TCP cannot carry the reason. At a restart, the reset comes only if a graceful close
+// takes too long.
+func (s *tcpStream) abort(why Reason) {
+	if why == ReasonRestarting {
+		s.close(why)
+		time.AfterFunc(shutdownLinger, func() { s.abort(ReasonShutdown) })
+		return
+	}
+
 	s.stop(net.ErrClosed)
 	s.tcp.Reset()
 }

@@ -29,6 +29,7 @@ type Tunnel struct {
 	started   chan struct{} // Start closes it.
 
 	dialable, connected subset
+	isRestarting        atomic.Bool
 
 	udp        *udpListener // It is nil unless the tunnel listens for QUIC.
 	tcp        TCPListener  // It is nil unless the tunnel listens on TCP.
@@ -165,7 +166,7 @@ func (t *Tunnel) Close() error {
 	// The peers close before the UDP socket does, because their QUIC connections send the reason through it.
 	var peers sync.WaitGroup
 	for _, p := range t.peers.All() {
-		peers.Go(func() { p.close(ReasonShutdown) })
+		peers.Go(func() { p.close(t.goodbye()) })
 	}
 	peers.Wait()
 

@@ -49,7 +49,7 @@ func TestReasonText(t *testing.T) {
 			seen[s] = true
 		}
 	}
-	if len(reasons) != int(ReasonStandby)+1 || Reason(64).String() != "reason 64" {
+	if len(reasons) != int(ReasonRestarting)+1 || Reason(64).String() != "reason 64" {
 		t.Errorf("%d texts; %v", len(reasons), Reason(64))
 	}
 }

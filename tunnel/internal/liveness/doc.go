@@ -86,6 +86,9 @@
 // (RFC 9000 section 10.3) followed by a new handshake. A restarted listener also notifies the
 // addresses in its state file, for 5 minutes. In a large fleet, each site's first notification waits for a random time.
 //
+// A peer that has announced its restart is expected back within 10 s and a fifth of the reconnect window. Once it
+// answers, that time grows to cover the site's turn, up to 70 s and a window in all. See [Machine.BackBy].
+//
 // # Fleets
 //
 // A listener with 100 sites or more sends them a reconnect window, which grows with their number. All
@@ -94,6 +97,7 @@
 //   - Pings and probes are spaced by twice the outage, up to two windows or 28 s. Sweeps are at least
 //     four windows or a minute apart, whichever is shorter. Over TCP, probes slow down only if the listener
 //     has stopped answering or has announced its shutdown, and not after a reset, another close or a refusal.
+//     While the listener is expected back from a restart, probes are a fifth of a window apart.
 //   - A site falls back to TCP only after the listener's process has answered a probe. See [Action.Confirm].
 //   - After a stateless reset or an announced shutdown, the handshake waits for a random part of the
 //     window. After other faults, a site waits only if the listener refuses it as busy.

@@ -23,6 +23,7 @@ func (d *dialer) awaitsTurn() bool {
 func (d *dialer) spread() {
 	d.peerStopped = false
 	if d.window == 0 {
+		d.allowForTurn(d.now)
 		return
 	}
 	d.turn = d.now.Add(d.below(d.window))
@@ -49,6 +50,7 @@ func (d *dialer) busy(t Transport) {
 
 // holdUntilTurn keeps all transports from starting a handshake before the turn.
 func (d *dialer) holdUntilTurn() {
+	d.allowForTurn(d.turn)
 	for t := range d.attempts {
 		d.attempts[t].notBefore = later(d.attempts[t].notBefore, d.turn)
 	}

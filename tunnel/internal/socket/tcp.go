@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io"
 	"net/netip"
 	"slices"
 	"sync/atomic"
@@ -34,6 +35,7 @@ type TCP struct {
 	bytes, segments [2]atomic.Uint64
 	opened          time.Time
 	largeRead       atomic.Int64 // largeRead is the connection's age at the last large read, or 0.
+	hasReadEOF      atomic.Bool
 
 	// The meter's mutex guards the following fields.
 	account     *Account // It is the connection's own until the peer is known.
@@ -115,8 +117,14 @@ func (c *TCP) Read(b []byte) (int, error) {
 	if n > MaxSegment/2 {
 		c.largeRead.Store(int64(max(time.Since(c.opened), 1)))
 	}
+	if err == io.EOF {
+		c.hasReadEOF.Store(true)
+	}
 	return n, err
 }
+
+// HasReadEOF reports whether Read has returned io.EOF.
+func (c *TCP) HasReadEOF() bool { return c.hasReadEOF.Load() }
 
 // LastLargeRead returns when Read last returned more than half a segment, or the zero time.
 func (c *TCP) LastLargeRead() time.Time {
