@@ -73,3 +73,16 @@ func TestCodePageKeepsTheMonth(t *testing.T) {
 	wantNear(t, "the month with sheaf", legacy.With, clean.With, 0.02)
 	clitest.WantWords(t, replayText(t, windows1251), "A month with store and forward", "mqtt PUBLISH 60 ")
 }
+
+func TestVerdictOnATableStatesItsCondition(t *testing.T) {
+	const condition = "Each row or record is one message."
+	for header, isStated := range map[string]bool{"date,customer,amount": true, "date,topic,payload": false} {
+		table := header + "\n"
+		for i := range 20 {
+			table += fmt.Sprintf("%d,c%d,%d\n", 1790000000+5*i, i%3, 13*i)
+		}
+		if got := fmt.Sprint(verdictOf(t, table).Assumptions); strings.Contains(got, condition) != isStated {
+			t.Errorf("%s: got the assumptions %s, want %q among them: %v", header, got, condition, isStated)
+		}
+	}
+}

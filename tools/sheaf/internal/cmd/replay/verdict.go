@@ -104,6 +104,8 @@ func assumptions(fleet *forecast.Fleet, res result, cfg *forecast.Config) (all [
 		record = "message"
 		rule = "topic:LEVEL"
 	}
+	add(isLog && p.Synthesised.LacksTopics,
+		"Each row or record is one message. The file shows no topics, so replay cannot check that.")
 	add(cfg.Rule == forecast.Rule{}, "%s For several sites, add --sites %s.", oneLink, rule)
 	add(fleet.Unassigned > 0, "Traffic without a site (%s) crosses no link.", display.Count(fleet.Unassigned, record))
 	add(true, "The whole month is like this recording of %s.", captureLength(p))
