@@ -32,6 +32,9 @@
 // connection has two layers. The state of a connection does not grow with its units. The package has no goroutine,
 // clock or I/O. Section 16.9 of engine/wire/SPEC.md has the rules.
 //
+// A gateway that restarts goes on repeating, and the peer does so too. The host's next beat crosses and withdraws the
+// pace, which is then learnt again (saved.go).
+//
 // # Why MQTT over TCP has its own package
 //
 // This package learns a pace by watching, and takes no interval from a handshake. Package keepalive reads MQTT's CONNECT instead. It

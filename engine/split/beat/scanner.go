@@ -1,6 +1,10 @@
 package beat
 
-import "bytes"
+import (
+	"bytes"
+
+	"sheaf/internal/base/carryover"
+)
 
 // A kind says what a unit of a protocol is.
 type kind uint8
@@ -35,6 +39,10 @@ type part struct {
 type scanner interface {
 	// scan consumes at least one byte of b, and none beyond the current unit. It borrows b for the call.
 	scan(b []byte) (n int, p part)
+	// save returns the scanner's state. restore undoes that in a new scanner, except for the head, which is scanned again.
+	// It reports false if the state is damaged.
+	save() carryover.BeatScanner
+	restore(saved *carryover.BeatScanner) bool
 }
 
 // A head collects the first bytes of a unit. It owns them.

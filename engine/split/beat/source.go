@@ -29,6 +29,8 @@ type source struct {
 	load   int64 // load is what the link's Load had counted by then.
 	// recent is what the Load has counted between the host's recent beats.
 	recent usage
+	// isResumed is set from a restart until the host's next beat. The time of its last one is unknown then.
+	isResumed bool
 
 	answeredAt time.Duration // answeredAt is when the host last got an answer.
 	trail      trail
@@ -66,9 +68,11 @@ func (s *source) isPunctual(now time.Duration) bool {
 	return min((gap-s.gap).Abs(), (rest-s.rest).Abs()) <= timerJitter+gap/timerDrift
 }
 
+func (s *source) knowsLastBeat() bool { return s.size > 0 && !s.isResumed }
+
 // usageUntil returns the recent usage, with what the link's Load has counted since the host's last beat.
 func (s *source) usageUntil(now time.Duration, load *Load) usage {
-	if s.size == 0 {
+	if !s.knowsLastBeat() {
 		return usage{}
 	}
 	return s.recent.extend(load.sent.cost-s.load, now-s.beatAt)
@@ -80,7 +84,7 @@ func (s *source) isWorthIt(now time.Duration, load *Load, heartbeat time.Duratio
 	if s.pace != 0 {
 		margin = keepMargin
 	}
-	return s.size > 0 && heartbeat > 0 && s.usageUntil(now, load).pays(heartbeat, margin)
+	return s.knowsLastBeat() && heartbeat > 0 && s.usageUntil(now, load).pays(heartbeat, margin)
 }
 
 // record notes a beat, and returns the longest silence since the previous one.
@@ -95,6 +99,7 @@ func (s *source) record(now time.Duration, size int, load *Load) (silence time.D
 	s.size = size
 	s.load = load.sent.cost
 	s.hasSent = false
+	s.isResumed = false
 	return silence
 }
 

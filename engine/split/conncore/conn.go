@@ -32,9 +32,14 @@ type input struct {
 	sentAt      time.Duration   // sentAt is when the host last sent bytes.
 	unblockedAt time.Duration   // unblockedAt is when Write was last resumed, or 0.
 	isCutOff    bool            // isCutOff is set once bytes have been dropped because the stream had ended.
+	// isPaused is set from Pause or Restore until the next Write. The driver may have further bytes of the host meanwhile.
+	isPaused bool
 }
 
 func (in *input) isBlocked() bool { return len(in.pending) > 0 }
+
+// isHeldUp reports whether the host's silence may be the gateway's fault.
+func (in *input) isHeldUp() bool { return in.isBlocked() || in.isPaused }
 
 // An output is the direction from the stream to the host.
 type output struct {
@@ -82,28 +87,38 @@ type Conn struct {
 // a step, because the stream or another connection has changed. It must not call into this package. The driver
 // takes the steps that one frame has caused in the order of [Conn.Compare].
 func New(now time.Duration, link *Link, s *stream.Stream, side keepalive.Host, wake func()) *Conn {
-	client := tunnel.Sent
-	if side == keepalive.Broker {
-		client = tunnel.Received
-	}
 	c := &Conn{
-		Meter: link.Tally.Open(now, client, s.Key().Local.Addr().Is6()),
-		link:  link, stream: s, side: side,
+		Meter: link.Tally.Open(now, clientDirection(side), s.Key().Local.Addr().Is6()),
+		link:  link, side: side,
 		mqtt:  NewPinger(link, side),
 		beats: NewRepeater(now, link, s, side),
 		host:  host{checkAt: stream.Never},
 		in:    input{flow: link.policy().NewFlow(s.Key())},
 	}
+	c.attach(s, wake)
+	return c
+}
+
+// clientDirection returns the direction in which the client sends, at the gateway beside the given host.
+func clientDirection(side keepalive.Host) tunnel.Direction {
+	if side == keepalive.Broker {
+		return tunnel.Received
+	}
+	return tunnel.Sent
+}
+
+// attach joins a new or restored connection to its stream, and to the link's other connections.
+func (c *Conn) attach(s *stream.Stream, wake func()) {
+	c.stream = s
 	c.mqtt.Attach(s)
-	c.in.flow.Watch(&link.repeats)
+	c.in.flow.Watch(&c.link.repeats)
 	c.joinOrder(wake)
 	s.Notify = func() {
 		c.woken = true
 		c.orderReceived()
 		wake()
 	}
-	c.place = link.Clients.newPlace(s, side, s.Notify)
-	return c
+	c.place = c.link.Clients.newPlace(s, c.side, s.Notify)
 }
 
 // Read copies the host's next bytes to b. They are the peer's, with pings or answers between them. The driver
@@ -115,6 +130,8 @@ func (c *Conn) Read(now time.Duration, b []byte) (int, error) {
 	switch {
 	case c.phase == aborted:
 		return 0, ErrAborted
+	case c.out.state == outputEnded:
+		return 0, io.EOF
 	case c.side == keepalive.Broker && c.place.Waits():
 		return 0, ErrWouldBlock
 	}
@@ -183,13 +200,16 @@ func (c *Conn) isAtEOF() bool {
 // Write takes the pings out of the host's bytes, and writes the others to the stream. After ErrWouldBlock, the
 // driver must call it again with rest, even if that is empty. It borrows b until it returns nil or ErrAborted.
 func (c *Conn) Write(now time.Duration, b []byte) (rest []byte, err error) {
-	if c.in.isBlocked() {
+	if c.in.isHeldUp() {
 		c.in.unblockedAt = now
 		c.mqtt.Excuse(now)
 		c.beats.Excuse(now)
-	} else {
+	}
+	if !c.in.isBlocked() && len(b) > 0 {
 		c.in.sentAt = now
 	}
+	c.in.isPaused = false
+
 	for c.in.isBlocked() || len(b) > 0 {
 		switch {
 		case !c.in.isBlocked():
@@ -355,6 +375,7 @@ func (c *Conn) endInput() {
 		c.actions.Abandoned++
 	}
 	c.in.state = inputEnded
+	c.in.isPaused = false
 	c.actions.WakeReader = true
 }
 
@@ -411,11 +432,7 @@ func (c *Conn) Close(now time.Duration) {
 	c.enter(now, aborted)
 	c.stream.Close(now, c.link.policy().Prompt())
 	c.Meter.Close()
-	if c.side == keepalive.Client && !c.stream.Detached() {
-		c.stream.Forgotten = c.place.Remove // A successor must still follow the bytes that are on their way.
-	} else {
-		c.place.Remove()
-	}
+	c.place.leave()
 }
 
 // Revive lets the connection resume its pings or answers, because the peer has been heard again. It reports

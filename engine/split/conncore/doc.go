@@ -74,6 +74,12 @@
 //	   '--------------------+----------------------------------'
 //	            fails a connection, or drops one
 //
+// # Restarts
+//
+// [Link.Save] and [Link.Restore] take a session and its connections to the gateway's next process (save.go and
+// restore.go). The peer sees only a new epoch. The length of the pause is not known here, so it counts against no
+// host, and each keepalive that the gateway sends in the other host's place is due at once.
+//
 // # Limitations
 //
 //   - The TCP handshakes with the hosts belong to the driver.

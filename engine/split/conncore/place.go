@@ -153,11 +153,8 @@ func (p *place) leadProgress() int64 {
 // Identify finds the predecessor, once the connection's first bytes have shown who the client is.
 func (p *place) Identify(now time.Duration, id string, isMQTT bool) {
 	p.stage = identified
-	p.client = p.addressKey(false)
+	p.client = p.clientKey(id)
 	p.isMQTT = isMQTT
-	if id != "" {
-		p.client = clientKey{server: p.client.server, id: id}
-	}
 	old := p.table.last[p.client]
 	if p.isOlderThan(old) {
 		return
@@ -183,6 +180,15 @@ func (p *place) Identify(now time.Duration, id string, isMQTT bool) {
 		p.leadEnd = old.stream.Written() + lead
 		p.follow(now, old)
 	}
+}
+
+// clientKey returns the key of the connection's client, whose MQTT identifier may be empty.
+func (p *place) clientKey(id string) clientKey {
+	key := p.addressKey(false)
+	if id != "" {
+		return clientKey{server: key.server, id: id}
+	}
+	return key
 }
 
 // addressKey returns the key of the last connection, with or without an identifier,
@@ -299,12 +305,21 @@ func (p *place) Deadline(rtt time.Duration) time.Duration {
 	return p.movedAt + PredecessorTimeout + 2*rtt
 }
 
+// leave removes the place of a connection whose driver has finished, as soon as nothing can follow it any more.
+func (p *place) leave() {
+	if p.side == keepalive.Client && !p.stream.Detached() {
+		p.stream.Forgotten = p.Remove // A successor must still follow the bytes that are on their way.
+	} else {
+		p.Remove()
+	}
+}
+
 // Remove takes a connection that has reported placeEnded out of the table. If it ended while it or its stream waited, the
 // client's next one waits for its predecessor instead.
 func (p *place) Remove() {
 	p.stage = removed
 	p.predecessor, p.leader = p.predecessor.skipRemoved(), p.leader.skipRemoved()
-	earlier := cmp.Or(p.predecessor, p.leader)
+	earlier := p.earlier()
 	for _, key := range p.keys() {
 		switch last := p.table.last; {
 		case last[key] != p:
@@ -316,11 +331,14 @@ func (p *place) Remove() {
 	}
 }
 
+// earlier returns the place that p follows, or nil.
+func (p *place) earlier() *place { return cmp.Or(p.predecessor, p.leader) }
+
 // skipRemoved returns the place itself or the nearest earlier one that has not been removed,
 // or nil. The place may be nil.
 func (p *place) skipRemoved() *place {
 	for p != nil && p.stage == removed {
-		p = cmp.Or(p.predecessor, p.leader)
+		p = p.earlier()
 	}
 	return p
 }

@@ -198,7 +198,7 @@ func (c *Conn) stepKeepalive(now time.Duration) {
 	if !c.isTimerLate && now >= c.mqtt.deadline(now) {
 		// A client that has closed its side cannot ping, and may still be waiting for the broker's last bytes.
 		hasClosed := c.side == keepalive.Client && c.in.state == inputEnded
-		if c.in.isBlocked() || hasClosed {
+		if c.in.isHeldUp() || hasClosed {
 			c.mqtt.Excuse(now)
 		}
 		c.actions.WakeReader = true
@@ -302,7 +302,7 @@ func (c *Conn) stepOrder(now time.Duration) {
 
 // orderAtClient is placeClear once the stream has everything that the client has sent.
 func (c *Conn) orderAtClient(now time.Duration) placeState {
-	isQuiet := !c.in.isBlocked() && (c.in.unblockedAt == 0 || now >= c.in.unblockedAt+quietTime)
+	isQuiet := !c.in.isHeldUp() && (c.in.unblockedAt == 0 || now >= c.in.unblockedAt+quietTime)
 	switch {
 	case c.in.state == inputEnded, c.in.state == inputOpen && isQuiet:
 		return placeClear

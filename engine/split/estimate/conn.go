@@ -100,10 +100,8 @@ type Handshake struct {
 
 // Open counts the handshake of a connection whose client sends in the given direction.
 func (t *Tally) Open(now time.Duration, client tunnel.Direction, ipv6 bool) Conn {
-	c := Conn{tally: t, client: client, headers: TCPHeaders, hosts: [2]host{{wroteAt: now}, {wroteAt: now}}}
-	if ipv6 {
-		c.headers += IPv6Extra
-	}
+	c := t.newConn(client, ipv6)
+	c.hosts = [2]host{{wroteAt: now}, {wroteAt: now}}
 	c.settle(toward(client, 2*c.headers+synOptions, c.headers+synOptions))
 	if client == tunnel.Sent {
 		t.opened++
@@ -113,6 +111,14 @@ func (t *Tally) Open(now time.Duration, client tunnel.Direction, ipv6 bool) Conn
 	c.added.Add(t.theirs.handshake)
 	if now >= t.coveredUntil {
 		t.theirs.total.Add(t.theirs.handshake)
+	}
+	return c
+}
+
+func (t *Tally) newConn(client tunnel.Direction, ipv6 bool) Conn {
+	c := Conn{tally: t, client: client, headers: TCPHeaders}
+	if ipv6 {
+		c.headers += IPv6Extra
 	}
 	return c
 }

@@ -63,6 +63,8 @@ type Tally struct {
 	settled Volume
 	// surplus is what guesses have added beyond the truth. Bytes cannot decrease, so later guesses repay it.
 	surplus Volume
+	// inherited is the part of the estimate that the gateway's previous process has reported.
+	inherited Volume
 
 	// own is this session's count for the local hosts, and mirror is what the peer shows for it.
 	own    Volume
@@ -140,8 +142,15 @@ func (r *remoteEstimate) restart(stated Volume, s stream.Statement) {
 	}
 }
 
-// Bytes returns the estimate for both gateways' hosts. It never decreases.
+// Bytes returns the estimate for both gateways' hosts. It never decreases. Like the counters of the link's bytes, it
+// begins at zero in each process.
 func (t *Tally) Bytes() Volume {
+	all := t.total()
+	return Volume{all[0] - t.inherited[0], all[1] - t.inherited[1]}
+}
+
+// total is like Bytes, but includes what earlier processes have counted.
+func (t *Tally) total() Volume {
 	all := t.settled
 	all.Add(t.own)
 	all.Add(t.theirs.total)
@@ -151,7 +160,7 @@ func (t *Tally) Bytes() Volume {
 
 // guess adds a guess for the peer's hosts, and takes a part of it to repay the surplus.
 func (t *Tally) guess(now time.Duration, v Volume) {
-	isSmall := t.surplus.Sum() <= t.Bytes().Sum()/surplusShare
+	isSmall := t.surplus.Sum() <= t.total().Sum()/surplusShare
 	t.theirs.guess(now, v)
 	for d, part := range t.theirs.scale(v) {
 		if isSmall {
@@ -166,7 +175,7 @@ func (t *Tally) NewSession() {
 	settled := t.settled
 	settled.Add(t.own)
 	settled.Add(t.theirs.total)
-	*t = Tally{settled: settled, surplus: t.surplus}
+	*t = Tally{settled: settled, surplus: t.surplus, inherited: t.inherited}
 }
 
 // Flushed records that a frame of some size has been sent, which pays for statements.

@@ -44,7 +44,8 @@
 // MQTT inside WebSocket. MQTT over TCP needs no limit, because the broker's gateway pings in the client's place.
 //
 // A connection has no known limit if it begins with a PROXY header, if WebSocket compresses its handshake, or if
-// that handshake exceeds maxHandshakeBytes or maxHandshakeWrites.
+// that handshake exceeds maxHandshakeBytes or maxHandshakeWrites. A handshake has passwords, so a gateway that restarts in
+// the middle of one does not save it. That connection's messages then wait only for a burst.
 //
 // # Urgent topics
 //

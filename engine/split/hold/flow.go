@@ -20,7 +20,7 @@ const blockedGap = 50 * time.Millisecond
 type Flow struct {
 	policy  *Policy
 	key     parsers.FlowKey
-	scanner parsers.Stream
+	scanner scanner
 	spans   []parsers.Span
 	current stream.Delivery // current is the delivery of the newest message.
 
@@ -122,7 +122,7 @@ func (f *Flow) Delivery(now time.Duration, b []byte, unsent int, mqtt *keepalive
 	f.silence.wrote(b)
 	f.socket.sent(b)
 	isOneWay := f.oneWay.Sent(now, b)
-	f.spans = f.scanner.ScanInner(p.registry, &f.key, b, f.spans[:0])
+	f.spans = f.scanner.scan(p.registry, &f.key, b, f.spans[:0])
 	for i := range f.spans {
 		span := &f.spans[i]
 		d := f.spanDelivery(now, span, b[:span.Len], mqtt)

@@ -30,6 +30,7 @@ type Handshake struct {
 	isClient       bool // isClient is set if the host has spoken first, as the clients of all these protocols do.
 	isOver         bool
 	isRead         bool
+	isCut          bool // isCut is set if a restart has interrupted the handshake, so the limit may be any.
 	limit          SilenceLimit
 }
 

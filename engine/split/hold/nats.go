@@ -22,7 +22,7 @@ const (
 // natsRequests follows the requests that a NATS client or server has been given, to recognise its replies.
 type natsRequests struct {
 	key     parsers.FlowKey
-	scanner parsers.Stream
+	scanner scanner
 	spans   []parsers.Span
 
 	inboxes    []inbox // inboxes is ordered by last use.
@@ -51,7 +51,7 @@ func newNATSRequests(sent parsers.FlowKey) *natsRequests {
 
 // scan reads the next bytes that the host is given.
 func (r *natsRequests) scan(now time.Duration, p *Policy, b []byte) {
-	r.spans = r.scanner.ScanInner(p.registry, &r.key, b, r.spans[:0])
+	r.spans = r.scanner.scan(p.registry, &r.key, b, r.spans[:0])
 	for i := range r.spans {
 		span := &r.spans[i]
 		switch {

@@ -50,7 +50,7 @@ func (f *Flow) ListRetained(l *RetainedList) { f.retained = l }
 // A RetainedFinder finds the retained messages among the bytes that arrive for a broker. It stops scanning a connection
 // that does not speak MQTT. The zero value is ready, and must not be copied once in use.
 type RetainedFinder struct {
-	scanner      parsers.Stream
+	scanner      scanner
 	unrecognised int
 }
 
@@ -62,14 +62,14 @@ func (f *RetainedFinder) Find(l *RetainedList, p *Policy, key stream.Key, b []by
 	}
 
 	flow := parsers.FlowKey{Proto: ip.TCP, SrcPort: key.Remote.Port(), DstPort: key.Local.Port()}
-	l.spans = f.scanner.ScanInner(p.registry, &flow, b, l.spans[:0])
+	l.spans = f.scanner.scan(p.registry, &flow, b, l.spans[:0])
 	l.set(l.spans, key.Local.Addr())
 	clear(l.spans)
 	if cap(l.spans) > maxSharedSpans {
 		l.spans = nil
 	}
 
-	switch protocol := f.scanner.Protocol(); {
+	switch protocol := f.scanner.stream.Protocol(); {
 	case protocol == parsers.Opaque:
 		f.unrecognised += len(b)
 	case !isMQTT(p.registry.Name(protocol)):

@@ -61,6 +61,9 @@ func (s *silence) beat(now time.Duration) time.Duration {
 func (s *silence) maxWait(now, roundTrip time.Duration) time.Duration {
 	limit := s.handshake.Limit()
 	lasted := now - s.since
+	if s.handshake.isCut {
+		return 0
+	}
 	if limit.Timeout == 0 {
 		return stream.Never
 	}

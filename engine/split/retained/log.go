@@ -29,6 +29,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"sheaf/internal/base/carryover"
 	"sheaf/parsers"
 )
 
@@ -90,6 +91,27 @@ type Log[C comparable] struct {
 
 // Len returns the number of messages.
 func (l *Log[C]) Len() int { return len(l.messages) }
+
+// Save lists the messages of the connections that have a Ref.
+func (l *Log[C]) Save(refs map[C]carryover.Ref) (saved []carryover.Retained) {
+	for _, m := range l.messages {
+		if ref := refs[m.Conn]; ref != 0 {
+			saved = append(saved, carryover.Retained{Stream: ref, Topic: uint64(m.Topic), Start: m.Start, End: m.End})
+		}
+	}
+	return saved
+}
+
+// Restore adds a message that Save has listed. It counts as arriving now, because no message has moved meanwhile.
+func (l *Log[C]) Restore(now time.Duration, conn C, saved carryover.Retained) {
+	l.Add(Message[C]{Conn: conn, Topic: Topic(saved.Topic), Start: saved.Start, End: saved.End, ArrivedAt: now})
+}
+
+// IsValid reports whether a list from Save fits the link's streams.
+func IsValid(link *carryover.Link, saved []carryover.Retained) bool {
+	isDamaged := func(m carryover.Retained) bool { return !link.Has(m.Stream) || !carryover.AreCounts(m.Start, m.End) }
+	return len(saved) <= maxMessages && !slices.ContainsFunc(saved, isDamaged)
+}
 
 // Add records a message. It may have arrived before those of other connections that were added earlier.
 func (l *Log[C]) Add(m Message[C]) {

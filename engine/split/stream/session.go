@@ -157,10 +157,16 @@ func (ss *Session) CanOpen(now time.Duration, key Key) error {
 	return nil
 }
 
-func (ss *Session) add(key Key, reserved int64) *Stream {
-	s := &Stream{session: ss, key: key, reserved: reserved}
+func (ss *Session) newStream(key Key) *Stream {
+	s := &Stream{session: ss, key: key}
 	s.waiting.stream = s
 	s.inFlight.stream = s
+	return s
+}
+
+func (ss *Session) add(key Key, reserved int64) *Stream {
+	s := ss.newStream(key)
+	s.reserved = reserved
 	s.out.limit = InitialWindow
 	s.out.capacity = minSendBuffer
 	s.in.limit = InitialWindow

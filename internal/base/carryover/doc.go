@@ -2,7 +2,13 @@
 // All that crosses a restart is declared here, so this package is also the definition of the stored format.
 //
 //	State                       state.go
-//	  Peer                      peer.go   the session of split mode with one other gateway, and its streams
+//	  Peer                      peer.go   split mode with one other gateway
+//	    Link                    link.go   its session, whose times are those of moment.go
+//	      Stream                          a stream's positions and bytes
+//	        Place                         its order among the connections of its client
+//	        Core                core.go   its connection's phase, MQTT's keepalive, and what decides a message's wait
+//	          Beats             beats.go  the keepalives of the other protocols
+//	      Tally              estimate.go  what the session would have cost without sheaf
 //	  Relay                     relay.go  two ends, between which the gateway copies bytes
 //	    End                               a connection of a stack, a socket of the kernel, or a stream
 //	      TCP                   tcp.go    the sequence numbers and options of a stack's connection
