@@ -79,6 +79,9 @@ func TestHTMLShowsTheAnswerFirst(t *testing.T) {
 		if strings.Contains(visible, "By topic") != c.hasTopics {
 			t.Errorf("%s: want a visible section of topics: %v", c.name, c.hasTopics)
 		}
+		if !strings.Contains(visible, "By device") {
+			t.Errorf("%s: the section of devices is missing or folded, want it visible", c.name)
+		}
 	}
 }
 

@@ -108,6 +108,7 @@ func (d *document) page(res result, o *options) {
 	}
 	if res.BytesIn > 0 {
 		d.comparison(res, new(topicsOf(res, o)))
+		d.comparison(res, new(devicesOf(res, o)))
 		d.packetMode(res, o)
 	}
 	settings := fmt.Sprintf("window %v, ack_wait %v, ping_wait %v", o.window, o.ackWait, o.pingWait)
@@ -226,7 +227,7 @@ func (d *document) packetMode(res result, o *options) {
 
 	d.timeline(res, o)
 	d.windows(res)
-	for _, c := range append(comparisonsOf(res, o.events), breakdownOf(res)) {
+	for _, c := range append(comparisonsOf(res), breakdownOf(res)) {
 		d.comparison(res, &c)
 	}
 }
