@@ -397,6 +397,24 @@ func TestBillsFollowTheirSites(t *testing.T) {
 	}
 }
 
+func TestSumHasThePartOfRemovedPeers(t *testing.T) {
+	h := newHub(t, "2030-06-01", true)
+	euros := bill.Tariff{Currency: "EUR", PerGB: 4}
+	for name, tariff := range map[string]bill.Tariff{"present": euros, "priced": euros, "free": free} {
+		h.put(name, name, tariff)
+		h.send(name, 5e8)
+	}
+	h.put("unused", "unused", euros)
+	for _, name := range []string{"priced", "free", "unused"} {
+		h.remove(name)
+	}
+
+	got := h.Report().Bills.Current.Removed
+	if got.Peers != 2 || got.Link != 1e9 || len(got.Costs) != 1 || got.Costs[0].Cost != 2 {
+		t.Errorf("the removed peers' part is %+v, want 2 peers with 1 GB and 2 EUR", got)
+	}
+}
+
 func TestRemovedPeersAreBounded(t *testing.T) {
 	s := sheet{Peers: map[string]*entry{"present": {present: true}}}
 	for n := range uint64(4) {

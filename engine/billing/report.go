@@ -2,6 +2,7 @@ package billing
 
 import (
 	"cmp"
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -58,7 +59,7 @@ func (s *sheet) sum(index int, now time.Time, tariff bill.Tariff) status.FleetBi
 	}
 	var early uint64
 	var active, pending int
-	costs := map[string]*status.FleetCost{}
+	costs, removedCosts := costSums{}, costSums{}
 	for _, e := range s.Peers {
 		b := s.billOf(e, index, now)
 		f.Link += b.Link
@@ -77,28 +78,45 @@ func (s *sheet) sum(index int, now time.Time, tariff bill.Tariff) status.FleetBi
 		if b.OverBudget {
 			f.OverBudget++
 		}
+		if b.Link > 0 && !e.present {
+			f.Removed.Peers++
+			f.Removed.Link += b.Link
+			removedCosts.add(&b)
+		}
 		if b.Currency == "" || (b.Link == 0 && !e.present) {
 			continue
 		}
 		if b.Link > 0 && (b.Currency != tariff.Currency || b.PerGB != tariff.PerGB) {
 			f.HasOwnPrices = true
 		}
-		c := costs[b.Currency]
-		if c == nil {
-			c = &status.FleetCost{Currency: b.Currency}
-			costs[b.Currency] = c
-		}
-		c.Cost += b.Cost
-		c.ForecastCost += b.ForecastCost
-		c.SavedCost += b.Of(b.Plain).Money - b.Cost
+		costs.add(&b)
 	}
 	f.Early = early > f.Forecast/10 // One new site does not make a large fleet's forecast uncertain.
 	f.Pending = pending > active/10 || (index == current && f.Forecast == 0)
-	for _, c := range costs {
-		f.Costs = append(f.Costs, *c)
-	}
-	slices.SortFunc(f.Costs, func(a, b status.FleetCost) int { return cmp.Compare(a.Currency, b.Currency) })
+	f.Costs = costs.sorted()
+	f.Removed.Costs = removedCosts.sorted()
 	return f
+}
+
+// costSums holds the sum of some bills for each currency.
+type costSums map[string]status.FleetCost
+
+// add adds a bill, unless it has no price.
+func (s costSums) add(b *status.Bill) {
+	if b.Currency == "" {
+		return
+	}
+	c := s[b.Currency]
+	c.Currency = b.Currency
+	c.Cost += b.Cost
+	c.ForecastCost += b.ForecastCost
+	c.SavedCost += b.Of(b.Plain).Money - b.Cost
+	s[b.Currency] = c
+}
+
+// sorted returns the sums in the alphabetical order of their currencies.
+func (s costSums) sorted() []status.FleetCost {
+	return slices.SortedFunc(maps.Values(s), func(a, b status.FleetCost) int { return cmp.Compare(a.Currency, b.Currency) })
 }
 
 // A Report holds the views of a ledger at one moment. They agree with each other.

@@ -79,6 +79,16 @@ type FleetBill struct {
 	HasOwnPrices bool `json:"own_prices,omitempty"`
 	// OverBudget counts the peers whose forecast exceeds their budget.
 	OverBudget int `json:"over_budget"`
+	// Removed is the part of Link and Costs that belongs to former peers.
+	Removed RemovedBills `json:"removed,omitzero"`
+}
+
+// RemovedBills sums the bills of the peers that had traffic in a billing month, and have been removed.
+type RemovedBills struct {
+	Peers int    `json:"peers"`
+	Link  uint64 `json:"bytes_link"`
+	// Costs is as in [FleetBill].
+	Costs []FleetCost `json:"costs,omitempty"`
 }
 
 // FleetCost sums the costs of the peers whose price is in one currency.

@@ -42,7 +42,7 @@ type SplitCounters struct {
 	// PingsSent those that it sent in the place of the peer's hosts.
 	PingsAnswered uint64 `json:"pings_answered"`
 	PingsSent     uint64 `json:"pings_sent"`
-	// PingsAssumed estimates the pings and heartbeats of the peer's hosts that ended at the peer.
+	// PingsAssumed is a lower bound of the pings and heartbeats of the peer's hosts that ended at the peer.
 	PingsAssumed uint64 `json:"pings_assumed"`
 
 	// These count the keepalives of the hosts at both ends that have crossed the link. [SplitCounters.Crossings] explains
