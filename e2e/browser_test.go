@@ -5,6 +5,7 @@ package e2e
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/netip"
 	"os"
@@ -106,6 +107,26 @@ func (b *browser) lacks(texts ...string) string {
 func (b *browser) shows(texts ...string) {
 	b.t.Helper()
 	lab.Eventually(b.t, lab.HangGuard, func() string { return b.lacks(texts...) })
+}
+
+// hides checks that the page does not show a text at present.
+func (b *browser) hides(text string) {
+	b.t.Helper()
+	if b.lacks(text) == "" {
+		b.t.Errorf("the page shows %q, want it hidden", text)
+	}
+}
+
+// click clicks the first element that a CSS selector matches.
+func (b *browser) click(selector string) {
+	b.t.Helper()
+	b.eval(fmt.Sprintf("document.querySelector(%q).click()", selector), nil)
+}
+
+// resize gives the window a width. A narrow one is that of a phone.
+func (b *browser) resize(width int) {
+	b.t.Helper()
+	b.devtools("Emulation.setDeviceMetricsOverride", jsonObject{"width": width, "height": 800, "deviceScaleFactor": 1, "mobile": width < 600}, nil)
 }
 
 // logIn opens a status page, which must ask for a token, and enters one.

@@ -74,7 +74,6 @@ func TestPageInBrowser(t *testing.T) {
 		_, site := pageNumbers(broker)
 		return b.lacks(site...)
 	})
-	pageStacks(b, "link", "billing")
 	pageLooks(b, "site")
 	pageKeepsWordsWhole(b)
 	pageIsRead(b, "RootWebArea:sheaf: gw1 is up", "link:All peers", "region:Link", "term:Last heard", "progressbar:Budget used",
@@ -102,8 +101,8 @@ func TestPageInBrowser(t *testing.T) {
 	b.press("x" + keyEnter)
 	b.shows("The token is incorrect.")
 	b.press(pageToken + keyEnter)
-	b.shows("Pause Warning: 10.1.0.10 could not reach", "subnets Bandwidth", "B/s with sheaf", "gw2 is up", "Not using the preferred transport: quic: no answer")
-	pageStacks(b, "link", "billing", "bandwidth")
+	b.shows("Pause Warning: 10.1.0.10 could not reach", "subnets Link gw2 is up", "Not using the preferred transport: quic: no answer", "B/s with sheaf")
+	pageKeepsItsOrder(b)
 	b.press(keyTab + keyTab + keyEnter + keyTab + keyEnter) // This unfolds the technical details, and the list within them.
 	b.shows("Why epochs ended", strings.Join(strings.Fields(clients.MustStatus().Peers[0].Lanes[0].Ends[0].Why), " "), "messages lane")
 	b.shoot("epochs")
@@ -126,7 +125,7 @@ func TestPageInBrowserOnNewHub(t *testing.T) {
 	b.logIn(pageURL, strings.TrimSpace(hub.Sh("cat /var/lib/sheaf/sheaf.page-token")))
 	b.shows("Forecast - not known yet", "Saved - less than set-up has cost", "plant-8 10.99.0.3 down", "plant-7 10.99.0.2 up", "tunnel address 10.99.0.1")
 	pageUnfoldsTotals(b)
-	b.shows("Saved today - less than set-up has cost", "Joins and")
+	b.shows("The month includes joins and", "Saved today - less than set-up has cost", "on the peers' bills")
 	pageLooks(b, "new")
 	b.do("/url", jsonObject{"url": pageURL + "#plant-7"}, nil)
 	b.shows("Tunnel address 10.99.0.2 Subnets 10.1.0.0/16 Transport", "Forecast - not known yet")
@@ -160,8 +159,33 @@ func pageFollowsFleet(b *browser, s *lab.Site, hub *lab.Gateway) {
 	}
 	b.shows("Peers up 0 of 27", "Down or failing 27", "List all", "pump-9 down", "pump-10 down", "1 to 25 of 27")
 	b.shoot("fleet")
-	b.eval(`document.getElementById("next").click()`, nil)
-	b.shows("Version pump-26 down", "26 to 27 of 27")
+	pageReturnsToTheSite(b)
+	b.click("#next")
+	b.shows("Forecast pump-26 down", "26 to 27 of 27")
+}
+
+// pageReturnsToTheSite opens sites on a phone, and leaves them in both ways. The site's link must be in the window again.
+func pageReturnsToTheSite(b *browser) {
+	b.resize(390)
+	for _, c := range []struct{ list, site, back string }{
+		{"peers", "pump-20", "history.back()"},
+		{"peers", "pump-21", `document.getElementById("back").click()`},
+		{"down-list", "pump-1", "history.back()"},
+	} {
+		link := fmt.Sprintf("#%s a[href='#%s']", c.list, c.site)
+		b.click(link)
+		b.shows(c.site + " is down")
+		b.eval(c.back, nil)
+		b.shows("Peers up")
+
+		var got struct{ HasFocus, IsInWindow bool }
+		b.eval(fmt.Sprintf(`((link, box = link.getBoundingClientRect()) => ({
+			hasFocus: link === document.activeElement, isInWindow: box.top >= 0 && box.bottom <= innerHeight,
+		}))(document.querySelector(%q))`, link), &got)
+		if !got.HasFocus || !got.IsInWindow {
+			b.t.Errorf("after %s, the link %s has %+v, want both", c.back, link, got)
+		}
+	}
 }
 
 // pageLoads opens the page, which shows the fleet, and checks how many bytes it loads.
@@ -173,9 +197,7 @@ func pageLoads(b *browser) {
 	b.do("/refresh", jsonObject{}, nil)
 	b.do("/se/log", jsonObject{"type": "browser"}, new([]any))
 	b.shows("Peers up 1 of 2", "Down or failing 1 gw3 never seen", "Forecast over budget 1 gw1", "Billing month", "Forecast")
-	if b.lacks("Top topics") == "" {
-		b.t.Error("the fleet's view shows a peer's topics")
-	}
+	b.hides("Top topics")
 	b.eval(`{bytes: performance.getEntries().reduce((n, e) => n + (e.transferSize ?? 0), 0), milliseconds: performance.getEntriesByName("shown")[0].startTime}`, &load)
 	lab.Observe(b.t, lab.Sample{What: "page load, ms", Value: load.Milliseconds})
 	if load.Bytes == 0 || load.Bytes > 300e3 {
@@ -186,7 +208,7 @@ func pageLoads(b *browser) {
 // pageListsPeers sorts, filters and searches the peer list with the keyboard, and selects gw1.
 func pageListsPeers(b *browser) {
 	b.shows("Version gw3 10.99.0.3 fd00:99::3 down waiting for the peer to connect never", "gw1 10.99.0.1 fd00:99::1 up", "s ago", "1 to 2 of 2")
-	b.press(strings.Repeat(keyTab, 5) + "nobody") // The search follows the pause button, the two peers that need attention, and the other totals.
+	b.press(strings.Repeat(keyTab, 4) + "nobody") // The search follows the pause button, and the two peers that need attention.
 	b.shows("No peer matches.")
 	b.press(strings.Repeat(keyBackspace, len("nobody")) + keyTab + keyDown)
 	b.shows("Version gw3 10.99.0.3 fd00:99::3 down", "1 to 1 of 1")
@@ -199,9 +221,7 @@ func pageListsPeers(b *browser) {
 func pageUnfolds(b *browser) {
 	b.shows("Peer details", "Technical details")
 	for _, card := range []string{"Bytes on the link", "could not be merged", "Delays, drops and epochs"} {
-		if b.lacks(card) == "" {
-			b.t.Errorf("the card %q is not folded away", card)
-		}
+		b.hides(card)
 	}
 	b.eval(`document.querySelector("#technical > summary").focus()`, nil)
 	b.press(keyEnter)
@@ -209,11 +229,9 @@ func pageUnfolds(b *browser) {
 
 // pageUnfoldsTotals checks that the page hides all totals and savings but the month's, and then opens them with the keyboard.
 func pageUnfoldsTotals(b *browser) {
-	b.shows("Other totals", "So far", "Saved")
+	b.shows("So far", "Saved", "Other totals")
 	for _, total := range []string{"Saved today", "Savings ratio", "Cost Ratio", "for tunnel set-up", "on the peers' bills"} {
-		if b.lacks(total) == "" {
-			b.t.Errorf("the total %q is not folded away", total)
-		}
+		b.hides(total)
 	}
 	b.eval(`document.querySelector("#totals > summary").focus()`, nil)
 	b.press(keyEnter)
@@ -265,17 +283,15 @@ func pageNumbers(g *lab.Gateway) (fleet, site []string) {
 	}
 	s := g.MustStatus()
 	p := s.Peers[0]
-	if s.Saved.Today.Saved() > 0 { // Today's total may be zero just after midnight.
+	hasSavedToday := s.Saved.Today.Saved() > 0 // Today's total may be zero just after midnight.
+	copies(`month \d+-\d+ #, #, (\d+% of the budget of #)`, "So far $1 $2 $3")
+	if hasSavedToday {
+		copies(`; this month: #, #`, "Saved $1 $2")
 		copies(`saved today: #, #;`, "Saved today $1 $2")
 	}
-	today := len(want)
+	totalsAt := len(want)
 	copies(`without sheaf # with sheaf # ratio (\S+ less) tunnel set-up #`, "Savings ratio $3", "Without sheaf $1", "With sheaf $2 plus $4")
-	totals := slices.Clone(want[today:])
-	copies(`month \d+-\d+ #, #, (\d+% of the budget of #)`, "So far $1 $2 $3")
-	if today > 0 {
-		copies(`; this month: #, #`, "Saved $1 $2")
-	}
-	fleet, want = want, append(totals, p.Remote, fmt.Sprintf("Round trip %.1f ms", float64(p.RTT)/1e6))
+	fleet, want = want, slices.Concat([]string{p.Remote, fmt.Sprintf("Round trip %.1f ms", float64(p.RTT)/1e6)}, want[totalsAt:])
 	for _, topic := range []string{uplinkTopic, "plant/7/temperature"} {
 		copies(`PUBLISH (`+topic+`) (\S+) # # # (\S+ (?:less|more))`, "$1 mqtt PUBLISH $2 $3 $4 $6")
 	}
@@ -296,8 +312,9 @@ func pageNumbers(g *lab.Gateway) (fleet, site []string) {
 // pageLooks checks that nothing overflows and that all text has a contrast ratio of at least 4.5 (WCAG 2.2,
 // 1.4.10 and 1.4.3).
 func pageLooks(b *browser, view string) {
+	pageKeepsItsOrder(b)
 	for _, width := range []int{320, 1200} {
-		b.devtools("Emulation.setDeviceMetricsOverride", jsonObject{"width": width, "height": 800, "deviceScaleFactor": 1, "mobile": width < 600}, nil)
+		b.resize(width)
 		for _, scheme := range []string{"light", "dark"} {
 			b.devtools("Emulation.setEmulatedMedia", jsonObject{"features": []jsonObject{{"name": "prefers-color-scheme", "value": scheme}}}, nil)
 			var got struct {
@@ -319,15 +336,14 @@ func pageLooks(b *browser, view string) {
 	}
 }
 
-// pageStacks checks that the sections with the given IDs are drawn from the top down, as far as they are shown.
-func pageStacks(b *browser, ids ...string) {
+// pageKeepsItsOrder checks that the sections are drawn in the document's order, which the Tab key follows.
+func pageKeepsItsOrder(b *browser) {
 	b.t.Helper()
-	var got []string
-	b.eval(`[...document.querySelectorAll("#`+strings.Join(ids, ", #")+`")].filter(e => e.offsetHeight)
-		.sort((a, b) => a.offsetTop - b.offsetTop).map(e => e.id)`, &got)
-	want := slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return !slices.Contains(got, id) })
-	if len(got) < 2 || !slices.Equal(got, want) {
-		b.t.Errorf("the page's sections are %q from the top, want %q", got, ids)
+	var early []string
+	b.eval(`[...document.getElementById("all").children].filter(e => e.offsetHeight)
+		.filter((e, i, all) => i > 0 && e.offsetTop < all[i - 1].offsetTop).map(e => e.id)`, &early)
+	if len(early) > 0 {
+		b.t.Errorf("the sections %q are drawn above their predecessors, want the document's order", early)
 	}
 }
 

@@ -76,7 +76,7 @@ func pageKeepsWordsWhole(b *browser) {
 	defer undo()
 	b.shows("Subnets "+words[2], words[0], long)
 	for _, width := range []int{320, 400, 700, 1200} {
-		b.devtools("Emulation.setDeviceMetricsOverride", jsonObject{"width": width, "height": 800, "deviceScaleFactor": 1, "mobile": width < 600}, nil)
+		b.resize(width)
 		whole := append([]string{"5678]:48883", "9abc:"}, words...)
 		if width >= 700 {
 			whole = append(whole, long)

@@ -78,12 +78,16 @@ func TestPageInBrowserBehindProxy(t *testing.T) {
 	pageSelectsItsGateway(b, f)
 	pageKeepsTheFocus(b, f)
 	pageShowsAdvice(b)
+	pageSaysFailing(b, f)
+	pageNamesRemovedSites(b, f)
 	pageNoticesAFrozenHub(b, f)
 	pageAllowsForASlowLink(b)
 
 	// Another path may lead to another gateway, which must not get this one's token.
 	b.do("/url", jsonObject{"url": proxy + "/b/"}, nil)
-	b.shows("Enter the token")
+	b.shows("Enter the token", "NAME.page-token", "beside the configuration file")
+	b.hides("/var/user") // Anyone can read this text.
+	b.shoot("login")
 }
 
 // pageSumsTheBills compares the fleet's month on the page and in the status with the sum of the bills.
@@ -130,6 +134,41 @@ func pageKeepsTheFocus(b *browser, f *rootlessFleet) {
 		b.press(keyEnter)
 		b.shows(c.focused+" is down", "Since", "GMT+9", "Reason: ")
 	}
+}
+
+// pageSaysFailing stops the broker, so that the only device of plant-6 does not get in.
+func pageSaysFailing(b *browser, f *rootlessFleet) {
+	f.StopMosquitto()
+	f.Sh("! mosquitto_pub -h 127.0.0.1 -p 1884 -t t -n")
+	b.eval(`location.hash = "#plant-6"`, nil)
+	b.shows("plant-6 is failing", "no device gets in")
+
+	var state string
+	b.eval(`document.getElementById("link").dataset.state`, &state)
+	if state != "fault" {
+		b.t.Errorf("a failing site has the colour of the state %q, want fault", state)
+	}
+	pageLooks(b, "failing")
+}
+
+// pageNamesRemovedSites removes the site that has a price of its own. It ends in the view of plant-8.
+func pageNamesRemovedSites(b *browser, f *rootlessFleet) {
+	f.atHub("peer remove plant-7")
+	b.click("#back")
+	row := regexp.MustCompile(`plant-7 +removed .*? ago +([\d.]+ kB) .* ([\d.]+ EUR)`)
+	lab.Eventually(b.t, lab.HangGuard, func() string {
+		bills := f.atHub("peer list --bill")
+		m := row.FindStringSubmatch(bills)
+		if m == nil {
+			return "the bills have no row for the removed site:\n" + bills
+		}
+		return b.lacks("So far", fmt.Sprintf("The month includes 1 removed peer (%s, %s) and joins", m[1], m[2]), "1 to 2 of 2")
+	})
+	pageLooks(b, "removed")
+
+	b.click("#peers a[href='#plant-8']")
+	b.shows("plant-8 is down")
+	b.hides("removed peer")
 }
 
 // pageNoticesAFrozenHub stops the hub's process, whose connections then stay open without an answer.

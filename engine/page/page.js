@@ -21,15 +21,16 @@ function linkBill({ saved: { month: total }, month, bills: { current: peers } },
   };
 }
 
-// restOf names the parts of the link's month, unless all of it is on the peers' bills at one price.
-function restOf(peers, total) {
-  const { bytes_unidentified: unidentified, bytes_carried_over: carried } = peers, cost = costsOf(peers, "cost");
-  if (!unidentified && !carried && cost === costsOf(total, "cost")) return "";
-  return [
-    `This month, on the peers' bills: ${[size(peers.bytes_link), cost].filter(Boolean).join(", ")}.`,
-    unidentified && `Joins and other connection attempts: ${size(unidentified)}.`,
-    carried && `Carried over from before the bills began: ${size(carried)}.`,
-  ].filter(Boolean).join(" ");
+const sizeAndCost = bill => [size(bill.bytes_link), costsOf(bill, "cost")].filter(Boolean).join(", ");
+
+// restOf names the parts of the link's month that no row of the peer list has.
+function restOf({ removed, bytes_unidentified: unidentified, bytes_carried_over: carried }) {
+  const parts = [
+    removed && `${number(removed.peers)} removed ${removed.peers === 1 ? "peer" : "peers"} (${sizeAndCost(removed)})`,
+    unidentified && `joins and other connection attempts (${size(unidentified)})`,
+    carried && `traffic from before the bills began (${size(carried)})`,
+  ].filter(Boolean);
+  return parts.length ? `The month includes ${new Intl.ListFormat("en").format(parts)}.` : "";
 }
 
 // savings formats the bytes that were saved. An early loss gets no figure if it may only be the tunnel's set-up.
@@ -43,7 +44,7 @@ function savings(bytes, bill, cost = money(bytes, bill)) {
 // showMonth shows the billing month: that of one site of a fleet, or else that of the whole link.
 function showMonth(s, p, ofSite) {
   const bill = ofSite ? p.bill : linkBill(s, p?.bill), { current, fault } = s.bills, { today } = s.saved;
-  $("billing").hidden = !bill?.month;
+  $("billing").hidden = !bill?.month || ofSite && isUnknownHere(bill);
   $("today-row").hidden = !bill?.month || ofSite;
   if (!bill?.month) return;
   const budget = bill.budget_bytes, day = time => new Date(time).toISOString().slice(0, 10);
@@ -59,7 +60,8 @@ function showMonth(s, p, ofSite) {
     "bill-saved-note": `of ${size(bill.bytes_plain)} without sheaf`,
     today: savings(today.bytes_plain - today.bytes_link, bill),
     "today-note": lines(`of ${size(today.bytes_plain)} without sheaf`, countedSince(today.since, today.name)),
-    "bill-rest": !ofSite && restOf(current, bill),
+    "bill-scope": lines(!ofSite && restOf(current), otherReplicas > 0 && "The traffic of the hub's other replicas is not included."),
+    "bill-peers": !ofSite && sizeAndCost(current) !== sizeAndCost(bill) && `This month, on the peers' bills: ${sizeAndCost(current)}.`,
     "bill-warning": lines(budgetWarning(bill), !ofSite && p?.bill?.budget_bytes !== budget && budgetWarning(p?.bill)),
     "bill-fault": lines(...new Set([fault, s.month?.fault])),
   });
@@ -159,11 +161,25 @@ function show(s, asked) {
   if (view === "fleet") showFleet(s, words, now);
   if (p) showPeer(s, p, words, now);
   if (view === "empty") document.title = "sheaf: no peers";
-  // The link that led here has just been hidden, so the keyboard and the window start again at the top.
-  if (before && before !== view && several) {
-    $(view === "site" ? "back" : "summary").focus({ preventScroll: true });
-    scrollTo(0, 0);
+  if (before && before !== view && several) placeReader(view, last.peers[0]);
+}
+
+// openedFrom is the list in which the reader has last opened a site.
+let openedFrom = $("peers");
+for (const id of ["down-list", "over-list", "peers"]) $(id).onclick = () => openedFrom = $(id);
+
+// placeReader moves the focus and the window after a change of view, which has hidden the link that led there.
+// The fleet's view continues at the site that the reader has left, if that is listed.
+function placeReader(view, left) {
+  const rows = [...openedFrom.children, ...$("peers").children];
+  const row = view === "fleet" && left && rows.find(row => row.dataset.key === left.name);
+  if (row) {
+    row.querySelector("a").focus({ preventScroll: true });
+    row.scrollIntoView({ block: "center" });
+    return;
   }
+  $(view === "site" ? "back" : "summary").focus({ preventScroll: true });
+  scrollTo(0, 0);
 }
 
 // Asking. An answer counts only if no later question was asked.
@@ -184,6 +200,13 @@ function notice(why) {
   if (why) document.title = "sheaf: " + why;
 }
 
+// askForToken shows the gateway's reason for a refusal, which says where the token is.
+function askForToken(hasTried, reason) {
+  notice(lines(hasTried && "The token is incorrect.", reason.trim() || "Enter the token."));
+  document.title = "sheaf: log in";
+  $("token").focus();
+}
+
 async function ask() {
   clearTimeout(timer);
   if (last) overdue ??= setTimeout(notice, 2 * (pollInterval + answerTime), notResponding);
@@ -191,16 +214,14 @@ async function ask() {
   const answer = await fetch(`status?${new URLSearchParams({ ...query, limit: listRows, fleet: true, peer })}`, {
     headers: token ? { Authorization: "Bearer " + token } : {}, signal: AbortSignal.timeout(requestTimeout),
   }).catch(() => null);
-  const s = await answer?.json().catch(() => null);
+  const isRefused = answer?.status === 401;
+  const refusal = isRefused && await answer.text().catch(() => "");
+  const s = !isRefused && await answer?.json().catch(() => null);
   if (question !== questions) return;
   clearTimeout(overdue);
   overdue = undefined;
-  $("login").hidden = answer?.status !== 401;
-  if (!$("login").hidden) {
-    notice(token ? "The token is incorrect." : "Enter the token from the gateway's http_token_file, or else from its file NAME.page-token, usually in /var/lib/sheaf. If it has neither, set http_token_file.");
-    $("token").focus();
-    return;
-  }
+  $("login").hidden = !isRefused;
+  if (isRefused) return askForToken(!!token, refusal);
   if (answer?.status === 400 && location.hash.startsWith("#?")) return location.replace("#"); // The URL has an invalid query.
   if (!paused && !document.hidden) timer = setTimeout(ask, pollInterval);
   if (!s?.peers) return notice(notResponding);
