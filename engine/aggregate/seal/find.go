@@ -21,7 +21,7 @@ func Find(k *Keys, record []byte, from, to uint64) (number uint64, ok bool) {
 	if len(record) < k.Overhead() {
 		return 0, false
 	}
-	if k.explicit > 0 {
+	if k.NonceLen() > 0 {
 		// Many implementations use the sequence number as the explicit nonce, which RFC 5288 section 3 allows.
 		if n := binary.BigEndian.Uint64(record[HeadLen:]); from <= n && n < to && opens(n) {
 			return n, true
@@ -39,7 +39,7 @@ func Find(k *Keys, record []byte, from, to uint64) (number uint64, ok bool) {
 // block, because a TLS 1.3 plaintext ends with a content type and optional zeros (RFC 8446 section 5.4). About one
 // wrong number in eighty passes.
 func (k *Keys) likely(record []byte, number uint64) bool {
-	if !k.suite.tls13 {
+	if !k.suite.TLS13 {
 		return true
 	}
 	// The handshake type lies between these two.
@@ -47,7 +47,7 @@ func (k *Keys) likely(record []byte, number uint64) bool {
 		alert           = 21
 		applicationData = 23
 	)
-	text := record[HeadLen : len(record)-k.tagLen]
+	text := record[HeadLen : len(record)-k.TagLen()]
 	off := max(0, len(text)-1) / aes.BlockSize * aes.BlockSize
 	var buf [aes.BlockSize]byte
 	last := buf[:len(text)-off]

@@ -231,7 +231,7 @@ func checkRecord(t *testing.T, k *Keys, record, inner []byte, number uint64) {
 	if again := k.Seal(nil, [3]byte(record), nonce, inner, number); !bytes.Equal(again, record) {
 		t.Fatalf("%s: record %d of %d bytes sealed to others", k.Suite(), number, len(record))
 	}
-	text := record[begin : len(record)-k.tagLen]
+	text := record[begin : len(record)-k.TagLen()]
 	piece := make([]byte, len(text)-len(text)/3)
 	k.XOR(piece, text[len(text)/3:], number, nonce, len(text)/3)
 	if !bytes.Equal(piece, inner[len(text)/3:]) {

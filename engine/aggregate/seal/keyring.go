@@ -152,9 +152,9 @@ func (k *keyring) updated(o *Opener, record []byte) (inner []byte, ok bool) {
 // with AES, 180 ns with ChaCha20, and 400 ns in TLS 1.2, where the whole record must be decrypted.
 func (k *Keys) chunk() uint64 {
 	switch {
-	case !k.suite.tls13:
+	case !k.suite.TLS13:
 		return 1 << 7
-	case k.suite.aead == chaCha20Poly1305:
+	case k.suite.IsChaCha20():
 		return 1 << 8
 	}
 	return 1 << 10
@@ -273,7 +273,7 @@ func (k *keyring) handshake(o *Opener, b []byte) {
 		finished           = 20
 		keyUpdate          = 24
 	)
-	if !k.current.suite.tls13 {
+	if !k.current.suite.TLS13 {
 		return
 	}
 	for len(b) > 0 {

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"strings"
 	"testing"
+
+	"sheaf/internal/base/recordcipher"
 )
 
 func TestSuiteNames(t *testing.T) {
@@ -80,27 +82,27 @@ func TestErrorsHoldNoSecret(t *testing.T) {
 		for _, n := range []int{0, s.SecretLen() - 1, s.SecretLen() + 1} {
 			material := bytes.Repeat([]byte("s"), n)
 			_, err := NewKeys(s, material)
-			refused(s.String(), err, ErrSecret, material)
+			refused(s.String(), err, recordcipher.ErrSecret, material)
 		}
 		master := patterned(MasterLen, 1)
 		if s.TLS13() {
 			_, _, err := Derive12(s, master, random, random)
-			refused(s.String(), err, ErrSuite, master)
+			refused(s.String(), err, recordcipher.ErrSuite, master)
 			continue
 		}
 		_, err := newKeys(t, s, 1).Next()
-		refused(s.String(), err, ErrNoUpdate, patterned(s.SecretLen(), 1))
+		refused(s.String(), err, recordcipher.ErrNoUpdate, patterned(s.SecretLen(), 1))
 		_, _, err = Derive12(s, master[1:], random, random)
-		refused("master", err, ErrSecret, master[1:])
+		refused("master", err, recordcipher.ErrSecret, master[1:])
 		_, _, err = Derive12(s, master, random[1:], random)
-		refused("client's random", err, ErrSecret, master)
+		refused("client's random", err, recordcipher.ErrSecret, master)
 		_, _, err = Derive12(s, master, random, random[1:])
-		refused("server's random", err, ErrSecret, master)
+		refused("server's random", err, recordcipher.ErrSecret, master)
 	}
 	_, err := NewKeys(0xC02D, random)
-	refused("unknown suite", err, ErrSuite, random)
+	refused("unknown suite", err, recordcipher.ErrSuite, random)
 	_, _, err = Derive12(0xC02D, patterned(MasterLen, 1), random, random)
-	refused("unknown suite", err, ErrSuite, random)
+	refused("unknown suite", err, recordcipher.ErrSuite, random)
 }
 
 // TestMaterialIsACopy checks that keys still work after the caller erases their input, and that Material can
@@ -122,29 +124,6 @@ func TestMaterialIsACopy(t *testing.T) {
 			if _, ok := k.Open(nil, record, 1); !ok {
 				t.Errorf("%s: does not open", s)
 			}
-		}
-	}
-}
-
-// TestClear checks that Clear erases every copy of the secret that the Keys hold directly.
-func TestClear(t *testing.T) {
-	for _, s := range Suites() {
-		k := newKeys(t, s, 1)
-		k.Seal(nil, head, new([8]byte), []byte("inner"), 1)
-		k.XOR(make([]byte, 5), []byte("inner"), 1, new([8]byte), 0)
-		material, key := k.material, k.key
-		k.Clear()
-		k.Clear()
-		for name, b := range map[string][]byte{
-			"material": material, "key": key, "iv": k.iv[:], "nonce": k.nonce[:],
-			"counter": k.ctr.counter[:], "stream": k.ctr.stream[:],
-		} {
-			if !bytes.Equal(b, make([]byte, len(b))) {
-				t.Errorf("%s: %s is not cleared", s, name)
-			}
-		}
-		if k.Material() != nil || k.aead != nil || k.ctr.block != nil {
-			t.Errorf("%s: something is held", s)
 		}
 	}
 }

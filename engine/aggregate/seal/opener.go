@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 
 	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
+
+	"sheaf/internal/base/recordcipher"
 )
 
 // A Piece locates one run of content in a decrypted payload. The markers that precede it are at [From:At], and the
@@ -357,8 +359,8 @@ func (o *Opener) tryKeys() bool {
 		return false
 	}
 	kind := o.kind
-	if o.keys.current.suite.tls13 {
-		kind, inner = content(inner)
+	if o.keys.current.suite.TLS13 {
+		kind, inner = recordcipher.Content(inner)
 	}
 	o.keys.number++
 	if kind == handshake {

@@ -1,6 +1,10 @@
 package seal
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"sheaf/internal/base/recordcipher"
+)
 
 // A part is a record that spans TCP segments. Its plaintext is kept until the end, to compute the tag.
 type part struct {
@@ -52,7 +56,7 @@ func (o *Opener) beginPart(w *writer, b []byte, had int) int {
 	var nonce [explicitLen]byte
 	copy(nonce[:], all[HeadLen:][:k.NonceLen()])
 	given := o.unexpected(all)
-	o.part.begin([3]byte(o.head[:]), nonce, size-k.NonceLen()-k.tagLen)
+	o.part.begin([3]byte(o.head[:]), nonce, size-k.NonceLen()-k.TagLen())
 	o.inside = true
 	o.peer.inside = true
 	o.peer.head = 0
@@ -95,7 +99,7 @@ func (o *Opener) piece(w *writer, m byte, b []byte) int {
 	p.tagged += len(tag)
 	p.wrong = p.wrong || wrong
 	complete := len(p.inner) == p.length
-	if complete && p.tagged < k.tagLen {
+	if complete && p.tagged < k.TagLen() {
 		m |= flagCut
 	}
 	if wrong {
@@ -110,7 +114,7 @@ func (o *Opener) piece(w *writer, m byte, b []byte) int {
 		w.b = append(w.b, tag...)
 	}
 	o.writePiece(w, inner, m&itemKind == itemBegin, complete)
-	if p.tagged == k.tagLen {
+	if p.tagged == k.TagLen() {
 		o.endPart()
 	}
 	return n
@@ -120,9 +124,9 @@ func (o *Opener) piece(w *writer, m byte, b []byte) int {
 func (o *Opener) writePiece(w *writer, inner []byte, start, complete bool) {
 	kind := o.part.head[0]
 	closing := 0
-	if complete && o.keys.current.suite.tls13 {
+	if complete && o.keys.current.suite.TLS13 {
 		var b []byte
-		kind, b = content(o.part.inner)
+		kind, b = recordcipher.Content(o.part.inner)
 		closing = min(len(o.part.inner)-len(b), len(inner))
 	}
 	n := len(inner) - closing

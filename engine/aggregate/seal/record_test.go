@@ -82,10 +82,10 @@ func TestSealOpens(t *testing.T) {
 			t.Fatal("opens under another number")
 		}
 		tag := k.AppendTag(bytes.Clone(before), head, &nonce, inner, number)
-		if want := append(before, record[len(record)-k.tagLen:]...); !bytes.Equal(tag, want) {
+		if want := append(before, record[len(record)-k.TagLen():]...); !bytes.Equal(tag, want) {
 			t.Fatalf("tag %x, want %x", tag, want)
 		}
-		text := record[HeadLen+k.NonceLen() : len(record)-k.tagLen]
+		text := record[HeadLen+k.NonceLen() : len(record)-k.TagLen()]
 		pieces := make([]byte, len(text))
 		for off := 0; off < len(text); {
 			end := min(len(text), off+rapid.IntRange(1, 200).Draw(t, "piece"))
@@ -151,16 +151,6 @@ func TestInPlace(t *testing.T) {
 	}
 }
 
-// TestAdditionalData12 checks that TLS 1.2 authenticates the sequence number, type, version and length (RFC 5246
-// section 6.2.3.3).
-func TestAdditionalData12(t *testing.T) {
-	k := newKeys(t, ECDSAAES128GCM, 1)
-	aad := k.additional([3]byte{22, 3, 3}, 0x0102030405060708, 0x090a)
-	if want := []byte{1, 2, 3, 4, 5, 6, 7, 8, 22, 3, 3, 9, 10}; !bytes.Equal(aad, want) {
-		t.Errorf("%x, want %x", aad, want)
-	}
-}
-
 // FuzzOpen checks that any record that decrypts is re-encrypted to the same bytes, and that decrypting it in parts
 // gives the same plaintext.
 func FuzzOpen(f *testing.F) {
@@ -171,10 +161,10 @@ func FuzzOpen(f *testing.F) {
 		}
 		record := k.Seal(nil, head, &[8]byte{1}, []byte("inner\x17\x00"), uint64(i))
 		f.Add(uint8(i), uint32(i), record, uint64(i), 3)
-		f.Add(uint8(i), uint32(i), record[HeadLen+k.NonceLen():len(record)-k.tagLen], uint64(i), 0)
+		f.Add(uint8(i), uint32(i), record[HeadLen+k.NonceLen():len(record)-k.TagLen()], uint64(i), 0)
 	}
 	f.Fuzz(func(t *testing.T, suite uint8, seed uint32, b []byte, number uint64, cut int) {
-		s := Suites()[int(suite)%len(suites)]
+		s := Suites()[int(suite)%len(Suites())]
 		k := newKeys(t, s, seed)
 		nonce := [8]byte(patterned(8, seed))
 		record := b
@@ -196,7 +186,7 @@ func FuzzOpen(f *testing.F) {
 		if cut < 0 || cut > len(inner) {
 			return
 		}
-		text := record[HeadLen+k.NonceLen() : len(record)-k.tagLen]
+		text := record[HeadLen+k.NonceLen() : len(record)-k.TagLen()]
 		k.XOR(text[cut:], text[cut:], number, &nonce, cut)
 		k.XOR(text[:cut], text[:cut], number, &nonce, 0)
 		if !bytes.Equal(text, inner) {

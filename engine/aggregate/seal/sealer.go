@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"slices"
+
+	"sheaf/internal/base/recordcipher"
 )
 
 // ErrOpened means that a decrypted payload from the peer is malformed, or needs keys that the peer never sent.
@@ -148,7 +150,7 @@ func (s *Sealer) text(dst []byte, r *reader) []byte {
 
 // learn records any session tickets in a re-encrypted record, so that this end can refer to them later.
 func (s *Sealer) learn(kind byte, content []byte) {
-	if kind == handshake && s.stage == stageTraffic && s.keys.suite.tls13 {
+	if kind == handshake && s.stage == stageTraffic && s.keys.suite.TLS13 {
 		ticketsIn(content, s.scratch.texts.receive)
 	}
 }
@@ -221,7 +223,7 @@ func (s *Sealer) whole(dst []byte, r *reader, m byte) []byte {
 		r.bad = true
 		return dst
 	}
-	verify := s.keys.suite.tls13 && m&(itemKind|flagVerify) == handshake|flagVerify
+	verify := s.keys.suite.TLS13 && m&(itemKind|flagVerify) == handshake|flagVerify
 	if verify {
 		m &^= flagVerify
 	}
@@ -232,7 +234,7 @@ func (s *Sealer) whole(dst []byte, r *reader, m byte) []byte {
 	}
 	if m&flagPadded != 0 {
 		padding = r.uint16()
-		r.check(s.keys.suite.tls13)
+		r.check(s.keys.suite.TLS13)
 	}
 	nonce := s.explicit(r, m)
 	content := r.b
@@ -248,7 +250,7 @@ func (s *Sealer) whole(dst []byte, r *reader, m byte) []byte {
 		s.noteData(kind, len(content), len(r.b))
 	}
 	inner := content
-	if s.keys.suite.tls13 {
+	if s.keys.suite.TLS13 {
 		s.scratch.inner = appendInner(s.scratch.inner[:0], content, kind, padding)
 		inner = s.scratch.inner
 		kind = applicationData
@@ -333,12 +335,12 @@ func (s *Sealer) more(dst []byte, r *reader, m byte) []byte {
 // this segment.
 func (s *Sealer) piece(dst []byte, r *reader, m byte) []byte {
 	p := &s.part
-	tagged := s.keys.tagLen
+	tagged := s.keys.TagLen()
 	if m&flagCut != 0 {
 		tagged = int(r.byte())
 	}
 	var wrong []byte
-	r.check(tagged >= p.tagged && tagged <= s.keys.tagLen)
+	r.check(tagged >= p.tagged && tagged <= s.keys.TagLen())
 	if !r.bad && m&flagWrong != 0 {
 		wrong = r.bytes(tagged - p.tagged)
 	}
@@ -353,10 +355,10 @@ func (s *Sealer) piece(dst []byte, r *reader, m byte) []byte {
 	p.finish(s.keys, s.number, at, s.scratch)
 	kind := p.head[0]
 	data := len(b)
-	switch tls13 := s.keys.suite.tls13; {
+	switch tls13 := s.keys.suite.TLS13; {
 	case tls13 && len(p.inner) == p.length:
 		var all []byte
-		kind, all = content(p.inner)
+		kind, all = recordcipher.Content(p.inner)
 		data = max(len(all)-at, 0)
 	case tls13 && s.stage != stageTraffic: // The type is at the record's end, so the stage has to tell.
 		kind = handshake
@@ -373,9 +375,9 @@ func (s *Sealer) piece(dst []byte, r *reader, m byte) []byte {
 	}
 	p.wrong = p.wrong || wrong != nil
 	p.tagged = tagged
-	if tagged == s.keys.tagLen {
-		if s.keys.suite.tls13 && !p.wrong {
-			s.learn(content(p.inner))
+	if tagged == s.keys.TagLen() {
+		if s.keys.suite.TLS13 && !p.wrong {
+			s.learn(recordcipher.Content(p.inner))
 		}
 		s.inside = false
 		s.number++

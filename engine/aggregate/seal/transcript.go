@@ -5,6 +5,8 @@ import (
 	"crypto/hmac"
 	"encoding/binary"
 	"hash"
+
+	"sheaf/internal/base/recordcipher"
 )
 
 // A Finished message is determined by the earlier handshake messages and its direction's secret (RFC 8446 section
@@ -28,8 +30,8 @@ type transcript struct {
 // suite.
 func (t *transcript) begin(s Suite, client, server []byte) {
 	t.stop()
-	if p := s.find(); p != nil && p.tls13 {
-		t.hash = p.hash()
+	if p := s.find(); p != nil && p.TLS13 {
+		t.hash = p.Hash()
 		t.hash.Write(client)
 		t.hash.Write(server)
 	}
@@ -40,12 +42,12 @@ func (t *transcript) stop() { *t = transcript{} }
 
 // appendVerify appends the verify_data of a Finished that follows the hashed messages. material is the sender's
 // handshake secret.
-func (t *transcript) appendVerify(dst []byte, p *suite, material []byte) []byte {
-	key, err := p.expand(material, "finished", t.hash.Size())
+func (t *transcript) appendVerify(dst []byte, p *recordcipher.Suite, material []byte) []byte {
+	key, err := p.Expand(material, "finished", t.hash.Size())
 	if err != nil { // HKDF cannot fail for this length.
 		return dst
 	}
-	mac := hmac.New(p.hash, key)
+	mac := hmac.New(p.Hash, key)
 	mac.Write(t.hash.Sum(nil))
 	clear(key)
 	return mac.Sum(dst)
@@ -82,7 +84,7 @@ func (o *Opener) follow(inner []byte) (known int) {
 	if t.hash == nil {
 		return 0
 	}
-	kind, b := content(inner)
+	kind, b := recordcipher.Content(inner)
 	if kind != handshake || k.stage != stageHandshake {
 		t.stop()
 		return 0
@@ -94,7 +96,7 @@ func (o *Opener) follow(inner []byte) (known int) {
 		return 0
 	}
 	t.hash.Write(b[:at])
-	verify := t.appendVerify(nil, k.current.suite, k.current.material)
+	verify := t.appendVerify(nil, k.current.suite, k.current.Material())
 	t.hash.Write(b[at:])
 	if bytes.Equal(verify, b[at+messageHead:]) {
 		o.predictFinished()
@@ -124,7 +126,7 @@ func (s *Sealer) follow(r *reader, kind byte, content []byte, omitted bool) []by
 	}
 	t.hash.Write(content[:at])
 	s.scratch.fields = append(s.scratch.fields[:0], content...)
-	s.scratch.fields = t.appendVerify(s.scratch.fields, s.keys.suite, s.keys.material)
+	s.scratch.fields = t.appendVerify(s.scratch.fields, s.keys.suite, s.keys.Material())
 	t.stop()
 	return s.scratch.fields
 }

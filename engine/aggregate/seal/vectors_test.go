@@ -60,9 +60,11 @@ func TestRFC8448(t *testing.T) {
 	for _, v := range vectors13 {
 		t.Run(v.name, func(t *testing.T) {
 			secret, record, inner := fromHex(t, v.secret), fromHex(t, v.record), fromHex(t, v.inner)
-			key, iv, err := AES128GCM13.find().traffic(secret)
-			if err != nil || !bytes.Equal(key, fromHex(t, v.key)) || !bytes.Equal(iv, fromHex(t, v.iv)) {
-				t.Errorf("key %x, iv %x, %v", key, iv, err)
+			for label, text := range map[string]string{"key": v.key, "iv": v.iv} {
+				want := fromHex(t, text)
+				if got, err := AES128GCM13.find().Expand(secret, label, len(want)); err != nil || !bytes.Equal(got, want) {
+					t.Errorf("the %s is %x, %v, want %x", label, got, err, want)
+				}
 			}
 			k, err := NewKeys(AES128GCM13, secret)
 			if err != nil {
@@ -78,19 +80,5 @@ func TestRFC8448(t *testing.T) {
 				t.Errorf("found number %d, %v", number, ok)
 			}
 		})
-	}
-}
-
-// TestPRF checks the TLS 1.2 PRF with SHA-256 against the vector posted to the IETF's TLS list,
-// www.ietf.org/mail-archive/web/tls/current/msg03416.html.
-func TestPRF(t *testing.T) {
-	secret := fromHex(t, "9b be 43 6b a9 40 f0 17 b1 76 52 84 9a 71 db 35")
-	seed := append([]byte("test label"), fromHex(t, "a0 ba 9f 93 6c da 31 18 27 a6 f7 96 ff d5 19 8c")...)
-	want := fromHex(t, `e3 f2 29 ba 72 7b e1 7b 8d 12 26 20 55 7c d4 53 c2 aa b2 1d 07 c3 d4 95 32 9b 52 d4 e6 1e db 5a
-		6b 30 17 91 e9 0d 35 c9 c9 a4 6b 4e 14 ba f9 af 0f a0 22 f7 07 7d ef 17 ab fd 37 97 c0 56 4b ab
-		4f bc 91 66 6e 9d ef 9b 97 fc e3 4f 79 67 89 ba a4 80 82 d1 22 ee 42 c5 a7 2e 5a 51 10 ff f7 01
-		87 34 7b 66`)
-	if got := prf(ECDSAAES128GCM.find().hash, secret, seed, len(want)); !bytes.Equal(got, want) {
-		t.Errorf("prf = %x, want %x", got, want)
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 
 	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
+
+	"sheaf/internal/base/recordcipher"
 )
 
 // A writer builds the decrypted form of a segment's payload as a sequence of items.
@@ -131,8 +133,8 @@ func (r *scratch) open(k *Keys, record []byte, number uint64) ([]byte, bool) {
 	}
 	r.inner = inner
 	k.authentic = true
-	if k.suite.tls13 {
-		if kind, _ := content(inner); kind < changeCipherSpec || kind > heartbeat {
+	if k.suite.TLS13 {
+		if kind, _ := recordcipher.Content(inner); kind < changeCipherSpec || kind > heartbeat {
 			return nil, false // No TLS endpoint would accept this content type.
 		}
 	}
@@ -143,14 +145,14 @@ func (r *scratch) open(k *Keys, record []byte, number uint64) ([]byte, bool) {
 // segments, and p holds the next bytes. p must include the explicit nonce, and the Sealer must be able to
 // reproduce the record.
 func (k *Keys) fits(head [HeadLen]byte, had int, p []byte) bool {
-	size := int(binary.BigEndian.Uint16(head[3:])) - k.NonceLen() - k.tagLen
+	size := int(binary.BigEndian.Uint16(head[3:])) - k.NonceLen() - k.TagLen()
 	return had+len(p) >= HeadLen+k.NonceLen() && size >= 0 && size <= maxInner && k.begins(head[:])
 }
 
 // begins reports whether a record has the type and version that a Sealer would write. Other values could
 // authenticate too, but no implementation sends them.
 func (k *Keys) begins(record []byte) bool {
-	if k.suite.tls13 && record[0] != applicationData {
+	if k.suite.TLS13 && record[0] != applicationData {
 		return false
 	}
 	return [3]byte(record) == recordHead(record[0])

@@ -1,4 +1,4 @@
-package seal
+package recordcipher
 
 import (
 	"crypto/aes"
@@ -19,7 +19,7 @@ type ccm struct {
 // ccmLengthFlag is the flag for a three-byte length field, which a 12-byte nonce leaves.
 const ccmLengthFlag = 3 - 1
 
-var errTag = errors.New("seal: wrong authentication tag")
+var errTag = errors.New("wrong authentication tag")
 
 func (c *ccm) NonceSize() int { return nonceLen }
 func (c *ccm) Overhead() int  { return c.tagLen }

@@ -1,32 +1,35 @@
-package seal
+package recordcipher
 
 import (
 	"crypto/hmac"
 	"hash"
 )
 
-// MasterLen is the length of a TLS 1.2 master secret in bytes (RFC 5246 section 8.1).
-const MasterLen = 48
+const (
+	// MasterLen is the length of a TLS 1.2 master secret in bytes (RFC 5246 section 8.1).
+	MasterLen = 48
+	// RandomLen is the length of the random value in a hello message.
+	RandomLen = 32
+)
 
 // Derive12 derives the key material of both directions of a TLS 1.2 connection from its master secret and hello
 // randoms (RFC 5246 section 6.3). The arguments are borrowed for the call, and the caller owns the results. The
 // error is ErrSuite or ErrSecret.
-func Derive12(s Suite, master, clientRandom, serverRandom []byte) (client, server []byte, err error) {
-	p := s.find()
+func Derive12(p *Suite, master, clientRandom, serverRandom []byte) (client, server []byte, err error) {
 	switch {
-	case p == nil || p.tls13:
+	case p == nil || p.TLS13:
 		return nil, nil, ErrSuite
 	case len(master) != MasterLen || len(clientRandom) != RandomLen || len(serverRandom) != RandomLen:
 		return nil, nil, ErrSecret
 	}
 	seed := append([]byte("key expansion"), serverRandom...)
 	seed = append(seed, clientRandom...)
-	block := prf(p.hash, master, seed, 2*p.secretLen())
+	block := prf(p.Hash, master, seed, 2*p.SecretLen())
 	// AEAD suites have no MAC keys.
 	keys := block[:2*p.keyLen]
 	ivs := block[2*p.keyLen:]
 	part := func(i int) []byte {
-		m := append(make([]byte, 0, p.secretLen()), keys[i*p.keyLen:(i+1)*p.keyLen]...)
+		m := append(make([]byte, 0, p.SecretLen()), keys[i*p.keyLen:(i+1)*p.keyLen]...)
 		return append(m, ivs[i*p.ivLen():(i+1)*p.ivLen()]...)
 	}
 	client, server = part(0), part(1)

@@ -1,4 +1,4 @@
-package seal
+package recordcipher
 
 import (
 	"crypto/aes"
@@ -15,7 +15,7 @@ import (
 //
 // dst and src must have the same length, and must overlap entirely or not at all. The part must lie within the
 // first MaxFragment bytes.
-func (k *Keys) XOR(dst, src []byte, number uint64, nonce *[explicitLen]byte, off int) {
+func (k *Keys) XOR(dst, src []byte, number uint64, nonce *[ExplicitLen]byte, off int) {
 	k.setNonce(number, nonce)
 	switch k.suite.aead {
 	case aesGCM:
