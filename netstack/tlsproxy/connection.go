@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"sheaf/internal/base/brokeraddr"
+	"sheaf/internal/base/carryover"
 	"sheaf/internal/base/dial"
 	"sheaf/netstack/internal/relay"
 )
@@ -208,6 +209,9 @@ func (s watchedStream) TryRead(b []byte) (int, error) {
 
 func (s watchedStream) Flush() { relay.Flush(s.Stream) }
 
+// Parts implements [carryover.Saver].
+func (s watchedStream) Parts() []carryover.Part { return carryover.PartsOf(s.Stream) }
+
 // AwaitRemoteTLS waits for the client's handshake with another gateway, if there is one. A NATS client
 // gets its INFO line meanwhile, because it would not start that handshake otherwise.
 func (c *Connection) AwaitRemoteTLS(ctx context.Context, client relay.Stream) (err error) {
@@ -333,7 +337,8 @@ func (c *Connection) handshake(ctx context.Context, client UpstreamClient) (nats
 	defer cancel()
 	raw := &NATSConn{Conn: connOf(c.socket), unread: c.unread}
 	c.secured = newTLSSocketEnd(c.socket, raw, cfg)
+	c.secured.nats = raw
 	c.unread = nil
-	err = c.secured.conn.HandshakeContext(ctx)
+	err = c.secured.conn.Handshake(ctx)
 	return raw.takeInfo(), err
 }

@@ -10,6 +10,13 @@
 //
 //   - [CanAnswer], [RecordLimit] and [ServerName] say whether crypto/tls can serve the sender of a ClientHello, with
 //     how large records, and which server it asks for.
-//   - [RecordCutter] and [ReadLimit] keep the buffers for records small, in the devices and in a gateway.
+//   - [RecordCutter] keeps the devices' buffers for records small.
+//   - [Conn] is a session that can be saved, which [Resume] continues in the gateway's next process.
 //   - [NATSConn] lets a TLS client reach a NATS server, which sends a line before the handshake.
+//
+// # Limitations
+//
+//   - A session with a CBC suite cannot be saved.
+//   - A session that has been resumed in TLS 1.2 can be saved only by a server whose settings have WrapSession and
+//     UnwrapSession.
 package tlsproxy

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 
+	"sheaf/internal/base/carryover"
 	"sheaf/netstack/internal/relay"
 )
 
@@ -98,6 +99,14 @@ func (s *replayedStream) TryRead(b []byte) (int, error) {
 }
 
 func (s *replayedStream) Flush() { relay.Flush(s.Stream) }
+
+// Parts implements [carryover.Saver].
+func (s *replayedStream) Parts() []carryover.Part {
+	return carryover.PartsOf(s.Stream, carryover.SaveFunc(func(to carryover.Slot) error {
+		to.Own.Unread = append(to.Own.Unread, s.unread...)
+		return nil
+	}))
+}
 
 func (s *replayedStream) WaitRead() error {
 	if len(s.unread) > 0 {

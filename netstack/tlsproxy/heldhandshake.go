@@ -61,7 +61,7 @@ func beginHandshake(
 	h.end = newTLSSocketEnd(server, &h.conn, own)
 	h.resume, h.stop = iter.Pull(func(yield func(struct{}) bool) {
 		h.conn.pause = yield
-		h.err = h.end.conn.Handshake()
+		h.err = h.end.conn.Handshake(context.Background())
 	})
 	began := time.Now()
 	h.advance(ctx)

@@ -73,7 +73,8 @@ func (b *LateBackend) Accept(
 func (b *LateBackend) open() error {
 	b.opening.Do(func() {
 		b.stream, b.openErr = b.Open()
-		b.infoEnd = infoEnd{End: relay.StreamEnd{Stream: b.stream}, clientTLS: true}
+		b.End = relay.StreamEnd{Stream: b.stream}
+		b.clientTLS = true
 	})
 	return b.openErr
 }

@@ -2,7 +2,9 @@ package tlsproxy
 
 import (
 	"iter"
+	"slices"
 
+	"sheaf/internal/base/carryover"
 	"sheaf/internal/base/mqttpacket"
 )
 
@@ -10,7 +12,10 @@ import (
 // can negotiate.
 const safeRecordSize = 512
 
-// An mqttField is the part of an MQTT packet that the next byte belongs to.
+// maxLengthBytes is the size of the longest length of an MQTT packet. Each byte has seven bits of it.
+const maxLengthBytes = 4
+
+// An mqttField is the part of an MQTT packet that the next byte belongs to. [carryover.Cutter] stores its values.
 type mqttField uint8
 
 const (
@@ -46,6 +51,31 @@ func (c *RecordCutter) Records(b []byte, limit int) iter.Seq[[]byte] {
 	}
 }
 
+// contentsOf is like [RecordCutter.Records]. If the cutter is nil, the records are as large as the limit allows.
+func contentsOf(b []byte, limit int, cutter *RecordCutter) iter.Seq[[]byte] {
+	if cutter == nil {
+		return slices.Chunk(b, limit)
+	}
+	return cutter.Records(b, limit)
+}
+
+// Save returns the cutter's position, or nil if c is nil.
+func (c *RecordCutter) Save() *carryover.Cutter {
+	if c == nil {
+		return nil
+	}
+	return &carryover.Cutter{Next: uint8(c.next), Remaining: c.remaining, LengthBytes: c.lengthBytes}
+}
+
+// restore moves to a saved position, and reports whether that is valid.
+func (c *RecordCutter) restore(saved *carryover.Cutter) bool {
+	c.next = mqttField(saved.Next)
+	c.remaining = saved.Remaining
+	c.lengthBytes = saved.LengthBytes
+	return c.next <= notMQTT && uint(c.lengthBytes) <= maxLengthBytes && uint(c.remaining) < 1<<(7*maxLengthBytes) &&
+		(c.next != fieldBody || c.remaining > 0)
+}
+
 // scan returns the length of b up to the end of the current packet.
 func (c *RecordCutter) scan(b []byte) (n int) {
 	for n < len(b) {
@@ -70,10 +100,7 @@ func (c *RecordCutter) scan(b []byte) (n int) {
 
 // readHeader takes one byte of a fixed header (MQTT 5.0 sections 2.1.1 and 1.5.5).
 func (c *RecordCutter) readHeader(b byte) {
-	const (
-		maxLengthBytes = 4
-		continues      = 0x80
-	)
+	const continues = 0x80
 	const (
 		connack = byte(mqttpacket.CONNACK) << 4
 		auth    = byte(mqttpacket.AUTH) << 4

@@ -74,6 +74,12 @@ func (s *Server) Stats() ServerStats {
 // Server is part of the public API.
 func Backend(s *Server) netip.AddrPort { return s.cfg.To }
 
+// CountResumed counts a session that the gateway's previous process has left as active, until done is called.
+func CountResumed(s *Server) (done func()) {
+	s.active.Add(1)
+	return func() { s.active.Add(-1) }
+}
+
 // Select reads a client's first bytes, and reports whether the server should answer them. The stream yields those
 // bytes again. The error is io.EOF if the client has left without any.
 func Select(ctx context.Context, s *Server, client relay.Stream) (_ relay.Stream, terminates bool, err error) {
@@ -114,8 +120,8 @@ func (s *Server) accept(ctx context.Context, cfg *tls.Config, raw *streamConn) (
 }
 
 func (s *Server) handshake(ctx context.Context, cfg *tls.Config, raw *streamConn) (*Session, error) {
-	session := &Session{Stream: raw.stream, server: s, conn: tls.Server(raw, cfg), raw: raw}
-	err := session.conn.HandshakeContext(ctx)
+	session := &Session{Stream: raw.stream, server: s, conn: NewServerConn(raw, cfg), raw: raw}
+	err := session.conn.Handshake(ctx)
 	if err == nil {
 		err = raw.release()
 	}

@@ -2,13 +2,12 @@ package tlsproxy
 
 import (
 	"crypto/sha256"
-	"crypto/tls"
 	"errors"
 	"net"
 	"net/netip"
-	"slices"
 	"time"
 
+	"sheaf/internal/base/carryover"
 	"sheaf/netstack/internal/relay"
 )
 
@@ -16,7 +15,7 @@ import (
 type Session struct {
 	relay.Stream
 	server      *Server
-	conn        *tls.Conn
+	conn        *Conn
 	raw         *streamConn
 	recordLimit int    // The client accepts this much data in one record.
 	proxyHeader []byte // proxyHeader is nil unless the server has Proxy set.
@@ -47,7 +46,7 @@ func (s *Session) client() UpstreamClient {
 	return client
 }
 
-// TryRead implements relay.Stream. crypto/tls keeps an incomplete record until the next call.
+// TryRead implements relay.Stream. An incomplete record is kept until the next call.
 func (s *Session) TryRead(b []byte) (int, error) {
 	n, err := s.conn.Read(b)
 	if n > 0 {
@@ -58,11 +57,7 @@ func (s *Session) TryRead(b []byte) (int, error) {
 
 // Send implements relay.Stream.
 func (s *Session) Send(b []byte) error {
-	records := slices.Chunk(b, s.recordLimit)
-	if s.cutter != nil {
-		records = s.cutter.Records(b, s.recordLimit)
-	}
-	for content := range records {
+	for content := range contentsOf(b, s.recordLimit, s.cutter) {
 		if _, err := s.conn.Write(content); err != nil {
 			return err
 		}
@@ -81,6 +76,14 @@ func (s *Session) CloseWrite() error {
 // Flush implements relay.Flusher.
 func (s *Session) Flush() { relay.Flush(s.Stream) }
 
+// Parts implements [carryover.Saver].
+func (s *Session) Parts() []carryover.Part {
+	return s.conn.parts(s.Stream, func(end *carryover.End) {
+		end.TLS.RecordLimit = s.recordLimit
+		end.TLS.Cutter = s.cutter.Save()
+	})
+}
+
 // Close implements relay.Stream.
 func (s *Session) Close() {
 	s.Stream.Close()
@@ -92,10 +95,9 @@ func (s *Session) Close() {
 type streamConn struct {
 	stream         relay.Stream
 	client, server netip.AddrPort
-	handshaking    bool      // During the handshake, Read waits instead of returning ErrWouldBlock.
-	flight         []byte    // flight is a copy of the first bytes that the handshake has read.
-	read, written  int       // These count the bytes of the handshake.
-	limit          ReadLimit // limit applies after the handshake.
+	handshaking    bool   // During the handshake, Read waits instead of returning ErrWouldBlock.
+	flight         []byte // flight is a copy of the first bytes that the handshake has read.
+	read, written  int    // These count the bytes of the handshake.
 
 	// isHolding keeps what the handshake writes in held, which is owned, until it reads again or has succeeded.
 	// The alert of a failed handshake is therefore never sent.
@@ -117,12 +119,8 @@ func (c *streamConn) Read(b []byte) (int, error) {
 	if err := c.release(); err != nil {
 		return 0, err
 	}
-	if !c.handshaking {
-		b = c.limit.Clip(b)
-	}
 	for {
 		n, err := c.stream.TryRead(b)
-		c.limit.Advance(b[:n])
 		if !c.handshaking {
 			return n, err
 		}

@@ -6,7 +6,6 @@ import (
 	"io"
 	"net"
 	"sync/atomic"
-	"time"
 
 	"sheaf/internal/base/carryover"
 	"sheaf/internal/base/system"
@@ -95,23 +94,20 @@ func expectsTLS(b []byte) bool {
 
 // isAlertRecord reports whether b is one unencrypted TLS alert (RFC 8446 section 6).
 func isAlertRecord(b []byte) bool {
-	const recordAlert = 21
-	return len(b) == 7 && b[0] == recordAlert && b[1] == 3 && b[3] == 0 && b[4] == 2
+	return len(b) == 7 && b[0] == alertRecord && b[1] == 3 && b[3] == 0 && b[4] == 2
 }
 
 // A tlsSocketEnd is a socket on which the gateway is the TLS client.
 type tlsSocketEnd struct {
 	*relay.Socket
-	conn      *tls.Conn
-	transport pausableConn
-	first     [1]byte
-	hasFirst  bool // hasFirst is set if first has been read ahead of Receive.
+	conn     *Conn
+	nats     *NATSConn // nats lies below conn, and may be nil.
+	first    [1]byte
+	hasFirst bool // hasFirst is set if first has been read ahead of Receive.
 }
 
 func newTLSSocketEnd(socket *relay.Socket, raw net.Conn, cfg *tls.Config) *tlsSocketEnd {
-	e := &tlsSocketEnd{Socket: socket, transport: pausableConn{Conn: raw}}
-	e.conn = tls.Client(&e.transport, cfg)
-	return e
+	return &tlsSocketEnd{Socket: socket, conn: newClientConn(raw, cfg)}
 }
 
 // Receive returns at most one record, because a client may be unable to hold two that have been joined. It first
@@ -121,11 +117,9 @@ func (e *tlsSocketEnd) Receive(memory *budget.Budget) (*budget.Chunk, int, error
 		return nil, 0, err
 	}
 	e.hasFirst = false
-	e.transport.paused = true
 	c := memory.Chunk()
 	c.Bytes[0] = e.first[0]
-	n, _ := e.conn.Read(c.Bytes[1:]) // crypto/tls repeats a permanent error on the next call.
-	return c, 1 + n, nil
+	return c, 1 + e.conn.readRest(c.Bytes[1:]), nil
 }
 
 // readFirst waits for the next byte, unless that has been read.
@@ -133,15 +127,19 @@ func (e *tlsSocketEnd) readFirst() error {
 	if e.hasFirst {
 		return nil
 	}
-	e.transport.paused = false
-	e.transport.isRelaying = true
 	_, err := io.ReadFull(e.conn, e.first[:])
 	e.hasFirst = err == nil
 	return err
 }
 
 // Parts implements [carryover.Saver].
-func (e *tlsSocketEnd) Parts() []carryover.Part { return nil }
+func (e *tlsSocketEnd) Parts() []carryover.Part {
+	return e.conn.parts(e.Socket, func(end *carryover.End) {
+		if e.nats != nil {
+			end.Unread = append(end.Unread, e.nats.unread...)
+		}
+	})
+}
 
 func (e *tlsSocketEnd) Send(b []byte) error {
 	_, err := e.conn.Write(b)
@@ -156,31 +154,6 @@ func (e *tlsSocketEnd) CloseWrite() error {
 	_ = e.Socket.CloseWrite()
 	return nil
 }
-
-// A pausableConn fails reads with a temporary error while it is paused.
-type pausableConn struct {
-	net.Conn
-	paused bool
-	// limit applies once isRelaying is set. A handshake's records are small.
-	limit      ReadLimit
-	isRelaying bool
-}
-
-func (c *pausableConn) Read(b []byte) (int, error) {
-	if c.paused {
-		return 0, relay.ErrWouldBlock
-	}
-	if c.isRelaying {
-		b = c.limit.Clip(b)
-	}
-	n, err := c.Conn.Read(b)
-	c.limit.Advance(b[:n])
-	return n, err
-}
-
-// SetWriteDeadline does nothing. crypto/tls allows a close_notify five seconds, after which the
-// data that is queued for a slow server would be lost in a reset.
-func (c *pausableConn) SetWriteDeadline(time.Time) error { return nil }
 
 // A socketConn is a socket's connection whose reads do not take a reset for an end of file.
 type socketConn struct {

@@ -107,7 +107,7 @@ func (p Profile) UseTickets(cfg, keys *tls.Config, mayResume func(clientcert.ID)
 	cfg.WrapSession = func(state tls.ConnectionState, session *tls.SessionState) ([]byte, error) {
 		if p.AsksForCertificate {
 			id := ReportOf(state.PeerCertificates).Chain
-			session.Extra = [][]byte{id[:]}
+			session.Extra = append(session.Extra, id[:])
 		}
 		return keys.EncryptTicket(state, session)
 	}
@@ -116,8 +116,10 @@ func (p Profile) UseTickets(cfg, keys *tls.Config, mayResume func(clientcert.ID)
 		if session == nil {
 			return nil, err
 		}
-		wasAsked := len(session.Extra) > 0
-		if wasAsked != p.AsksForCertificate || (wasAsked && !mayResume(clientcert.ID(session.Extra[0]))) {
+		// Package tlsproxy adds an entry of another length.
+		i := slices.IndexFunc(session.Extra, func(entry []byte) bool { return len(entry) == len(clientcert.ID{}) })
+		wasAsked := i >= 0
+		if wasAsked != p.AsksForCertificate || (wasAsked && !mayResume(clientcert.ID(session.Extra[i]))) {
 			return nil, nil
 		}
 		return session, nil

@@ -1,6 +1,7 @@
 package keyless
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -93,7 +94,7 @@ type Conn struct {
 
 	// These fields do not change from the state handshaking on. limit is the device's own limit on a record's content.
 	transport *transport
-	session   *tls.Conn
+	session   *tlsproxy.Conn
 	limit     int
 
 	// The goroutine that calls Send owns this group.
@@ -110,6 +111,9 @@ type Conn struct {
 
 	// firstMove runs at the first application data in either direction, or at a reset that comes earlier.
 	firstMove sync.Once
+
+	// hasBegun is set once the device has begun a handshake, and isReported once the hub has been told of its success.
+	hasBegun, isReported atomic.Bool
 
 	timeout    *time.Timer // timeout runs in the state handshaking.
 	isTimedOut atomic.Bool
@@ -205,6 +209,7 @@ func (c *Conn) begin(first byte) {
 	isWorthAsking := first == tlsproxy.HandshakeRecord && !c.server.isRefused()
 	if isWorthAsking {
 		if release, ok := c.server.cfg.Reserve(); ok {
+			c.hasBegun.Store(true)
 			c.release = release
 			c.transport = new(transport)
 			c.resume, c.stop = iter.Pull(c.handshake)
@@ -251,8 +256,8 @@ func (c *Conn) handshake(yield func(struct{}) bool) {
 	for range stream.MaxQuestions {
 		a := &attempt{conn: c, verdict: Declined}
 		c.transport = &transport{unread: c.flight, await: func() error { return c.awaitDevice(a, yield) }}
-		c.session = tls.Server(c.transport, a.config())
-		err := c.session.Handshake()
+		c.session = tlsproxy.NewServerConn(c.transport, a.config())
+		err := c.session.Handshake(context.Background())
 		c.endTurn()
 		if a.verdict == Approved {
 			c.finish(a, err)

@@ -16,22 +16,28 @@ const reportDelay = 250 * time.Millisecond
 // planReport schedules the report of the handshake's end, which the device's first data makes unnecessary.
 // A [Report] of a certificate is always sent, and waits only so that it can share a frame with that data.
 func (c *Conn) planReport(profile Profile, state *tls.ConnectionState) {
-	switch {
-	case profile.AsksForCertificate:
-		report := AppendReport(nil, ReportOf(state.PeerCertificates))
-		c.report = sync.OnceFunc(func() { c.ReportHandshake(report) })
-		time.AfterFunc(c.server.reportWait(), c.report)
-	default:
-		time.AfterFunc(c.server.reportWait(), func() { c.ReportHandshake(nil) })
+	var report []byte
+	if profile.AsksForCertificate {
+		report = AppendReport(nil, ReportOf(state.PeerCertificates))
 	}
+	send := sync.OnceFunc(func() {
+		c.ReportHandshake(report)
+		c.isReported.Store(true)
+	})
+
+	if report != nil {
+		c.report = send
+	}
+	time.AfterFunc(c.server.reportWait(), send)
 }
 
-// sendReport sends the [Report] if one is due.
+// sendReport precedes the stream's first byte or its end. It sends the [Report] if one is due.
 func (c *Conn) sendReport() {
 	if c.report != nil {
 		c.report()
 		c.report = nil
 	}
+	c.isReported.Store(true)
 }
 
 // reportUnreadable reports to the hub that the handshake has failed on the device's certificate. A reset would discard

@@ -79,6 +79,12 @@ func (s *Server) Stats() tlsproxy.ServerStats {
 	}
 }
 
+// Resumed counts a session that the gateway's previous process has left as active, until done is called.
+func (s *Server) Resumed() (done func()) {
+	s.active.Add(1)
+	return func() { s.active.Add(-1) }
+}
+
 // reportWait returns how long the site may delay the report of a handshake's end.
 // A server that sends first must wait for that report, so there is a delay only if the clients have always sent first.
 func (s *Server) reportWait() time.Duration {

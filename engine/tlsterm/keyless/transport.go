@@ -1,13 +1,13 @@
 package keyless
 
 import (
+	"bytes"
 	"io"
 	"net"
 	"sync"
 	"time"
 
 	"sheaf/netstack"
-	"sheaf/netstack/tlsproxy"
 	"sheaf/parsers/tls"
 )
 
@@ -25,8 +25,6 @@ type transport struct {
 	await func() error
 	// read counts the bytes that crypto/tls has taken.
 	read int
-	// limit applies after the handshake.
-	limit tlsproxy.ReadLimit
 
 	mu sync.Mutex // mu guards the fields below.
 	// records is owned. The bytes from the offset taken onwards have yet to be sent to the device.
@@ -55,11 +53,7 @@ func (t *transport) Read(b []byte) (int, error) {
 			return 0, err
 		}
 	}
-	if t.await == nil {
-		b = t.limit.Clip(b)
-	}
 	n := copy(b, t.unread)
-	t.limit.Advance(b[:n])
 	t.unread = t.unread[n:]
 	t.read += n
 	return n, nil
@@ -122,6 +116,14 @@ func (t *transport) take(b []byte) int {
 		t.records = nil
 	}
 	return n
+}
+
+// remaining returns copies of the records that the device has yet to get, and of the deferred ticket behind them.
+func (t *transport) remaining() (records, ticket []byte) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	end := len(t.records) - t.ticket
+	return bytes.Clone(t.records[t.taken:end]), bytes.Clone(t.records[end:])
 }
 
 // totalWritten returns how many bytes crypto/tls has written.

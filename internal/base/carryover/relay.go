@@ -53,6 +53,7 @@ type End struct {
 
 	// These layers lie on top of the base, in this order. Each may be nil.
 	TLS  *TLS
+	Info *Info
 	Pace *Pace
 }
 

@@ -16,10 +16,13 @@ func recordsOf(sizes ...int) (b []byte) {
 
 // readAll returns the sizes of the reads that take all of the input with a buffer of the given size.
 func readAll(input []byte, size int) (reads []int) {
-	var limit ReadLimit
+	var unread recordBuffer
 	for buffer := make([]byte, size); len(input) > 0 && !slices.Contains(reads, 0); {
-		n := copy(limit.Clip(buffer), input)
-		limit.Advance(buffer[:n])
+		n := copy(unread.clip(buffer), input)
+		unread.add(buffer[:n])
+		for unread.record() != nil {
+			unread.drop()
+		}
 		input, reads = input[n:], append(reads, n)
 	}
 	return reads
@@ -41,7 +44,7 @@ func TestReadsEndWithTheirRecords(t *testing.T) {
 }
 
 // Any input can be read to its end, even if it is not TLS.
-func FuzzReadLimit(f *testing.F) {
+func FuzzRecordBuffer(f *testing.F) {
 	f.Add(recordsOf(0, 3, 2000), uint16(2))
 	f.Add([]byte("INFO {}\r\n"), uint16(0))
 	f.Fuzz(func(t *testing.T, input []byte, size uint16) {
