@@ -14,6 +14,8 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"sheaf/internal/base/carryover"
 )
 
 // The gateway's own connections to a steered server must not be steered. A socket that is bound to the uplink's
@@ -64,6 +66,50 @@ func (t *Interface) Spare(server netip.AddrPort, clients []netip.AddrPort) error
 	}
 	s.direct.clients = slices.Clone(clients)
 	return t.setDirectRules(server, s.direct)
+}
+
+// SaveDirect returns the rules that the gateway's own connections to a server have needed so far.
+//
+// Only sheaf itself needs this.
+func (t *Interface) SaveDirect(server netip.AddrPort) carryover.DirectRules {
+	t.routing.Lock()
+	defer t.routing.Unlock()
+	direct := t.steered[server].direct
+	return carryover.DirectRules{Spared: direct.spared, Exits: saveExits(direct.exits), Answers: saveExits(direct.answers)}
+}
+
+// RestoreDirect adds the rules that the previous process's connections to a server need, if that server is steered.
+//
+// Only sheaf itself needs this.
+func (t *Interface) RestoreDirect(server netip.AddrPort, saved *carryover.DirectRules) error {
+	t.routing.Lock()
+	defer t.routing.Unlock()
+	if t.closed {
+		return fmt.Errorf("TUN interface %s: %w", t.name, os.ErrClosed)
+	}
+	s, isSteered := t.steered[server]
+	if !isSteered {
+		return nil
+	}
+
+	s.direct.spared = saved.Spared
+	s.direct.exits = restoreExits(saved.Exits)
+	s.direct.answers = restoreExits(saved.Answers)
+	return t.setDirectRules(server, s.direct)
+}
+
+func saveExits(exits [maxExits]exit) (saved []carryover.Exit) {
+	for _, e := range exits {
+		saved = append(saved, carryover.Exit{Source: e.source, Table: e.table})
+	}
+	return saved
+}
+
+func restoreExits(saved []carryover.Exit) (exits [maxExits]exit) {
+	for i, e := range saved[:min(len(saved), maxExits)] {
+		exits[i] = exit{source: e.Source, table: e.Table}
+	}
+	return exits
 }
 
 // DialDirect connects to a server by the host's own routes, even while [Interface.Steer] selects the connections to it.

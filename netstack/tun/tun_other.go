@@ -10,6 +10,7 @@ import (
 	"os"
 	"runtime"
 
+	"sheaf/internal/base/carryover"
 	"sheaf/internal/base/supersegment"
 	"sheaf/parsers/ip"
 )
@@ -45,6 +46,8 @@ type linuxDevice interface {
 	DialDirectFor(ctx context.Context, client, server netip.AddrPort) (net.Conn, error)
 	InspectDirect(client netip.Addr, server netip.AddrPort) (uplink string, isHidden bool)
 	ResetDirect(DirectConn) error
+	SaveDirect(server netip.AddrPort) carryover.DirectRules
+	RestoreDirect(server netip.AddrPort, saved *carryover.DirectRules) error
 	Block(map[netip.AddrPort][]netip.Prefix) error
 	Overridden(server netip.AddrPort) ([]netip.Prefix, error)
 	Unsteered() ([]netip.AddrPort, error)

@@ -10,6 +10,7 @@ package packetleg
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/netip"
 	"sync"
@@ -81,6 +82,20 @@ func (d *Dialer) open() (tcpStack, error) {
 	d.stack.Store(stack)
 	close(d.started)
 	return stack, nil
+}
+
+// Stack returns the stack, or nil if it is not open.
+func (d *Dialer) Stack() *netstack.Stack { return d.stack.Load() }
+
+// OpenStack returns the stack, and opens it if necessary. It fails for a Dialer that uses the kernel.
+func (d *Dialer) OpenStack() (*netstack.Stack, error) {
+	if d.kernel != nil {
+		return nil, errors.ErrUnsupported
+	}
+	if _, err := d.open(); err != nil {
+		return nil, err
+	}
+	return d.Stack(), nil
 }
 
 // Dial connects from a client's address and port to a server. It returns [netstack.ErrNoAnswer] while the previous

@@ -138,8 +138,7 @@ func (c *conn) serve(r hosttcp.Request) {
 	}
 	client := &clientEnd{Stream: c.watcher.Watch(host, dialogue.Wire), host: host, clock: c.server.now}
 	defer context.AfterFunc(c.ctx, client.Reset)()
-	_ = host.SetKeepAliveConfig(deviceKeepalive) // It fails only if the connection has ended.
-	c.accepted.Store(&host)
+	c.accept(host)
 	isInTime := c.post(c.events, func(now time.Duration) {
 		c.race.client = clientOpen
 		c.race.acceptedAt = now
@@ -149,6 +148,12 @@ func (c *conn) serve(r hosttcp.Request) {
 		c.attach(host)
 	}
 	c.server.cfg.Splicer.Splice(client, end)
+}
+
+// accept records the client's TCP connection.
+func (c *conn) accept(host hosttcp.Stream) {
+	_ = host.SetKeepAliveConfig(deviceKeepalive) // It fails only if the connection has ended.
+	c.accepted.Store(&host)
 }
 
 // awaitAdmission returns nil once the client's SYN is to be accepted, and otherwise the reason to refuse it.

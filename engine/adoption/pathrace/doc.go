@@ -32,6 +32,7 @@
 //	hold.go      holds a new connection until the client's previous one has delivered its bytes
 //	probe.go     tests the direct path during an outage, which also shows the fallback to the hub
 //	status.go    reports the devices on the direct path, why they are there, and whether they get in
+//	resume.go    passes a connection on to the gateway's next process, as savedhistory.go does with the history
 //
 // The code in race.go and history.go has no goroutine, clock or I/O.
 //
@@ -54,6 +55,14 @@
 // take the direct path too. If the broker runs on the hub's host, that host routes all packets for a site's subnet into
 // the tunnel. A direct connection from an address of that subnet would therefore get no reply, which is why a site
 // without NAT needs a map.
+//
+// # Restarts
+//
+// A connection survives the site's restart on either path once its race has ended. A race in which both hosts stay silent
+// ends about 6 s after the handshake, or when its direct dial has timed out.
+//
+// While a hub is expected back from its own restart ([Link.BackBy]), the races wait for it, and no connection is reset.
+// After that time, the outage counts like any other.
 //
 // # Clients without a direct path
 //
@@ -88,7 +97,7 @@
 //
 // # Limitations
 //
-//   - A direct leg comes from the address of the site's host, and ends with the gateway.
+//   - A direct leg comes from the address of the site's host, and ends when the gateway stops.
 //   - If a server speaks first and one program at an address needs the direct path, all programs there take it.
 //   - A device that has sent more than its first message, such as its CONNECT, loses that attempt in a fallback. The
 //     broker may have received those bytes, so the site resets the connection instead of repeating them on the direct

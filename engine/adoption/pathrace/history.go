@@ -158,6 +158,9 @@ func (h *history) conditions(link Link) conditions {
 	if h.announced {
 		c.backBy = h.since + restartTime
 	}
+	if h.down {
+		c.backBy = max(c.backBy, link.BackBy)
+	}
 	return c
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"sheaf/engine/split/hosttcp"
 	"sheaf/engine/ways/dialogue"
+	"sheaf/internal/base/carryover"
 	"sheaf/internal/base/system"
 	"sheaf/netstack"
 )
@@ -26,6 +27,7 @@ type Stream interface {
 // TryRead returns [netstack.ErrNoAnswer].
 type Leg interface {
 	Stream
+	carryover.Saver
 	// Unacknowledged returns how many bytes may still be on their way.
 	Unacknowledged() int
 	// KeepsOrder reports whether the tunnel itself keeps the client's later legs behind this one, as split mode does.

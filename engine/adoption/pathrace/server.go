@@ -32,6 +32,8 @@ type Link struct {
 	// UpSince is when the hub's host began to answer, or zero while no connection to the hub works. Over TCP, the
 	// tunnel can stay Down for a while longer, until the connections of all its lanes work.
 	UpSince time.Duration
+	// BackBy is when a hub that has announced its restart should be connected again. It is zero once that has passed.
+	BackBy time.Duration
 }
 
 // PlausibleRTT returns the round-trip time for a [Link]. A stall inflates the smoothed RTT, and the devices would then
@@ -148,7 +150,12 @@ func (s *Server) Serve(ctx context.Context, r hosttcp.Request) {
 	s.mu.Unlock()
 
 	c.serve(r)
+	s.remove(c)
+}
 
+// remove forgets a connection that has ended.
+func (s *Server) remove(c *conn) {
+	client := c.client
 	ended := sender{client: client, kind: c.kind()}
 	hasUpload := !s.hasDelivered(ended)
 	s.mu.Lock()
@@ -326,6 +333,7 @@ func (s *Server) Step() (needsPing bool, deadline time.Duration) {
 func (s *Server) outageTimes() (probeAt, due time.Duration) {
 	// A hub that is heard still carries messages, although its other lane is down.
 	due = max(s.history.since, s.link.Heard) + outageGrace + graceTrips*s.link.RTT
+	due = max(due, s.link.BackBy)
 	probeAt = due
 	if s.history.isBypassed {
 		// A race has already tested the direct path, but only a probe makes the hub end its own connections.

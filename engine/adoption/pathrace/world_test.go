@@ -17,6 +17,7 @@ import (
 
 	"sheaf/engine/split/hosttcp"
 	"sheaf/engine/ways/dialogue"
+	"sheaf/internal/base/carryover"
 	"sheaf/internal/base/system"
 	"sheaf/netstack"
 )
@@ -127,6 +128,8 @@ func (p *pipeEnd) Unacknowledged() int {
 	defer p.mu.Unlock()
 	return p.lost
 }
+
+func (p *pipeEnd) Parts() []carryover.Part { return []carryover.Part{} }
 
 func (p *pipeEnd) IsComputing() bool { return time.Now().Before(p.computesUntil) }
 

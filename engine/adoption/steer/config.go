@@ -89,12 +89,13 @@ type Config struct {
 	// Rules is nil if the host cannot steer, which leaves only the Guests.
 	Rules  Rules
 	Guests Guests
-	// Conns, Direct, Forwards, Overrides and Exemptions may be nil. Exemptions needs Conns and Direct.
+	// Conns, Direct, Forwards, Overrides, Exemptions and Kept may be nil. Exemptions needs Conns and Direct.
 	Conns      ConnTable
 	Direct     DirectPath
 	Forwards   ForwardWatcher
 	Overrides  OverrideFinder
 	Exemptions Exemptions
+	Kept       KeptRules
 	// Blocker and Memory may be nil. TrustsUplink lets unencrypted bytes take the direct path to a private address.
 	Blocker      Blocker
 	Memory       Memory

@@ -7,7 +7,7 @@
 //
 // A server enters when the gateway starts, or else once the tunnel is up (start.go). The gateway then ends each
 // connection, and package pathrace chooses its path (races.go).
-// The server leaves only when the hub gives it back, the gateway stops, or the host cannot steer it.
+// The server leaves only when the hub gives it back, the gateway stops for good, or the host cannot steer it.
 //
 // A slim gateway cannot end the connections while its firewall blocks its port. Their packets then enter the tunnel as
 // they are, and the selector (selector.go), a state machine without I/O, makes a server leave while that does not work.
@@ -40,13 +40,16 @@
 //   - Before a server enters, the site waits up to 15 s until all direct connections have settled (lull.go).
 //     Each one that has not is deferred: it stays direct, and is moved later (deferrals.go). That includes the
 //     connections that open while the rules change (grace.go).
-//   - Before a stop, a give-back, or a change of who terminates TLS, the gateway takes no new connection for up to 8 s,
-//     until those that it carries have settled (quiesce.go). A hub that stops waits in the same way, but only for
-//     the connections of split mode.
+//   - Before a stop, a restart, a give-back, or a change of who terminates TLS, the gateway takes no new connection for
+//     up to 8 s, until those that it carries have settled (quiesce.go). A hub that stops waits in the same way, but
+//     only for the connections of split mode.
 //
 // # Starts and new settings
 //
-// A site's gateway that starts takes new connections at once, unless a device has connected directly while it was down.
+// A planned restart changes no phase and resets nothing (restart.go). The rules stay, so the devices' packets wait in
+// the TUN interface. The new process then treats its configuration like new settings.
+//
+// After any other start, the site takes new connections at once, unless a device has connected directly meanwhile.
 // In that case, it waits until it has reached its hub, and then resets the direct connections to move them into the
 // tunnel. A client that still awaits its SYN-ACK is moved without a reset if it has NAT, and otherwise counts as
 // connected (directconns.go). If it is a program on this host, the start does not wait for it.

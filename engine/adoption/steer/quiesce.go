@@ -71,16 +71,17 @@ func (s *Site) resume(v *server) {
 
 // spareNewSockets lets this host's programs connect directly while a server is about to leave. They would otherwise
 // get the tunnel address, from which their repeated SYNs may never reach the server. A stop ends that after its wait:
-// the programs that it then resets should find the tunnel again if the gateway restarts.
-// A stop spares nothing of a blocked server, because the exemption would skip the block too.
-// The caller holds the site's lock.
+// the programs that it then resets should find the tunnel again if the gateway is started soon.
+// A restart spares nothing, because the rules stay. A stop spares nothing of a blocked server, because the exemption
+// would skip the block too. The caller holds the site's lock.
 func (s *Site) spareNewSockets(v *server) {
 	v.mu.Lock()
 	isWaiting := v.quiescedAt != 0 && !v.isClosing
 	v.mu.Unlock()
 
 	next := v.exempt
-	isLeaving := v.retired != 0 || (isWaiting && s.isStopping.Load() && !s.isBlocked(v))
+	isFinalStop := s.isStopping.Load() && !s.isRestarting.Load()
+	isLeaving := v.retired != 0 || (isWaiting && isFinalStop && !s.isBlocked(v))
 	next.hasNewSockets = isLeaving && v.phase != phaseDirect && v.address.Addr().Is4()
 	s.setExemptions(v, next)
 }

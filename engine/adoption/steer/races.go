@@ -85,7 +85,7 @@ type raceObserver struct {
 }
 
 // Link implements [pathrace.Stepper].
-func (o raceObserver) Link() pathrace.Link { return o.site.withAnswer(o.site.cfg.Hub.State()) }
+func (o raceObserver) Link() pathrace.Link { return o.site.complete(o.site.cfg.Hub.State()) }
 
 // OnAccept implements [pathrace.Stepper].
 func (o raceObserver) OnAccept(client netip.AddrPort) { o.server.answer(client) }

@@ -15,6 +15,7 @@ import (
 	"sheaf/engine/adoption/pathrace"
 	"sheaf/engine/split/hosttcp"
 	"sheaf/engine/ways/dialogue"
+	"sheaf/internal/base/carryover"
 	"sheaf/netstack"
 )
 
@@ -91,6 +92,7 @@ func (*greeter) CloseWrite() error { return nil }
 func (*greeter) Reset()            {}
 func (*greeter) Close()            {}
 
+func (*greeter) Parts() []carryover.Part                      { return nil }
 func (*greeter) Flush()                                       {}
 func (*greeter) Unacknowledged() int                          { return 0 }
 func (*greeter) HasPeerEnded() bool                           { return false }

@@ -40,6 +40,7 @@ func (s *Site) Route(now time.Duration, h *ip.Header) Verdict {
 	if s.ignores(v, client.Addr()) {
 		return Unrelated
 	}
+	now = s.shift(now)
 	var verdict Verdict
 	var reply []byte
 	if segment.Flags()&(header.TCPFlagSyn|header.TCPFlagAck|header.TCPFlagRst) == header.TCPFlagSyn {

@@ -53,6 +53,8 @@ type observation struct {
 	// down is set while the tunnel carries nothing. shutdown is set if the hub has announced its shutdown.
 	down, shutdown bool
 	rtt            time.Duration
+	// backBy is when a hub that has announced its restart should be connected again.
+	backBy time.Duration
 	// heard is when the hub has shown that it is alive.
 	heard time.Duration
 	// tried is when a device sent a SYN, and failed is when an attempt failed. served is when the server accepted a
@@ -183,9 +185,9 @@ func (s *selector) nextFailure(now time.Duration, o observation) (cause, time.Du
 	case o.down && o.shutdown:
 		return causeShutdown, now
 	case o.down && isConnecting:
-		return causeOutage, s.since + connectGrace + trips
+		return causeOutage, max(s.since+connectGrace+trips, o.backBy)
 	case o.down:
-		return causeOutage, s.since + outageGrace + trips
+		return causeOutage, max(s.since+outageGrace+trips, o.backBy)
 	}
 	if s.failing == 0 && o.failed > max(o.served, s.entered, s.since) {
 		s.failing = o.failed

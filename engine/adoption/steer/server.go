@@ -43,6 +43,8 @@ type server struct {
 	selector selector
 	// record is kept up to date only for a private address (private.go).
 	record refusal.Server
+	// isRestored is set if the gateway's previous process has left the server's state.
+	isRestored bool
 	// retired is when the hub gave the server back, or zero.
 	retired time.Duration
 	lull    lullWait

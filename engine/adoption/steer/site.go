@@ -41,8 +41,10 @@ type Site struct {
 	answered atomic.Int64
 	pinging  atomic.Bool
 	health   atomicHealth
-	// isStopping is set by Quiesce.
-	isStopping atomic.Bool
+	// isStopping is set by Quiesce, and isRestarting by ExpectRestart.
+	isStopping, isRestarting atomic.Bool
+	// clockShift is added to the gateway's clock, so that the site's clock continues that of the previous process.
+	clockShift atomic.Int64
 	// rulesMu serialises the calls of [Rules.Steer] by the steps and the watchdog.
 	rulesMu sync.Mutex
 
@@ -52,6 +54,7 @@ type Site struct {
 	ctx     context.Context
 	pings   sync.WaitGroup
 	stopped bool
+	isSaved bool
 	survey  Survey
 	// replanAt is when the plans expire.
 	replanAt time.Duration
@@ -76,7 +79,15 @@ func New(cfg Config) *Site {
 }
 
 // now returns a positive time, because zero stands for no event.
-func (s *Site) now() time.Duration { return max(s.cfg.Clock(), 1) }
+func (s *Site) now() time.Duration { return s.shift(max(s.cfg.Clock(), 1)) }
+
+// shift converts a time on the gateway's clock to the site's clock. Zero stays zero.
+func (s *Site) shift(at time.Duration) time.Duration {
+	if at == 0 {
+		return 0
+	}
+	return at + time.Duration(s.clockShift.Load())
+}
 
 // server returns an adopted or recently retired server, or nil. The site may be nil.
 func (s *Site) server(address netip.AddrPort) *server {
@@ -124,9 +135,7 @@ func (s *Site) replan() {
 	for _, p := range plans {
 		v := servers[p.Server]
 		if v == nil {
-			v = &server{address: p.Server, guests: s.cfg.Guests, isOwn: s.cfg.IsOwn, changed: now}
-			v.record = s.recall(p.Server)
-			v.races = s.newRaces(v)
+			v = s.newServer(now, p.Server)
 			servers[p.Server] = v
 		}
 		if p.Problem && p.Why != v.plan.Why {
@@ -148,6 +157,13 @@ func (s *Site) replan() {
 	}
 	s.servers.Store(&servers)
 	s.replanAt = now + pollInterval
+}
+
+func (s *Site) newServer(now time.Duration, address netip.AddrPort) *server {
+	v := &server{address: address, guests: s.cfg.Guests, isOwn: s.cfg.IsOwn, changed: now}
+	v.record = s.recall(address)
+	v.races = s.newRaces(v)
+	return v
 }
 
 // Wake makes the site observe the tunnel again. It never blocks, and the site may be nil.
@@ -199,7 +215,7 @@ func (s *Site) Close() {
 }
 
 // Run steers until ctx ends. It then resets the connections in the tunnel and removes the rules, for which the
-// gateway must still be reading from the host.
+// gateway must still be reading from the host. After [Site.Save], it does neither.
 func (s *Site) Run(ctx context.Context) {
 	defer s.pings.Wait()
 	defer s.Close()
@@ -239,6 +255,9 @@ func (s *Site) Run(ctx context.Context) {
 
 // step decides on each server, and returns when the next step is due. The caller holds mu.
 func (s *Site) step() (deadline time.Duration) {
+	if s.isSaved {
+		return never
+	}
 	defer s.followBlocks()
 	if len(*s.servers.Load()) == 0 {
 		return never
@@ -259,7 +278,7 @@ func (s *Site) step() (deadline time.Duration) {
 		s.promptLegs()
 	}
 	for _, v := range *s.servers.Load() {
-		if !s.hasStarted {
+		if !s.hasStarted && !v.isRestored {
 			s.start(now, v)
 		}
 		s.deferNoticed(v)
@@ -288,6 +307,9 @@ func (s *Site) decide(now time.Duration, v *server, link *Link) (deadline time.D
 		v.selector = selector{}
 		return never
 	}
+	if s.isRestarting.Load() {
+		return never
+	}
 	wasTunnel := v.selector.tunnel
 	d := v.selector.step(now, s.observe(v, link))
 	if wasTunnel && !v.selector.tunnel {
@@ -308,14 +330,16 @@ func (s *Site) decide(now time.Duration, v *server, link *Link) (deadline time.D
 // link returns the state of the tunnel.
 func (s *Site) link() Link {
 	link := s.cfg.Hub.Link()
-	link.Link = s.withAnswer(link.Link)
+	link.Link = s.complete(link.Link)
 	return link
 }
 
-// withAnswer updates link.Heard with the time of the last answer to a ping. Such an answer is not a frame,
-// but it also shows that the hub is alive.
-func (s *Site) withAnswer(link pathrace.Link) pathrace.Link {
-	link.Heard = max(link.Heard, time.Duration(s.answered.Load()))
+// complete converts a link's times to the site's clock, and updates link.Heard with the time of the last answer to a
+// ping. Such an answer is not a frame, but it also shows that the hub is alive.
+func (s *Site) complete(link pathrace.Link) pathrace.Link {
+	link.Heard = max(s.shift(link.Heard), time.Duration(s.answered.Load()))
+	link.UpSince = s.shift(link.UpSince)
+	link.BackBy = s.shift(link.BackBy)
 	return link
 }
 
@@ -336,11 +360,12 @@ var failures = map[observe.Result]string{
 }
 
 func (s *Site) observe(v *server, link *Link) observation {
-	o := observation{down: link.Down, shutdown: link.Shutdown, rtt: link.RTT, heard: link.Heard}
+	o := observation{down: link.Down, shutdown: link.Shutdown, backBy: link.BackBy, rtt: link.RTT, heard: link.Heard}
 	if !v.selector.tunnel {
 		return o
 	}
 	for _, a := range link.Attempts {
+		a.At = s.shift(a.At)
 		switch {
 		case a.Direction != tunnel.Sent || a.Server != v.address || !a.Client.IsValid():
 		case a.Result == observe.Connected:

@@ -83,6 +83,9 @@ func stateOf(p *peers.Peer, t *tunnel.PeerStatus) pathrace.Link {
 		Down: fault != nil, Shutdown: errors.Is(fault, tunnel.ReasonShutdown) && len(p.Equivalents()) == 1,
 		RTT: pathrace.PlausibleRTT(t.RTT, messages.MinRTT()), Heard: messages.LastHeard(),
 	}
+	if wait := time.Until(t.BackBy); wait > 0 {
+		link.BackBy = p.Clock.Now() + wait
+	}
 	if t.Connected {
 		link.UpSince = p.Clock.Now() - time.Since(t.Since)
 	}

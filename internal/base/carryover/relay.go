@@ -16,6 +16,8 @@ const (
 // A Relay is two ends, between which the gateway copies bytes. It holds no bytes itself.
 type Relay struct {
 	Owner Owner
+	// Race is set if a site has chosen the path to an adopted server.
+	Race *Race
 	// From is the client, and To the address that it has dialled, as this gateway's hosts know them.
 	From, To netip.AddrPort
 	// Listener is the address at which a Forwarder has accepted the client.

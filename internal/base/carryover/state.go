@@ -21,6 +21,8 @@ const (
 type State struct {
 	Version int
 	SavedAt time.Time
+	// Site is nil unless the gateway can steer adopted servers.
+	Site *Site
 	// TUN keeps the interface and its routes, so that the hosts' packets wait for the next process. It may be nil.
 	TUN    *Descriptor
 	Peers  []Peer
