@@ -2,7 +2,6 @@ package tlsproxy
 
 import (
 	"iter"
-	"slices"
 
 	"sheaf/internal/base/carryover"
 	"sheaf/internal/base/mqttpacket"
@@ -42,7 +41,7 @@ type RecordCutter struct {
 func (c *RecordCutter) Records(b []byte, limit int) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for len(b) > 0 {
-			n := c.scan(b[:min(len(b), limit, safeRecordSize)])
+			n := c.cut(b, limit)
 			if !yield(b[:n]) {
 				return
 			}
@@ -51,12 +50,12 @@ func (c *RecordCutter) Records(b []byte, limit int) iter.Seq[[]byte] {
 	}
 }
 
-// contentsOf is like [RecordCutter.Records]. If the cutter is nil, the records are as large as the limit allows.
-func contentsOf(b []byte, limit int, cutter *RecordCutter) iter.Seq[[]byte] {
-	if cutter == nil {
-		return slices.Chunk(b, limit)
+// cut returns the size of the next record's content. If c is nil, that is as large as the limit allows.
+func (c *RecordCutter) cut(b []byte, limit int) int {
+	if c == nil {
+		return min(len(b), limit)
 	}
-	return cutter.Records(b, limit)
+	return c.scan(b[:min(len(b), limit, safeRecordSize)])
 }
 
 // Save returns the cutter's position, or nil if c is nil.

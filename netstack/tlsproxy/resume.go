@@ -158,13 +158,15 @@ func (s *resumedSession) Send(b []byte) error {
 		return net.ErrClosed
 	}
 
-	for content := range contentsOf(b, s.recordLimit, s.cutter) {
+	for len(b) > 0 {
 		if err := s.answerUpdate(); err != nil {
 			return err
 		}
-		if err := s.write(dataRecord, content); err != nil {
+		n := s.cutter.cut(b, s.recordLimit)
+		if err := s.write(dataRecord, b[:n]); err != nil {
 			return err
 		}
+		b = b[n:]
 	}
 	return nil
 }

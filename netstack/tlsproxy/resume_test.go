@@ -612,6 +612,39 @@ func FuzzResume(f *testing.F) {
 	})
 }
 
+// echo returns a function in which the host sends a record, and the gateway sends its content back.
+func (p *pair) echo(size int) func() {
+	content := make([]byte, size)
+	buffer := make([]byte, MaxRecordContent)
+	toHost := make([]byte, 0, largeBuffer)
+	return func() {
+		p.raw.inFlight = p.raw.inFlight[:0]
+		_, _ = p.host.Write(content)
+		p.wire.toGateway.bytes = p.raw.inFlight
+		p.wire.toHost.bytes = toHost
+		n, _ := p.gateway.TryRead(buffer)
+		if err := p.gateway.Send(buffer[:n]); err != nil || n != size {
+			p.t.Fatalf("the gateway relays %d of %d bytes: %v", n, size, err)
+		}
+	}
+}
+
+func TestRecordsDoNotAllocate(t *testing.T) {
+	if raceEnabled {
+		t.Skip("the race detector empties the pools")
+	}
+	server, client := settings(t, tls.VersionTLS13)
+	p := newPair(t, false, server, client)
+	for restarts := range 2 {
+		for _, size := range []int{len(keyUpdate), MaxRecordContent} {
+			if got := testing.AllocsPerRun(50, p.echo(size)); got > 0 {
+				t.Errorf("after %d restarts, %d bytes cause %v allocations, want 0", restarts, size, got)
+			}
+		}
+		p.restart()
+	}
+}
+
 func BenchmarkSession(b *testing.B) {
 	server, client := settings(b, tls.VersionTLS13)
 	for _, size := range []int{100, MaxRecordContent} {
@@ -622,19 +655,9 @@ func BenchmarkSession(b *testing.B) {
 					p.restart()
 				}
 
-				content := make([]byte, size)
-				buffer := make([]byte, MaxRecordContent)
-				toHost := make([]byte, 0, largeBuffer)
-				b.ReportAllocs()
+				echo := p.echo(size)
 				for b.Loop() {
-					p.raw.inFlight = p.raw.inFlight[:0]
-					_, _ = p.host.Write(content)
-					p.wire.toGateway.bytes = p.raw.inFlight
-					p.wire.toHost.bytes = toHost
-					n, _ := p.gateway.TryRead(buffer)
-					if err := p.gateway.Send(buffer[:n]); err != nil || n != size {
-						b.Fatalf("the gateway relays %d bytes: %v", n, err)
-					}
+					echo()
 				}
 			})
 		}

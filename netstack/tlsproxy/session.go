@@ -57,10 +57,12 @@ func (s *Session) TryRead(b []byte) (int, error) {
 
 // Send implements relay.Stream.
 func (s *Session) Send(b []byte) error {
-	for content := range contentsOf(b, s.recordLimit, s.cutter) {
-		if _, err := s.conn.Write(content); err != nil {
+	for len(b) > 0 {
+		n := s.cutter.cut(b, s.recordLimit)
+		if _, err := s.conn.Write(b[:n]); err != nil {
 			return err
 		}
+		b = b[n:]
 	}
 	return nil
 }

@@ -1,0 +1,5 @@
+//go:build !race
+
+package tlsproxy
+
+const raceEnabled = false
