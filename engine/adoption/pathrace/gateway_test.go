@@ -28,9 +28,15 @@ func (g gateway) Access(client netip.AddrPort) Access {
 	return g.w.access[client.Addr().As4()[3]]
 }
 
+func (g gateway) Splice(a, b netstack.Stream) {
+	g.w.mu.Lock()
+	g.w.lastRelay = [2]netstack.Stream{a, b}
+	g.w.mu.Unlock()
+	splice(a, b)
+}
+
 func (g gateway) SearchHub()                               {}
 func (g gateway) DiscardUnsent(netip.Addr, netip.AddrPort) { g.w.note("discard") }
-func (g gateway) Splice(a, b netstack.Stream)              { splice(a, b) }
 func (g gateway) Link() Link                               { return g.w.currentLink() }
 func (g gateway) OnAccept(netip.AddrPort)                  {}
 func (g gateway) Wake()                                    { g.w.wake() }

@@ -203,6 +203,8 @@ type world struct {
 	// isSplit makes the tunnel's new legs keep their order.
 	isSplit bool
 	lastLeg *pipeEnd
+	// lastRelay has the ends that were spliced last.
+	lastRelay [2]netstack.Stream
 	// hasDialled has the clients for which the tunnel has been dialled.
 	hasDialled map[netip.AddrPort]bool
 	// access has the access of each device that lacks some.

@@ -131,6 +131,7 @@ func (s *Site) restoreServers(all []carryover.Adopted) {
 
 	s.servers.Store(&servers)
 	s.replan()
+	s.publishSummary()
 }
 
 // restore undoes save. The caller holds the site's lock.
