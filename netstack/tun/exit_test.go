@@ -51,6 +51,27 @@ func TestDirectConnectionTakesTheDevicesRoute(t *testing.T) {
 	}
 }
 
+func TestDirectConnectionsKeepTheirRoutesThroughARestart(t *testing.T) {
+	old := openSteering(t)
+	ipCommand(t, "route replace default via 203.0.113.9 table 52", "rule add pref 220 iif lan lookup 52")
+	_, _, err := old.prepareExit(device4, adopted4)
+	must(t, err)
+	_, err = old.spareSource(adopted4, netip.MustParseAddr("10.1.0.1"))
+	must(t, err)
+	saved := old.SaveDirect(adopted4)
+
+	d := reopen(t, old, routerConfig())
+	must(t, d.Steer(adopted4, sources4, false))
+	must(t, d.RestoreDirect(adopted4, &saved))
+	must(t, d.RestoreDirect(adopted6, &saved)) // This server is no longer steered.
+	must(t, d.DropKeptSteering())
+	wantRoutes(t, map[string]string{
+		"192.0.2.2 from 10.1.0.1" + mqtt + " sport 15000": "dev vpn",
+		"192.0.2.2 from 10.1.0.1" + mqtt + " sport 16000": "table 52",
+		"192.0.2.2 from 10.1.0.1" + mqtt + " sport 17000": d.Name(),
+	})
+}
+
 func TestChoiceOfExit(t *testing.T) {
 	for _, test := range []struct {
 		client           netip.AddrPort
