@@ -39,7 +39,8 @@ func (c *Conn) Restore(now time.Duration, saved *carryover.Beats) bool {
 	c.owed = slices.Clone(saved.Owed)
 
 	for l := range Layers {
-		if !c.sources[l].restore(&saved.Sources[l]) || !c.echoes[l].restore(now, &saved.Echoes[l]) {
+		lacksDialect := saved.Sources[l].Pace != 0 && saved.Sent.Cutters[l].Dialect == ""
+		if lacksDialect || !c.sources[l].restore(&saved.Sources[l]) || !c.echoes[l].restore(now, &saved.Echoes[l]) {
 			return false
 		}
 	}

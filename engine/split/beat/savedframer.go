@@ -138,6 +138,12 @@ func (s *amqpScanner) restore(saved *carryover.BeatScanner) bool {
 func (s *amqp10Scanner) save() carryover.BeatScanner {
 	saved := carryover.BeatScanner{Head: slices.Clone(s.head)}
 	s.partials.save(&saved)
+
+	// A transfer's message follows its list of fields. The scanner does not read it, and it may be a token.
+	const listAt = 11
+	if n, isComplete := amqp10ValueLen(saved.Head[min(listAt, len(saved.Head)):]); isComplete {
+		clear(saved.Head[listAt+n:])
+	}
 	return saved
 }
 
@@ -186,7 +192,26 @@ func (s *webSocketScanner) save() carryover.BeatScanner {
 		return carryover.BeatScanner{Stage: stageUpgraded, Head: slices.Clone(s.head)}
 	}
 	isRead := func(name []byte) bool { return isOneOf(name, "Sec-WebSocket-Protocol") }
-	return carryover.BeatScanner{Head: s.lines.save(isRead), HasExtension: s.hasExtension}
+	line := s.lines.save(isRead)
+	if _, subprotocols, ok := bytes.Cut(line, []byte(":")); ok {
+		keepWords(subprotocols, slices.Concat(beatingSubprotocols, steadySubprotocols))
+	}
+	return carryover.BeatScanner{Head: line, HasExtension: s.hasExtension}
+}
+
+// keepWords overwrites all of an unfinished list of subprotocols that can be no part of the words. Browsers send tokens there.
+func keepWords(list []byte, words []string) {
+	keptUntil := 0
+	for i := range list {
+		for _, word := range words {
+			if n := min(len(word), len(list)-i); isOneOf(list[i:i+n], word[:n]) {
+				keptUntil = max(keptUntil, i+n)
+			}
+		}
+		if i >= keptUntil {
+			list[i] = '.'
+		}
+	}
 }
 
 func (s *webSocketScanner) restore(saved *carryover.BeatScanner) bool {

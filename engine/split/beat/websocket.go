@@ -107,7 +107,7 @@ func (s *webSocketScanner) scanUpgrade(b []byte) (int, part) {
 		if !isOneOf(name, "Sec-WebSocket-Protocol") {
 			return n, part{}
 		}
-		return n, part{announcesBeats: mentions(value, "stomp", "amqp"), ignoresPongs: mentions(value, "graphql", "mqtt")}
+		return n, part{announcesBeats: mentions(value, beatingSubprotocols), ignoresPongs: mentions(value, steadySubprotocols)}
 	}
 
 	s.isUpgraded = true
@@ -115,8 +115,11 @@ func (s *webSocketScanner) scanUpgrade(b []byte) (int, part) {
 	return n, part{kind: message, hasExtension: s.hasExtension}
 }
 
+// These words name the subprotocols that have heartbeats, and those whose hosts send keepalives regardless of pongs.
+var beatingSubprotocols, steadySubprotocols = []string{"stomp", "amqp"}, []string{"graphql", "mqtt"}
+
 // mentions reports whether a list of subprotocols, such as v12.stomp or AMQPWSB10, contains one of the lower-case words.
-func mentions(subprotocols []byte, words ...string) bool {
+func mentions(subprotocols []byte, words []string) bool {
 	lower := bytes.ToLower(subprotocols)
 	return slices.ContainsFunc(words, func(word string) bool { return bytes.Contains(lower, []byte(word)) })
 }

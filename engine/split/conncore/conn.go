@@ -202,13 +202,14 @@ func (c *Conn) isAtEOF() bool {
 func (c *Conn) Write(now time.Duration, b []byte) (rest []byte, err error) {
 	if c.in.isHeldUp() {
 		c.in.unblockedAt = now
+		c.in.isPaused = false
+	}
+	if c.in.isBlocked() {
 		c.mqtt.Excuse(now)
 		c.beats.Excuse(now)
-	}
-	if !c.in.isBlocked() && len(b) > 0 {
+	} else if len(b) > 0 {
 		c.in.sentAt = now
 	}
-	c.in.isPaused = false
 
 	for c.in.isBlocked() || len(b) > 0 {
 		switch {

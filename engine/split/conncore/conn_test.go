@@ -293,6 +293,95 @@ func TestScripts(t *testing.T) {
 			12.1s broker gets PINGREQ
 			17s client sends PINGREQ
 			17s client gets PINGRESP`},
+		"a restart between CONNECT and CONNACK keeps the pings local": {script: `
+			0s client sends CONNECT
+			100ms broker gets CONNECT
+			150ms client restarts
+			150ms broker restarts
+			200ms broker sends CONNACK
+			300ms client gets CONNACK
+			1s client sends PINGREQ
+			1s client gets PINGRESP
+			1.1s end`},
+		"a restart repeats no bytes that have arrived, and loses none that have not": {script: opaque + `
+			1s client sends BYTES
+			1.1s broker gets BYTES
+			1.11s client sends HELLO
+			1.15s client restarts
+			1.25s broker gets HELLO
+			1m0s end`},
+		"a restart sends the messages of a window": {window: time.Minute, script: session + `
+			1s client sends PUBLISH
+			2s client restarts
+			2.1s broker gets PUBLISH
+			3s client sends PUBLISH
+			5s end`},
+		"a broker gets a ping as soon as its gateway is back": {script: session + `
+			5s broker saves
+			8s client sends PINGREQ
+			8s client gets PINGRESP
+			10s broker restores
+			10s broker gets PINGREQ
+			16s broker gets PINGREQ`},
+		"the pause of its gateway is no silence of a client": {script: session + `
+			6.1s broker gets PINGREQ
+			7s client saves
+			12.1s broker gets PINGREQ
+			18.1s broker gets PINGREQ
+			20s client restores
+			24.1s broker gets PINGREQ
+			25s client sends PINGREQ
+			25s client gets PINGRESP
+			30.1s broker gets PINGREQ`},
+		"a ping that is owed is answered after a restart": {script: session + `
+			6.1s broker gets PINGREQ
+			8s client stalls
+			8s client sends PINGREQ
+			9s client saves
+			9s client resumes
+			10s client restores
+			10s client gets PINGRESP`},
+		"a half-close outlasts a restart": {script: opaque + `
+			1s client closes
+			1.1s broker gets EOF
+			2s broker restarts
+			3s client restarts
+			4s broker sends BYTES
+			4.1s client gets BYTES
+			5s broker closes
+			5.1s client gets EOF`},
+		"a reset still waits for its bytes after a restart": {script: opaque + `
+			1s broker stalls
+			1s client sends BYTES
+			1s client resets
+			2s broker restarts
+			1m0s broker resumes
+			1m0s broker gets BYTES
+			1m0.25s broker gets RESET`},
+		"a connection that has ended is delivered after a restart": {script: opaque + `
+			1s link fails
+			1s client sends BYTES
+			1s client resets
+			2s client restarts
+			3s link returns
+			3s broker gets BYTES
+			3.25s broker gets RESET`},
+		"a reconnect still waits for the broker's close after a restart": {script: session + `
+			1s client closes
+			1s client2 sends CONNECT
+			1.1s broker gets EOF
+			2s broker restarts
+			3s broker closes
+			3s broker2 gets CONNECT
+			3.1s client gets EOF`},
+		"a reconnect after a restart finds its predecessor": {script: session + `
+			1s client closes
+			1.1s broker gets EOF
+			2s broker restarts
+			2s client2 sends CONNECT
+			3s broker closes
+			3s broker2 gets CONNECT
+			3.1s client gets EOF`},
 	} {
 		t.Run(name, func(t *testing.T) { runScript(t, test.window, test.script) })
 	}

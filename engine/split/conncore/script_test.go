@@ -27,6 +27,8 @@ import (
 //	HOST dies              it acknowledges nothing any more
 //	HOST connects          it opens the connection without sending
 //	HOST loses its gateway which stops
+//	HOST restarts          its gateway saves its state, and the next process restores it at once
+//	HOST saves, restores   the same with a pause, during which that gateway's hosts do nothing
 //	HOST flushes           its gateway does, as in a drain or a probe
 //	link fails, returns    frames wait meanwhile
 //	end
@@ -77,6 +79,8 @@ type world struct {
 	// brokersClose makes each broker close when it gets its end of file.
 	brokersClose bool
 	log          []string
+	// isDamaged is set once a gateway has restored a damaged state, after which the hosts may get anything.
+	isDamaged bool
 	// onRead takes the hosts' bytes in a world without a script.
 	onRead func(h *scriptedHost, b []byte)
 }
@@ -86,6 +90,9 @@ type gateway struct {
 	written, decoded uint64
 	owesAnswer       bool
 	arriving         []frame
+	budget           *stream.Budget
+	// saved is the encoded state while the gateway is between two processes.
+	saved []byte
 }
 
 type frame struct {
@@ -112,7 +119,8 @@ func newWorld(t *testing.T, window time.Duration) *world {
 	w := &world{t: t, now: start, serverPort: 1883}
 	settings := Settings{Policy: hold.NewPolicy(hold.Settings{Window: window}, builtin.Registry())}
 	for i := range w.gateways {
-		session := stream.NewSession(nil, 0)
+		w.gateways[i].budget = newBudget(ampleMemory)
+		session := stream.NewSession(w.gateways[i].budget, 0)
 		session.Resume(start)
 		w.gateways[i].Link = Link{Session: session, Settings: func() Settings { return settings }, Agreed: true, Heartbeat: time.Minute}
 	}
@@ -166,6 +174,13 @@ func (w *world) act(who string, what []string) {
 		h.Reset(w.now)
 	case "loses":
 		h.Stop(w.now, h.PeerHasMore(0))
+	case "restarts":
+		w.save(h.side)
+		w.restore(h.side)
+	case "saves":
+		w.save(h.side)
+	case "restores":
+		w.restore(h.side)
 	case "connects":
 	case "flushes":
 		h.link.Session.Flush(w.now)
@@ -228,9 +243,14 @@ func (w *world) runUntil(end time.Duration) {
 			}
 		}
 		for _, h := range w.hosts {
-			offer(h.deadline, func() { w.step(h) })
+			if w.gateways[h.side].saved == nil {
+				offer(h.deadline, func() { w.step(h) })
+			}
 		}
 		for side := range keepalive.Host(2) {
+			if !w.hasEpoch() {
+				break
+			}
 			g := &w.gateways[side]
 			g.Session.SetHeartbeat(g.HeartbeatInterval())
 			isReachable := !w.isDown && (g.IsListener || !w.isUnmapped)

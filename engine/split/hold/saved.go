@@ -17,6 +17,9 @@ func (f *Flow) Save(now time.Duration) carryover.Flow {
 		Interval: h.limit.Interval, Timeout: h.limit.Timeout,
 		HasRequested: f.hasRequested, IsOneWaySocket: f.socket.isOneWay,
 	}
+	if h.isRead { // Otherwise no message can count as one-way, and the bytes at hand may be those of the login.
+		saved.OneWay = f.oneWay.Save(now)
+	}
 	if f.requests != nil {
 		saved.NATS = f.requests.save(now, f.policy)
 	}
@@ -31,7 +34,7 @@ func (f *Flow) Restore(now time.Duration, saved *carryover.Flow) bool {
 	hasBegun := saved.IsLoginOver || saved.IsLoginCut
 	f.socket = socketType{isOver: saved.Sent.Protocol != "", isOneWay: saved.IsOneWaySocket}
 	if hasBegun {
-		f.oneWay.GiveUp()
+		f.oneWay.Restore(now, saved.OneWay)
 	}
 
 	// The other host has heard nothing during the pause, so the first bytes must not wait.

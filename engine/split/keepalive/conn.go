@@ -82,6 +82,9 @@ type Conn struct {
 	wasOverdue bool          // wasOverdue is set once the client's gateway has reported it as silent.
 	enforces   bool          // enforces is set by Enforce.
 
+	// earlierSilence is the part of the host's current silence that the gateway's previous process has seen.
+	earlierSilence time.Duration
+
 	inFlight, limit int           // These count the host's publishes that await PUBACK or PUBREC.
 	repeatsFrom     time.Duration // repeatsFrom is MinRetry after its first one that is no duplicate, or 0.
 	resent          int
@@ -160,8 +163,9 @@ func (c *Conn) Left() bool { return c.left }
 // the rest, for which it must be called again. Both borrow from b.
 func (c *Conn) FromHost(now time.Duration, b []byte) (cross, rest []byte) {
 	if c.state == accepted {
-		c.longest = max(c.longest, now-c.heard)
+		c.longest = max(c.longest, c.earlierSilence+now-c.heard)
 	}
+	c.earlierSilence = 0
 	c.heard = now
 	ping := pingRequest
 	if c.host == Broker {

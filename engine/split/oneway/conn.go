@@ -94,6 +94,9 @@ type dialect interface {
 	// read describes the unit that head begins. The bytes are borrowed for the call, and may go on beyond the unit.
 	// If the unit is incomplete, read changes no state, and is called again with more bytes.
 	read(head []byte, from side) unit
+	// save returns the dialect's name and what it has learnt, and restore takes the latter.
+	save() (name string, m memory)
+	restore(m memory)
 }
 
 // protocols lists how clients begin.

@@ -59,7 +59,8 @@ type MQTT struct {
 
 	// Owed counts the pings or answers that the host has yet to get, and Awaited the answers that it owes the gateway.
 	Owed, Awaited int
-	Longest, Pace time.Duration
+	// Silence is the host's current one, Longest its longest earlier one, and Pace the one that has been reported.
+	Silence, Longest, Pace time.Duration
 
 	HasPinged, IsSettled, IsStalled           bool
 	IsSilent, WasSilent, WasOverdue, Enforces bool
@@ -85,6 +86,39 @@ type Flow struct {
 
 	HasRequested, IsOneWaySocket bool
 	NATS                         *NATSRequests
+	OneWay                       *OneWay
+}
+
+// A OneWay is the search for messages that nothing answers. Its arrays have the client's direction first.
+type OneWay struct {
+	IsServer     bool
+	AnswersUntil Moment
+	// Outer is the protocol on TCP, and Inner the one inside WebSocket.
+	Outer, Inner OneWayLayer
+	Frames       [2]MaskedPayload
+}
+
+// A MaskedPayload is the rest of a WebSocket frame.
+type MaskedPayload struct {
+	Left  int64
+	Key   uint32
+	Phase uint8
+}
+
+// A OneWayLayer is the position in one protocol.
+type OneWayLayer struct {
+	Dialect string
+	// Memory has what the dialect has learnt from earlier units, as flags or sets of channels.
+	Memory [4]uint64
+	Units  [2]OneWayUnit
+}
+
+// A OneWayUnit is the rest of a unit, or the start of one whose Kind is not known yet.
+type OneWayUnit struct {
+	Head              []byte
+	Kind              uint8
+	Left              int64
+	EndsAtNUL, IsCall bool
 }
 
 // A Bookmark is a protocol scanner's position. It has the fields of the type of that name in package parsers.
