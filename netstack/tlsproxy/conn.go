@@ -32,7 +32,7 @@ var (
 type Conn struct {
 	session   *tls.Conn
 	transport net.Conn
-	// log is nil once the handshake has ended.
+	// log is nil once the handshake has ended, and in the slim build.
 	log     *handshakeLog
 	canSave atomic.Bool
 
@@ -56,38 +56,54 @@ type Conn struct {
 
 // NewServerConn is like [tls.Server].
 func NewServerConn(transport net.Conn, cfg *tls.Config) *Conn {
-	// This makes or rotates the ticket keys. Otherwise each copy of the settings would make keys of its own.
-	_, _ = cfg.DecryptTicket(nil, tls.ConnectionState{})
-
-	c := &Conn{transport: transport, log: new(handshakeLog)}
-	c.session = tls.Server(recordTap{c}, c.log.attach(cfg))
+	c := &Conn{transport: transport}
+	if savesSessions {
+		// This makes or rotates the ticket keys. Otherwise each copy of the settings would make keys of its own.
+		_, _ = cfg.DecryptTicket(nil, tls.ConnectionState{})
+	}
+	c.session = tls.Server(recordTap{c}, c.beginLog(cfg))
 	return c
 }
 
 // newClientConn is like [tls.Client].
 func newClientConn(transport net.Conn, cfg *tls.Config) *Conn {
-	c := &Conn{transport: transport, log: new(handshakeLog)}
+	c := &Conn{transport: transport}
 	c.in.isClient = true
-	c.session = tls.Client(recordTap{c}, c.log.attach(cfg))
+	c.session = tls.Client(recordTap{c}, c.beginLog(cfg))
 	return c
+}
+
+// beginLog returns the settings for the handshake.
+func (c *Conn) beginLog(cfg *tls.Config) *tls.Config {
+	if !savesSessions {
+		return cfg
+	}
+	c.log = new(handshakeLog)
+	return c.log.attach(cfg)
 }
 
 // Handshake is like [tls.Conn.HandshakeContext]. It must be called once, before the other methods.
 func (c *Conn) Handshake(ctx context.Context) error {
 	err := c.session.HandshakeContext(ctx)
-	log := c.log
-	defer log.erase()
-	c.log = nil
-	if err != nil {
-		return err
+	if savesSessions {
+		c.endLog(err == nil)
 	}
+	if err == nil {
+		c.dropRecord()
+	}
+	return err
+}
 
-	suite := recordcipher.Find(c.session.ConnectionState().CipherSuite)
-	var isKnown bool
-	c.in.traffic, c.out, isKnown = log.begin(suite, c.in.isClient, c.unread.record())
-	c.canSave.Store(isKnown)
-	c.dropRecord()
-	return nil
+// endLog finds the secrets and the counters after a complete handshake, and erases the log after any.
+func (c *Conn) endLog(isComplete bool) {
+	if isComplete {
+		suite := recordcipher.Find(c.session.ConnectionState().CipherSuite)
+		var isKnown bool
+		c.in.traffic, c.out, isKnown = c.log.begin(suite, c.in.isClient, c.unread.record())
+		c.canSave.Store(isKnown)
+	}
+	c.log.erase()
+	c.log = nil
 }
 
 // ConnectionState is [tls.Conn.ConnectionState].
@@ -134,7 +150,7 @@ func (c *Conn) CloseWrite() error {
 
 // CanSave reports whether the handshake is complete, and the secrets and counters are known.
 // It may be called at any time.
-func (c *Conn) CanSave() bool { return c.canSave.Load() }
+func (c *Conn) CanSave() bool { return savesSessions && c.canSave.Load() }
 
 // Save returns the state of a session whose reader waits for the transport or has ended, and the bytes that have been
 // read from the transport ahead of that state. Those are borrowed from c. All further writes fail.
@@ -187,7 +203,7 @@ func (c *Conn) noteEmptyRecord() {
 		c.log.received.note(c.unread.record())
 		return
 	}
-	if !c.CanSave() {
+	if !savesSessions || !c.CanSave() {
 		return
 	}
 
@@ -206,7 +222,7 @@ func (c *Conn) noteWritten(b []byte) error {
 		return errSaved
 	case c.log != nil:
 		c.log.written = append(c.log.written, b...)
-	case !c.CanSave():
+	case !savesSessions || !c.CanSave():
 	case len(b) != recordSize(b):
 		c.canSave.Store(false)
 	case c.mayBeKeyUpdate(b):

@@ -16,7 +16,7 @@
 //
 // # Limitations
 //
-//   - A session with a CBC suite cannot be saved.
+//   - A session with a CBC suite cannot be saved, and none can in the slim build.
 //   - A session that has been resumed in TLS 1.2 can be saved only by a server whose settings have WrapSession and
 //     UnwrapSession.
 package tlsproxy
