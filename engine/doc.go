@@ -20,6 +20,7 @@
 //	account.go      counts the month's bytes and the peers' bills
 //	bridge.go       relays the bridge of a site's own broker
 //	names.go        warns of an endpoint's name that leads into the tunnel
+//	restart.go      leaves the connections to the next process, and continues those of the previous one
 //	reporter.go     assembles the status
 //
 // Only a gateway with listen or peers_dir has a hub's role, and only one with settings_from has a site's.
@@ -44,6 +45,7 @@
 //
 //	config, credentials  the configuration, and the certificates that it names
 //	fleet                enrolment, site settings, identities and replicas
+//	restart              the steps that carry the connections over a restart
 //	bridge               a site's own broker
 //	observe, health      evidence about the traffic, and the verdicts on it
 //	billing, bill        the account of the month, and its tariffs and file

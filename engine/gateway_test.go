@@ -27,6 +27,8 @@ const hangGuard = 2 * time.Minute
 type site struct {
 	g    *Gateway
 	stop func()
+	// cancel ends the gateway's context with a cause. A call of stop must follow.
+	cancel context.CancelCauseFunc
 }
 
 func newKey(t testing.TB, path string) tunnel.Fingerprint {
@@ -69,13 +71,13 @@ func startConfig(t testing.TB, cfg *Config, log *slog.Logger, change func(*Gatew
 
 // runGateway runs a gateway until the test ends.
 func runGateway(t testing.TB, g *Gateway) *site {
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancelCause(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- g.Run(ctx) }()
 	var once sync.Once
-	s := &site{g: g, stop: func() {
+	s := &site{g: g, cancel: cancel, stop: func() {
 		once.Do(func() {
-			cancel()
+			cancel(nil)
 			if err := <-done; err != nil {
 				t.Error(err)
 			}

@@ -23,6 +23,7 @@ import (
 	"sheaf/engine/status"
 	"sheaf/internal/base/lifecycle"
 	"sheaf/internal/base/supersegment"
+	"sheaf/internal/base/tcpsegment"
 	"sheaf/netstack"
 	"sheaf/parsers/ip"
 	"sheaf/tunnel"
@@ -175,6 +176,27 @@ func (in *inbound) judge(now time.Duration, p *peers.Peer, h *ip.Header) ruling 
 		return destinationOutOfReach
 	}
 	return packetPermitted
+}
+
+// permitsConnection implements [restart.Gateway.Permits]. It asks what judge would say about a new connection.
+func (in *inbound) permitsConnection(p *peers.Peer, remote, local netip.AddrPort, isLocalClient bool) bool {
+	if p == nil {
+		if in.local.hasGuests() && in.local.guests.BehindRouter(remote.Addr()) {
+			return true
+		}
+		route := in.router.Locate(remote.Addr()).Route
+		return route != nil && slices.ContainsFunc(route.Sources, func(p *peers.Peer) bool {
+			return in.permitsConnection(p, remote, local, isLocalClient)
+		})
+	}
+
+	var h ip.Header
+	isValid := remote.IsValid() && local.IsValid() && remote.Addr().Is4() == local.Addr().Is4() &&
+		h.Parse(tcpsegment.AppendSYN(nil, remote, local, isLocalClient)) == nil
+	if !isValid || p.Reach.Load() == nil || !in.sourceAllowed(p, &h, remote.Addr()) {
+		return false
+	}
+	return isLocalClient || in.isWithinReach(p, &h, local.Addr(), in.router.Locate(local.Addr()))
 }
 
 // filter returns the permitted packets in order, reusing the slice. It counts the others and logs

@@ -17,6 +17,7 @@ import (
 	"sheaf/engine/observe/conntrack"
 	"sheaf/engine/routing/peers"
 	"sheaf/engine/routing/routes"
+	"sheaf/internal/base/carryover"
 	"sheaf/internal/base/lifecycle"
 	"sheaf/netstack"
 	"sheaf/tunnel"
@@ -53,6 +54,8 @@ type pathConfig struct {
 	relay      *adoptrelay.Hub
 	fromHub    *settings.Site // fromHub is nil without settings_from.
 	firewall   *firewall
+	// previous is the state of the gateway's previous process, or nil.
+	previous *carryover.State
 }
 
 // newPacketPath creates all stages of the path. A stage reaches those that are created after it through the path.
@@ -97,7 +100,20 @@ func newPacketPath(e *env, cfg pathConfig) (*packetPath, error) {
 		inbound: p.inbound, local: local, changes: p.changes, split: t.split, openTLS: cfg.decryption.newTable,
 	}
 	rand.Read(p.factory.instance[:])
+	if cfg.previous != nil {
+		p.inherit(cfg.previous)
+	}
 	return p, nil
+}
+
+// inherit takes over what the previous process has left for the ports and the lanes.
+func (p *packetPath) inherit(previous *carryover.State) {
+	if previous.TUN != nil {
+		p.local.keptTUN = previous.TUN.File
+	}
+	if previous.Instance != [8]byte{} && p.factory.connectionsEndHere() {
+		p.factory.instance = previous.Instance
+	}
 }
 
 // listen opens the tunnel, which accepts no peer until start is called. The argument says

@@ -149,6 +149,7 @@ func (g *Gateway) buildPath(current *currentConfig, roster *routes.Roster, port 
 		relay:      g.adoption,
 		fromHub:    current.fromHub,
 		firewall:   &g.firewall,
+		previous:   g.previous,
 	})
 	if err != nil {
 		return err

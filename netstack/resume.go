@@ -6,13 +6,13 @@ import (
 	"sheaf/netstack/tlsproxy"
 )
 
-// A Relay is two connections between which the gateway copies bytes. Its methods Parts, Freeze, IsAtRest, Save and
-// Release leave it to the gateway's next process.
+// A Relay is two connections between which the gateway copies bytes. Addrs names its hosts, and the methods Bases,
+// Freeze, IsAtRest, Save and Release leave it to the gateway's next process.
 //
 // Only sheaf itself needs this.
 type Relay = relay.Relay
 
-// A Frozen is the state of a connection whose relay has been frozen.
+// A Frozen is the state of a connection whose relay has been frozen. Its methods are Park, Keep and Unsent.
 //
 // Only sheaf itself needs this.
 type Frozen = relay.Frozen
@@ -27,7 +27,11 @@ func NewFrozen(parked func()) *Frozen { return relay.NewFrozen(parked) }
 //
 // Only sheaf itself needs this.
 type Resumed struct {
-	Saved          *carryover.Relay
+	// Saved is the state from which the ends have been rebuilt.
+	//
+	// Only sheaf itself needs this.
+	Saved *carryover.Relay
+
 	Client, Server ResumedEnd
 }
 
@@ -62,15 +66,20 @@ type ResumedEnd struct {
 func ResumeEnd(base Stream, saved *carryover.End) (ResumedEnd, error) {
 	end := ResumedEnd{Base: base, resumed: relay.Resume(base, saved)}
 	end.Stream = end.resumed
-	if saved.TLS == nil {
-		return end, nil
-	}
-
-	decrypted, err := tlsproxy.Resume(end.resumed, saved.TLS)
-	if err == nil {
+	if saved.TLS != nil {
+		decrypted, err := tlsproxy.Resume(end.Stream, saved.TLS)
+		if err != nil {
+			return end, err
+		}
 		end.Stream = decrypted
 	}
-	return end, err
+	if saved.Info != nil {
+		end.Stream = tlsproxy.ResumeInfo(end.Stream, saved.Info)
+	}
+	return end, nil
 }
+
+// Owed returns how many saved bytes the base has yet to be given.
+func (e ResumedEnd) Owed() int { return e.resumed.Owed() }
 
 func (e ResumedEnd) end() relay.End { return e.resumed.End(e.Stream) }

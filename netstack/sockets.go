@@ -10,7 +10,7 @@ import (
 )
 
 // A Socket is a connection of the host, as one end of a relay. Its Reset method may be called at any time.
-// It wraps the field Conn, and its other methods are Receive, Send, Flush, CloseWrite and Close.
+// It wraps the field Conn, and its other methods are Receive, Send, Flush, CloseWrite, Close and Parts.
 //
 // Only sheaf itself needs this.
 type Socket = relay.Socket

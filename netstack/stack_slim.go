@@ -55,6 +55,7 @@ type wholeStack interface {
 	Thaw()
 	Restore(*carryover.TCP) (Stream, error)
 	StreamOf(*Socket) Stream
+	Resume(*Resumed, func() error) (func(), error)
 	Close() error
 }
 

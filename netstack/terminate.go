@@ -172,13 +172,7 @@ func (t *Terminator) splice(r Request, client, server relay.End) {
 // label returns that of a client's relay, without its origin.
 func (t *Terminator) label(client, server netip.AddrPort) relay.Label {
 	label := relay.Label{Owner: t.owner, From: client, To: server}
-	switch upstream, front := t.cfg.Upstreams[server], t.cfg.TLS[server]; {
-	case t.owner != carryover.Terminator:
-	case upstream != nil:
-		label.Backend = upstream.Address
-	case front != nil:
-		label.Backend = tlsproxy.Backend(front).String()
-	default:
+	if t.owner == carryover.Terminator && t.cfg.Upstreams[server] == nil && t.cfg.TLS[server] == nil {
 		label.Backend = t.cfg.Map(server).String()
 	}
 	return label
@@ -239,23 +233,10 @@ func (r *reservation) release() {
 
 // admit reserves memory and one of the owner's slots for a connection. The caller must call ready
 // after the set-up, and release the reservation when the connection has ended.
-func (t *Terminator) admit(r Request, tlsCost int64) (ready func(), _ *reservation, ok bool) {
+func (t *Terminator) admit(r Request, tlsCost int64) (ready func(), share *reservation, ok bool) {
 	client, _ := r.Addrs()
-	memory := t.stack.memory
-	share := &reservation{terminator: t, owner: t.cfg.Owner(client.Addr()), bytes: tlsCost}
-	total := budget.ConnectionCost + tlsCost            // The stack's own requests reserve the first part themselves.
-	if _, isInStack := r.(*stack.Request); !isInStack { // Any other stream has reserved its own buffers.
-		share.bytes += budget.RelayCost
-		total = share.bytes
-	}
-
-	t.stack.makeRoom(total)
-	free := min(int64(t.cfg.Limits.Connections)-t.stack.terminals.Active.Load(), memory.Room(total))
-	if !t.connectionShares.Take(share.owner, free) {
-		return nil, nil, false
-	}
-	if !memory.Admit(share.bytes) {
-		t.connectionShares.Release(share.owner)
+	_, isInStack := r.(*stack.Request)
+	if share, ok = t.reserveShare(client.Addr(), isInStack, tlsCost); !ok {
 		return nil, nil, false
 	}
 
@@ -263,6 +244,28 @@ func (t *Terminator) admit(r Request, tlsCost int64) (ready func(), _ *reservati
 		share.release()
 	}
 	return ready, share, ok
+}
+
+// reserveShare is the part of admit that does not depend on the request.
+func (t *Terminator) reserveShare(client netip.Addr, isInStack bool, tlsCost int64) (_ *reservation, ok bool) {
+	memory := t.stack.memory
+	share := &reservation{terminator: t, owner: t.cfg.Owner(client), bytes: tlsCost}
+	total := budget.ConnectionCost + tlsCost // The stack's own connections reserve the first part themselves.
+	if !isInStack {                          // Any other stream has reserved its own buffers.
+		share.bytes += budget.RelayCost
+		total = share.bytes
+	}
+
+	t.stack.makeRoom(total)
+	free := min(int64(t.cfg.Limits.Connections)-t.stack.terminals.Active.Load(), memory.Room(total))
+	if !t.connectionShares.Take(share.owner, free) {
+		return nil, false
+	}
+	if !memory.Admit(share.bytes) {
+		t.connectionShares.Release(share.owner)
+		return nil, false
+	}
+	return share, true
 }
 
 // setUp dials the server, answers the request and completes any TLS handshakes. It counts failures.

@@ -2,6 +2,7 @@ package split
 
 import (
 	"net"
+	"sync/atomic"
 	"time"
 
 	"sheaf/engine/observe"
@@ -40,20 +41,33 @@ type conn struct {
 	// mayRedial is set while a [Request] may replace its connection to the server by another between the same ports.
 	// The server's FIN or reset then says nothing about the stream.
 	mayRedial bool
+
+	// frozen is nil unless the connection is left to the gateway's next process. It is set under the peer's lock.
+	frozen atomic.Pointer[frozenConn]
 }
 
-// newConn registers a connection. The caller holds mu.
+// newConn registers a new connection. The caller holds mu.
 func (p *Peer) newConn(s *stream.Stream, side keepalive.Host) *conn {
-	c := &conn{
-		peer: p, side: side, stream: s, awaitsOutcome: side == keepalive.Client,
-		readable: make(chan struct{}, 1), writable: make(chan struct{}, 1), timerAt: stream.Never,
-	}
-	c.core = conncore.New(p.now(), &p.link, s, side, c.wake)
-	p.conns[s] = c
+	c := p.blankConn()
+	c.awaitsOutcome = side == keepalive.Client
+	c.register(conncore.New(p.now(), &p.link, s, side, c.wake))
 	p.counts.Opened++
 	p.lastOpened = p.now()
-	c.reportStream(true)
 	return c
+}
+
+// blankConn returns a connection that has no core yet.
+func (p *Peer) blankConn() *conn {
+	return &conn{peer: p, readable: make(chan struct{}, 1), writable: make(chan struct{}, 1), timerAt: stream.Never}
+}
+
+// register gives the connection its core. The caller holds mu.
+func (c *conn) register(core *conncore.Conn) {
+	c.core = core
+	c.stream = core.Stream()
+	c.side = core.Side()
+	c.peer.conns[c.stream] = c
+	c.reportStream(true)
 }
 
 // reportStream calls [PeerConfig.OnStream] at the client's end. The caller holds mu.
@@ -112,6 +126,9 @@ func (c *conn) tick() {
 
 // step runs the core, and carries out its actions.
 func (c *conn) step(now time.Duration) {
+	if c.frozen.Load() != nil {
+		return
+	}
 	if c.core.NeedsHostState(now) {
 		c.core.HostReported(now, c.readHost())
 	}
@@ -178,12 +195,19 @@ func (c *conn) schedule(now, at time.Duration) {
 func (c *conn) TryRead(b []byte) (int, error) {
 	now := c.lock()
 	defer c.unlock()
+	if c.frozen.Load() != nil {
+		return 0, netstack.ErrWouldBlock
+	}
 	n, err := c.core.Read(now, b)
 	return n, relayError(err)
 }
 
 // WaitRead implements [netstack.Stream].
 func (c *conn) WaitRead() error {
+	if f := c.frozen.Load(); f != nil {
+		f.Park(f.reset)
+		return net.ErrClosed
+	}
 	<-c.readable
 	return nil
 }
@@ -193,6 +217,12 @@ func (c *conn) Send(b []byte) (err error) {
 	c.peer.cfg.Wake()
 	for {
 		now := c.lock()
+		if f := c.frozen.Load(); f != nil {
+			c.core.OwnPending()
+			f.Keep(b)
+			c.unlock()
+			return nil
+		}
 		c.releaseSlot()
 		c.core.Arrived(c.peer.proxy.arrivals.of(now, c.stream.Key().Local))
 		b, err = c.core.Write(now, b)
@@ -219,7 +249,9 @@ func relayError(err error) error {
 func (c *conn) CloseWrite() error {
 	now := c.lock()
 	defer c.unlock()
-	c.core.CloseWrite(now)
+	if c.frozen.Load() == nil { // Otherwise the next process finds the end of file again, behind the unsent bytes.
+		c.core.CloseWrite(now)
+	}
 	return nil
 }
 
@@ -228,6 +260,9 @@ func (c *conn) Reset() {
 	now := c.lock()
 	defer c.unlock()
 	c.core.Reset(now)
+	if f := c.frozen.Load(); f != nil {
+		f.unpark()
+	}
 }
 
 // Close implements [netstack.Stream].

@@ -12,6 +12,7 @@
 //
 // A connection to an adopted server uses only the stream. The site opens it as a [Leg], and the hub passes it to its
 // [Interceptor] as a [Request]. A client that a firewall rule has redirected is served in sockets.go.
+// At a restart, save.go leaves the connections to the gateway's next process, where restore.go continues them.
 //
 // This package has the locks, goroutines and timers. Two subfolders end the hosts' connections:
 //

@@ -2,10 +2,13 @@ package split
 
 import (
 	"context"
+	"iter"
+	"net/netip"
 	"time"
 
 	"sheaf/engine/split/conncore"
 	"sheaf/engine/split/stream"
+	"sheaf/internal/base/carryover"
 )
 
 const (
@@ -21,15 +24,18 @@ const (
 	calmRounds = 3
 	// slowestLink is 4.8 kbit/s in bytes per second. A drain does not know the link's rate, and assumes this one.
 	slowestLink = 600
+	// maxRestartFlush is how long a restart waits for the messages that are held. What has not crossed by then is saved.
+	maxRestartFlush = 2 * time.Second
 )
 
 // A drain is one call of [Peer.Drain]. Its methods are called with the peer's lock held.
 type drain struct {
 	peer            *Peer
-	deadline, limit time.Duration // The deadline can move up to the limit.
-	hadEpoch        bool          // hadEpoch is set if an epoch was running at the previous reading.
-	epochDeadline   time.Duration // epochDeadline is when the wait for the next epoch ends.
-	closing         bool          // closing is set once the connections have been shut down.
+	isKept          func(*conn) bool // isKept selects the connections that stay open. It may be nil.
+	deadline, limit time.Duration    // The deadline can move up to the limit.
+	hadEpoch        bool             // hadEpoch is set if an epoch was running at the previous reading.
+	epochDeadline   time.Duration    // epochDeadline is when the wait for the next epoch ends.
+	closing         bool             // closing is set once the connections have been shut down.
 	// These fields hold the previous readings, to detect progress: the bytes received from the peer, the bytes that it
 	// has not acknowledged, and the progress of each connection with a backlog.
 	arrived        uint64
@@ -58,7 +64,27 @@ func (p *Peer) isDraining() bool { return p.link.Drains > 0 || p.proxy.stopping.
 // Drain closes the peer's connections gracefully, because the gateway stops or disconnects the peer.
 // Both gateways send the messages that they hold, and then the connections are closed.
 // Drain returns when the peer and the hosts have acknowledged that, or at its deadline.
-func (p *Peer) Drain() {
+func (p *Peer) Drain() { p.drain(nil) }
+
+// Settle is like Drain for a gateway that restarts, and keeps the connections that are among the parts. It does not
+// keep one whose host is among the lost ones, which are given with the addresses of that host and the other.
+// The held messages are sent in any case, because the next process may fail to start.
+func (p *Peer) Settle(parts map[carryover.Part]bool, lost map[[2]netip.AddrPort]bool) {
+	p.drain(func(c *conn) bool {
+		key := c.stream.Key()
+		return parts[connPart{c}] && !lost[[2]netip.AddrPort{key.Local, p.remoteOf(key)}]
+	})
+}
+
+// KeepsAll reports whether all of the peer's connections are among the parts.
+func (p *Peer) KeepsAll(parts map[carryover.Part]bool) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	d := drain{peer: p, isKept: func(c *conn) bool { return parts[connPart{c}] }}
+	return d.hasNone()
+}
+
+func (p *Peer) drain(isKept func(*conn) bool) {
 	if p == nil {
 		return
 	}
@@ -71,9 +97,18 @@ func (p *Peer) Drain() {
 	defer p.endDrain()
 	p.clients.unblocked.send()
 	timeout := min(minDrain+drainTrips*p.link.RTT, MaxDrain)
-	d := drain{peer: p, deadline: p.now() + timeout, limit: p.now() + MaxDrain, progress: make(map[*conn]int64)}
+	d := drain{
+		peer: p, isKept: isKept, deadline: p.now() + timeout, limit: p.now() + MaxDrain, progress: make(map[*conn]int64),
+	}
 	d.arrived = p.link.Session.Arrivals().Bytes
 	d.hadEpoch = p.wakeWriter != nil
+	if isKept != nil && d.hasNone() {
+		d.deadline = p.now() + maxRestartFlush
+		d.limit = d.deadline
+		d.flush(0, d.relayed)
+		return
+	}
+
 	// The hosts may answer the messages that they receive, so the flushes are repeated until one delivers nothing.
 	for before := p.link.Counts.Delivered; d.flush(timeout/3, d.relayed); before = p.link.Counts.Delivered {
 		if d.isPeerCaughtUp() && p.link.Counts.Delivered == before {
@@ -81,10 +116,27 @@ func (p *Peer) Drain() {
 		}
 	}
 	d.closing = true
-	for _, c := range p.conns {
+	for c := range d.conns() {
 		c.core.Stop(p.now(), d.mayLackBytes(c))
 	}
-	d.flush(0, func() bool { return len(p.conns) == 0 })
+	d.flush(0, d.hasNone)
+}
+
+// conns visits the connections that the drain closes.
+func (d *drain) conns() iter.Seq[*conn] {
+	return func(yield func(*conn) bool) {
+		for _, c := range d.peer.conns {
+			isKept := d.isKept != nil && d.isKept(c)
+			if !isKept && !yield(c) {
+				return
+			}
+		}
+	}
+}
+
+// hasNone reports whether no connection is left for the drain to close.
+func (d *drain) hasNone() bool {
+	return d.all(func(*conncore.Conn) bool { return false })
 }
 
 // RenewOffer calls renew, which ends the epoch so that the next one makes a changed offer. If split mode is now off,
@@ -179,9 +231,9 @@ func (d *drain) relayed() bool {
 	return d.all(func(c *conncore.Conn) bool { return !c.HoldsBytes() })
 }
 
-// all reports whether a condition holds for every connection.
+// all reports whether a condition holds for every connection that the drain closes.
 func (d *drain) all(holds func(*conncore.Conn) bool) bool {
-	for _, c := range d.peer.conns {
+	for c := range d.conns() {
 		if !holds(c.core) {
 			return false
 		}
@@ -300,7 +352,7 @@ func (d *drain) followBacklog(now, reserve time.Duration) {
 		moved = bytes > 0 && bytes < d.unacknowledged
 		d.unacknowledged = bytes
 	}
-	for _, c := range p.conns {
+	for c := range d.conns() {
 		waitsForHost, isBlocked := c.core.Backlog(now)
 		waitsForLink := isBlocked && p.wakeWriter != nil
 		if !waitsForHost && !waitsForLink {

@@ -63,6 +63,10 @@ type Peer struct {
 	// hasShutDown is set if the last epoch has ended because a gateway has stopped.
 	hasShutDown bool
 
+	// isFrozen is set once the session is left to the gateway's next process. saved has the connections that go with it.
+	isFrozen bool
+	saved    []*conncore.Conn
+
 	// wakeWriter and endEpoch are the callbacks of the running epoch. They are nil between epochs.
 	wakeWriter func()
 	endEpoch   func(error)
@@ -263,6 +267,9 @@ func (p *Peer) Reset() {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.isFrozen {
+		return
+	}
 	p.reset()
 	if !p.Enabled() {
 		p.link.Session.ForgetLost()

@@ -13,6 +13,7 @@ import (
 
 	"sheaf/engine/packet/layer4"
 	"sheaf/engine/split/hosttcp"
+	"sheaf/engine/split/keepalive"
 	"sheaf/engine/split/stream"
 	"sheaf/internal/base/connmem"
 	"sheaf/internal/base/timerwheel"
@@ -232,5 +233,9 @@ func (x *Proxy) Observe(h *ip.Header, p *Peer) {
 func (x *Proxy) relay(c *conn, host hosttcp.Stream) {
 	c.attach(host)
 	defer context.AfterFunc(x.hosts.Context(), c.Reset)()
-	x.hosts.Splice(host, c)
+	if c.side == keepalive.Client {
+		x.hosts.Splice(host, c)
+	} else {
+		x.hosts.Splice(c, host)
+	}
 }

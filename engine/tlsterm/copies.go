@@ -119,8 +119,9 @@ func (c *deviceConn) certificateForBroker() (*tls.Certificate, error) {
 	copied, err := c.copyPresented()
 	switch {
 	case err == nil:
+		c.hasCopy = len(copied.Certificate) > 0
 		// The broker may have stopped waiting.
-		c.blamesCopy = len(copied.Certificate) > 0 && time.Since(c.answeredAt) < maxHold
+		c.blamesCopy = c.hasCopy && time.Since(c.answeredAt) < maxHold
 	case errors.Is(err, errNoProof):
 		c.device.Proofs.Await(c.client(), c.presentation.Chain)
 		c.watcher.Conclude(ways.Unserved)

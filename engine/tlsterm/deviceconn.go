@@ -83,6 +83,7 @@ type deviceConn struct {
 	// blamesCopy is set if the hub has presented a copy of the device's certificate in time,
 	// so that the copy is the likely cause if the broker refuses the connection.
 	blamesCopy bool
+	hasCopy    bool // hasCopy is set if the hub has presented such a copy at all.
 }
 
 // Prepare sets up an interception so that the device's TLS is terminated if possible,

@@ -89,9 +89,9 @@ func (c *deviceConn) testFor(way ways.Way, why error) func() bool {
 // watch is [tlsproxy.Interception.Watch].
 func (c *deviceConn) watch(client netstack.Stream, isDecrypted bool) netstack.Stream {
 	if isDecrypted {
-		return c.watcher.Watch(client, dialogue.Content)
+		return savedStream{c.watcher.Watch(client, dialogue.Content), c}
 	}
-	return c.watcher.Watch(client, dialogue.Wire)
+	return savedStream{c.watcher.Watch(client, dialogue.Wire), c}
 }
 
 // noteOutcome records whether the connection has worked for the device. It is called by the connection's

@@ -48,11 +48,12 @@ type Servers struct {
 	servers   []*server
 	upstreams []*upstream
 	owner     func(netip.Addr) string
+	digests   map[netip.AddrPort]string
 }
 
 // Open loads the files of each [[upstream]] table, and of each [[tls]] table with a certificate.
 func Open(cfg *config.Config, g Gateway) (Servers, error) {
-	all := Servers{owner: g.Owner}
+	all := Servers{owner: g.Owner, digests: digestTables(cfg)}
 	for i := range cfg.TLS {
 		t := &cfg.TLS[i]
 		if t.Certificate == "" {

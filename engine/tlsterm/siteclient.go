@@ -2,6 +2,7 @@ package tlsterm
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -31,7 +32,9 @@ type siteClient struct {
 	origin   Origin
 	// choice is nil until the broker has asked for a certificate. If the hub must fetch the server's greeting,
 	// the broker can ask before the client's own handshake.
-	choice     atomic.Pointer[siteidentity.Choice]
+	choice atomic.Pointer[siteidentity.Choice]
+	// presented is the device's own certificate, with which the choice was made.
+	presented  atomic.Pointer[[sha256.Size]byte]
 	mayBeProbe atomic.Bool
 }
 
@@ -59,6 +62,7 @@ func (c *siteClient) selectIdentity(presented siteidentity.Fingerprint) (*tls.Ce
 	case !choice.IsExpected && c.origin.HasMoved(): // A moved address is also missing from the allowed ones.
 		return nil, c.noIdentity(errMoved)
 	}
+	c.presented.Store((*[sha256.Size]byte)(&presented))
 	c.choice.Store(&choice)
 	c.origin.NoCertificate(choice.Cause())
 	return cmp.Or(choice.Certificate, new(tls.Certificate)), nil

@@ -77,6 +77,7 @@ func (u *upstream) forClient(client, server netip.AddrPort) *tlsproxy.Upstream {
 		c := &siteClient{upstream: u, address: client, origin: origin}
 		relay.TLS = c.tlsConfig
 		relay.Check = c.check
+		relay.Identity = c.identity
 		relay.Report = c.report
 	}
 	return &relay

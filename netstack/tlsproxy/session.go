@@ -83,6 +83,9 @@ func (s *Session) Parts() []carryover.Part {
 	return s.conn.parts(s.Stream, func(end *carryover.End) {
 		end.TLS.RecordLimit = s.recordLimit
 		end.TLS.Cutter = s.cutter.Save()
+		for _, certificate := range s.conn.ConnectionState().PeerCertificates {
+			end.Chain = append(end.Chain, certificate.Raw)
+		}
 	})
 }
 

@@ -9,6 +9,8 @@ import (
 	"net"
 	"net/netip"
 	"time"
+
+	"sheaf/internal/base/carryover"
 )
 
 // An Upstream is a server to which a Terminator relays the TCP connections for an address. Its
@@ -39,6 +41,11 @@ type Upstream struct {
 
 	// Check is called before data is relayed in either direction, and an error ends the connection. It may be nil.
 	Check func() error
+
+	// Identity returns the site's identity that the connection has used, or nil. It may be nil.
+	//
+	// Only sheaf itself needs this.
+	Identity func() *carryover.Identity
 
 	// Report is called at most once per connection: with nil when the server first sends data, or
 	// with the reason why it never will. It is not called if the client leaves first. It may be nil.

@@ -79,7 +79,14 @@ func (e *upstreamEnd) CloseWrite() error {
 }
 
 // Parts implements [carryover.Saver].
-func (e *upstreamEnd) Parts() []carryover.Part { return carryover.PartsOf(e.End) }
+func (e *upstreamEnd) Parts() []carryover.Part {
+	return carryover.PartsOf(e.End, carryover.SaveFunc(func(to carryover.Slot) error {
+		if e.upstream.Identity != nil {
+			to.Own.Identity = e.upstream.Identity()
+		}
+		return nil
+	}))
+}
 
 func (e *upstreamEnd) Reset() {
 	e.aborted.Store(true)

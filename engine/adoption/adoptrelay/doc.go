@@ -45,7 +45,7 @@
 // # Limitations
 //
 //   - Without device_addresses, a relayed server sees all devices at one address of the hub.
-//   - Relayed connections end with the gateway.
+//   - Relayed connections end with the gateway, unless it restarts (resume.go).
 //   - The slim build has no stack. It therefore serves only the host's own addresses.
 //   - With device_addresses, a device whose address the broker or its firewall refuses takes the direct path, because
 //     the hub does not try its own address instead.

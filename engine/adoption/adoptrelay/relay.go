@@ -195,14 +195,23 @@ func (h *Hub) interceptFor(client, server netip.AddrPort, asker tlsterm.Asker) *
 			}
 		},
 	}
-	if proved := g.site.proofs.Load(); t.standIn != nil && proved != nil {
-		t.standIn.Prepare(i, &tlsterm.Device{
-			Address: client.Addr(), Dialled: server.Addr(), Site: &g.tls, Proofs: proved, Asker: asker,
-			CheckSigning: func(leaf *x509.Certificate) error { return g.site.checkSigning(g.target.Load(), leaf) },
-			DialServer: func(ctx context.Context) (net.Conn, error) {
-				return h.cfg.Network.Dial(ctx, g.target.Load().backend.String())
-			},
-		})
+	if device := h.deviceOf(g, client, asker); t.standIn != nil && device != nil {
+		t.standIn.Prepare(i, device)
 	}
 	return i
+}
+
+// deviceOf describes a client to the stand-in of a grant's server. It returns nil if the site has been removed.
+func (h *Hub) deviceOf(g *grant, client netip.AddrPort, asker tlsterm.Asker) *tlsterm.Device {
+	proved := g.site.proofs.Load()
+	if proved == nil {
+		return nil
+	}
+	return &tlsterm.Device{
+		Address: client.Addr(), Dialled: g.server.Addr(), Site: &g.tls, Proofs: proved, Asker: asker,
+		CheckSigning: func(leaf *x509.Certificate) error { return g.site.checkSigning(g.target.Load(), leaf) },
+		DialServer: func(ctx context.Context) (net.Conn, error) {
+			return h.cfg.Network.Dial(ctx, g.target.Load().backend.String())
+		},
+	}
 }

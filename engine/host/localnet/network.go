@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 	"syscall"
 
@@ -185,4 +186,21 @@ type hostUDP struct {
 func (c hostUDP) Close() error {
 	c.unwatch()
 	return c.connectedUDP.Close()
+}
+
+// FileConn is like [net.FileConn] for a socket of the gateway's previous process. Like DialTCP, it watches the source
+// address of a connection to loopback.
+func (n Network) FileConn(f *os.File) (net.Conn, error) {
+	c, err := net.FileConn(f)
+	tcp, isTCP := c.(*net.TCPConn)
+	if !isTCP || n.sources == nil {
+		return c, err
+	}
+
+	source, hasSource := tcp.LocalAddr().(*net.TCPAddr)
+	server, hasServer := tcp.RemoteAddr().(*net.TCPAddr) // A connection that has ended has none.
+	if !hasSource || !hasServer || !server.IP.IsLoopback() || source.IP.IsLoopback() {
+		return c, nil
+	}
+	return watchedTCP{tcp, n.sources.watch.add(source.AddrPort().Addr().Unmap(), tcp)}, nil
 }

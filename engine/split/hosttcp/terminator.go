@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sheaf/engine/host/localnet"
+	"sheaf/internal/base/carryover"
 	"sheaf/internal/base/connmem"
 	"sheaf/netstack"
 )
@@ -220,14 +221,26 @@ func (t *Terminator) Dial(ctx context.Context, client, server netip.AddrPort) (S
 	return AsStream(t.tcp.Dial(ctx, client, server))
 }
 
-// Splice copies bytes between two streams until both have half-closed or one breaks, and closes both.
-func (t *Terminator) Splice(a, b netstack.Stream) { t.tcp.Splice(a, b) }
+// Splice copies bytes between a client and a server until both have half-closed or one breaks, and closes both.
+func (t *Terminator) Splice(client, server netstack.Stream) { t.tcp.Splice(client, server) }
 
 // Sockets returns the relay for the kernel's sockets, which also accounts for their memory.
 func (t *Terminator) Sockets() *netstack.SocketRelay { return t.sockets }
 
 // ReserveTLS reserves the memory of one TLS session until release is called, and reports whether there was room.
 func (t *Terminator) ReserveTLS() (release func(), ok bool) { return t.sockets.AdmitTLS() }
+
+// ReserveResumed is like ReserveTLS for what a relay of the gateway's previous process needs beside the stack's
+// connections: the session of a client, and the socket of a redirected one.
+func (t *Terminator) ReserveResumed(saved *carryover.Relay) (release func(), ok bool) {
+	switch {
+	case saved.Client.TLS != nil:
+		return t.ReserveTLS()
+	case saved.Client.Socket != nil:
+		return t.sockets.Release, t.sockets.Admit()
+	}
+	return func() {}, true
+}
 
 // Context returns a context that ends when the terminator is closed.
 func (t *Terminator) Context() context.Context { return t.ctx }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"sheaf/engine/ways"
+	"sheaf/internal/base/carryover"
 	"sheaf/netstack"
 )
 
@@ -202,6 +203,9 @@ func (s *watchedStream) CloseWrite() error {
 	s.watcher.follow((*dialogue).serverClosed)
 	return s.Stream.CloseWrite()
 }
+
+// Parts implements [carryover.Saver].
+func (s *watchedStream) Parts() []carryover.Part { return carryover.PartsOf(s.Stream) }
 
 // Reset implements [netstack.Stream].
 func (s *watchedStream) Reset() {

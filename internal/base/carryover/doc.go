@@ -13,6 +13,9 @@
 //	    End                               a connection of a stack, a socket of the kernel, or a stream
 //	      TCP                   tcp.go    the sequence numbers and options of a stack's connection
 //	      TLS                   tls.go    the secrets and counters of a session that the gateway terminates
+//	  Site                      site.go   what a site has learnt about its devices' paths, and each relay's Race
+//	  Grant                     hub.go    the same for the ways at a hub, and each relay's HubWay
+//	  Login                    logins.go  a client that doctor counts
 //
 // Each layer of a relay saves itself as a [Part]. Package engine/restart takes the steps of a restart.
 //

@@ -24,6 +24,7 @@ type Slot struct {
 // its own method, even if it adds no part. Without that, its relay is closed as at any other stop.
 type Saver interface {
 	// Parts returns the layers from the base up, or nil while the connection cannot be saved, as in a handshake.
+	// The base must be comparable, and equal at each call.
 	Parts() []Part
 }
 

@@ -22,10 +22,12 @@ type Relay struct {
 	From, To netip.AddrPort
 	// Listener is the address at which a Forwarder has accepted the client.
 	Listener string
-	// Backend says where a Terminator has connected to for To.
+	// Backend is where [terminate] has connected to for To.
 	Backend string
 
 	Client, Server End
+	// Way is set if a hub stands in for the adopted server.
+	Way *HubWay
 }
 
 // Descriptors returns those of the relay's sockets.
@@ -57,12 +59,26 @@ type End struct {
 	TLS  *TLS
 	Info *Info
 	Pace *Pace
+
+	// Chain has the certificates that a client has presented to the gateway, in DER.
+	Chain [][]byte
+	// Identity is set if the gateway has presented a site's identity to the server.
+	Identity *Identity
+}
+
+// An Identity says why a hub has presented a certificate to an upstream.
+type Identity struct {
+	Site string
+	// Device is the SHA-256 of the certificate that the device has presented, or zero. Used is that of the hub's.
+	Device, Used [32]byte
 }
 
 // A StreamRef names a stream by its position among those of a [Peer].
 type StreamRef struct {
 	Peer  string
 	Index int
+	// Remote is the address under which this gateway's hosts know the stream's other host.
+	Remote netip.AddrPort
 }
 
 // A Pace is the queue that keeps a client to the quota of its MQTT broker.

@@ -6,6 +6,7 @@ import (
 	"encoding/json/v2"
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"time"
 )
@@ -24,9 +25,19 @@ type State struct {
 	// Site is nil unless the gateway can steer adopted servers.
 	Site *Site
 	// TUN keeps the interface and its routes, so that the hosts' packets wait for the next process. It may be nil.
-	TUN    *Descriptor
+	TUN *Descriptor
+	// Instance is that of the gateway's Hello, or zero. A peer resets the connections that end in a userspace gateway if
+	// that changes.
+	Instance [8]byte
+
 	Peers  []Peer
 	Relays []Relay
+	// Tables has a digest of the [[tls]] and [[upstream]] tables that serve each address.
+	Tables map[netip.AddrPort]string
+	// Grants has what a hub has learnt about the devices of its sites.
+	Grants []Grant
+	// Logins has the connected clients, by the name of their peer.
+	Logins map[string][]Login
 }
 
 // A Descriptor is an open file that passes to the next process beside the state.

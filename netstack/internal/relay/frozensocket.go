@@ -22,16 +22,13 @@ func (e *Socket) Parts() []carryover.Part {
 		return c.Parts()
 	case duplicable:
 		if e.raw != nil {
-			return []carryover.Part{socketPart{e, c}}
+			return []carryover.Part{socketPart{e}}
 		}
 	}
 	return nil
 }
 
-type socketPart struct {
-	socket *Socket
-	conn   duplicable
-}
+type socketPart struct{ socket *Socket }
 
 // Freeze implements [carryover.Part]. The deadline interrupts a read and a write that are waiting.
 func (p socketPart) Freeze(parked func()) {
@@ -41,7 +38,7 @@ func (p socketPart) Freeze(parked func()) {
 
 // Save implements [carryover.Part].
 func (p socketPart) Save(to carryover.Slot) error {
-	file, err := p.conn.File()
+	file, err := p.socket.Conn.(duplicable).File()
 	if errors.Is(err, net.ErrClosed) {
 		to.Own.IsBroken = true
 		return nil

@@ -96,16 +96,19 @@ func (r *Relay) noteEnd(d *direction, readErr, writeErr error) (released <-chan 
 // Addrs returns the client's address and the one that it has dialled. They are not valid for [carryover.Hosts].
 func (r *Relay) Addrs() (client, server netip.AddrPort) { return r.label.From, r.label.To }
 
-// Parts returns those of both ends, or nil if the relay cannot be saved at present.
-func (r *Relay) Parts() []carryover.Part {
+// Bases returns the lowest parts of the two ends, or nil if the relay cannot be saved at present.
+func (r *Relay) Bases() []carryover.Part {
 	client, server := r.partsOfEnds()
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.stage == frozen {
+		return []carryover.Part{r.clientParts[0], r.serverParts[0]}
+	}
 	if r.stage == ending || client == nil || server == nil {
 		return nil
 	}
-	return slices.Concat(client, server)
+	return []carryover.Part{client[0], server[0]}
 }
 
 // partsOfEnds must be called without mu, because an end may hold its own lock while it reports that it has parked.

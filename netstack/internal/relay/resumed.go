@@ -15,6 +15,9 @@ import (
 type Resumed struct {
 	Stream
 	isBroken, isClosed bool
+	// chain and identity are only saved again.
+	chain    [][]byte
+	identity *carryover.Identity
 
 	// The reading goroutine owns these two fields.
 	unread   []byte
@@ -35,6 +38,7 @@ func Resume(base Stream, saved *carryover.End) *Resumed {
 	}
 	r := &Resumed{
 		Stream: base, isBroken: saved.IsBroken, isClosed: saved.IsClosed, unread: saved.Unread, unsent: saved.Unsent,
+		chain: saved.Chain, identity: saved.Identity,
 	}
 	r.owed.Store(int64(len(r.unsent)))
 	return r
@@ -106,10 +110,15 @@ func (r *Resumed) Flush() {
 func (r *Resumed) Parts() []carryover.Part {
 	return carryover.PartsOf(r.Stream, carryover.SaveFunc(func(to carryover.Slot) error {
 		to.Own.IsClosed = r.isClosed
+		to.Own.Chain = r.chain
+		to.Own.Identity = r.identity
 		_ = r.Send(nil) // Only a base that has ended fails, and it has no use for the bytes.
 		return nil
 	}))
 }
+
+// Owed returns how many saved bytes the base has yet to be given.
+func (r *Resumed) Owed() int { return int(r.owed.Load()) }
 
 // End returns the end for a stream that lies on top of r.
 func (r *Resumed) End(top Stream) End { return resumedEnd{StreamEnd{top}, r} }
@@ -121,7 +130,7 @@ type resumedEnd struct {
 }
 
 func (e resumedEnd) backlog() (b Backlog) {
-	owed := int(e.base.owed.Load()) // Bytes that move on meanwhile count twice, instead of not at all.
+	owed := e.base.Owed() // Bytes that move on meanwhile count twice, instead of not at all.
 	if socket, ok := e.base.Stream.(*SocketStream); ok {
 		b = socket.backlog()
 	}
@@ -138,4 +147,9 @@ func (endedStream) Send([]byte) error           { return net.ErrClosed }
 func (endedStream) CloseWrite() error           { return net.ErrClosed }
 func (endedStream) Reset()                      {}
 func (endedStream) Close()                      {}
-func (endedStream) Parts() []carryover.Part     { return []carryover.Part{} }
+
+// The stream is its own part, which has no state. Its reader never waits.
+
+func (s endedStream) Parts() []carryover.Part { return []carryover.Part{s} }
+func (endedStream) Freeze(func())             {}
+func (endedStream) Save(carryover.Slot) error { return nil }
