@@ -19,6 +19,7 @@ import (
 
 	"sheaf/internal/base/carryover"
 	"sheaf/internal/testbed/certtest"
+	_ "sheaf/internal/testbed/testenv"
 	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/relay"
 )
