@@ -64,6 +64,7 @@ func (g *Gateway) resume() {
 	g.previous = nil
 	defer g.handover.Close()
 
+	g.routing.failover.Continue(state.Hubs)
 	if g.site != nil {
 		g.site.steering.restore(state)
 	}
@@ -128,7 +129,7 @@ func (g *Gateway) handOver(d *restart.Departure, next *carryover.Restart) {
 	_ = g.path.Close() // Gateway.Close reports the error.
 	d.Silence()
 
-	state := new(carryover.State)
+	state := &carryover.State{Hubs: g.routing.failover.Selected()}
 	if g.path.factory.connectionsEndHere() {
 		state.Instance = g.path.factory.instance
 	}

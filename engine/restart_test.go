@@ -169,6 +169,22 @@ func parseChanged(t testing.TB, text, old, with string) *Config {
 	return cfg
 }
 
+// The hub that a site prefers does not have its connections.
+func TestRestartedSiteKeepsItsHub(t *testing.T) {
+	inMemory(t, func(t *memoryTest) {
+		u := startUserspaceGroup(t, "quic")
+		preferred, other := u.settle()
+		must(t, u.hubs[preferred].g.SetDraining(true))
+		eventually(t, "the site has moved", func() bool { return u.g.Routes()[0].Peer == other })
+		must(t, u.hubs[preferred].g.SetDraining(false))
+
+		u.restart(t)
+		if selected, _ := u.settle(); selected != other {
+			t.Errorf("after its restart, the site uses the hub %s, want %s", selected, other)
+		}
+	})
+}
+
 func TestNewConfigurationDecidesOnSavedConnections(t *testing.T) {
 	const atClients, atBroker = 0, 1
 	for _, c := range []struct {

@@ -74,9 +74,9 @@ func (l resumedLeg) KeepsOrder() bool {
 func (l resumedLeg) Unacknowledged() int {
 	switch base := l.end.Base.(type) {
 	case split.Leg:
-		return base.Unacknowledged()
+		return l.end.Owed() + base.Unacknowledged()
 	case tcpConn:
-		return base.Unacknowledged()
+		return l.end.Owed() + base.Unacknowledged()
 	}
 	return 0 // The connection has ended.
 }

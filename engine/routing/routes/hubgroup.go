@@ -71,6 +71,30 @@ func (f *Failover) Configure(tables []config.Peer) {
 	}
 }
 
+// Selected returns the name of the hub that each group uses.
+func (f *Failover) Selected() (hubs []string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, g := range f.groups {
+		hubs = append(hubs, g.selected.Name)
+	}
+	return hubs
+}
+
+// Continue makes the groups begin with the hubs that the gateway's previous process has used, because those still have
+// its connections. It must be called before the lanes start.
+func (f *Failover) Continue(hubs []string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, g := range f.groups {
+		if i := slices.IndexFunc(g.Hubs, func(p *peers.Peer) bool { return slices.Contains(hubs, p.Name) }); i >= 0 {
+			g.selected = g.Hubs[i]
+			g.selector = newSelector(time.Now(), len(g.Hubs), i)
+			f.selectHub(g)
+		}
+	}
+}
+
 // selectHub steps a group's selector and carries out its decision. The caller holds mu.
 func (f *Failover) selectHub(g *hubGroup) {
 	links := make([]hubLink, len(g.Hubs))

@@ -24,6 +24,8 @@ type State struct {
 	SavedAt time.Time
 	// Site is nil unless the gateway can steer adopted servers.
 	Site *Site
+	// Hubs names the hub in use for each group of hubs.
+	Hubs []string
 	// TUN keeps the interface and its routes, so that the hosts' packets wait for the next process. It may be nil.
 	TUN *Descriptor
 	// Instance is that of the gateway's Hello, or zero. A peer resets the connections that end in a userspace gateway if
