@@ -20,7 +20,7 @@ const appliedVariable = "SHEAF_TEST_ENVIRONMENT"
 
 // inherited lists the variables that a user, sudo or systemd may have set, and that sheaf reads.
 const inherited = `SHEAF_CONFIG SHEAF_TOKEN SHEAF_TOKEN_FILE SUDO_COMMAND SUDO_UID SUDO_GID
-	CREDENTIALS_DIRECTORY NOTIFY_SOCKET WATCHDOG_PID WATCHDOG_USEC SSLKEYLOGFILE`
+	CREDENTIALS_DIRECTORY NOTIFY_SOCKET LISTEN_FDNAMES WATCHDOG_PID WATCHDOG_USEC SSLKEYLOGFILE`
 
 func init() {
 	if os.Getenv(appliedVariable) != "" {
