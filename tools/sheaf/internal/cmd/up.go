@@ -38,7 +38,7 @@ import (
 
 // NewUp returns the subcommand that runs a gateway.
 func NewUp() *cobra.Command {
-	var path string
+	var path, takesOver string
 	var check, refuse, service, certificates bool
 	cmd := &cobra.Command{
 		Use:   "up",
@@ -50,6 +50,11 @@ In TUN mode it creates the interface, addresses and routes, restores them if ano
 program removes them, and deletes them on exit. It leaves unreachable routes for the
 peers' subnets, so that their traffic cannot leave the host unencrypted. Remove those
 with "sheaf down", or disable them with fallback = "route".
+
+SIGTERM and SIGINT stop the gateway, which first delivers the messages that it holds.
+Under the packaged systemd service, SIGINT stands for "systemctl restart": the gateway
+then leaves its connections and its interface to the next process. It stops as usual if
+the program on disk is an older release or the slim build, or refuses the configuration.
 
 SIGHUP has the effect of "sheaf reload", and the log shows the result. A SIGHUP during
 start-up takes effect once the gateway is running.
@@ -73,6 +78,9 @@ could not start or had to stop.`,
 			if service {
 				return refuseForService(cmd.Context(), machine.Local(nil), cmd.OutOrStdout())
 			}
+			if takesOver != "" {
+				return checkTakeOver(takesOver, path)
+			}
 			if check {
 				return checkOnly(cmd.Context(), path, cmd.OutOrStdout(), cmd.ErrOrStderr())
 			}
@@ -94,6 +102,9 @@ could not start or had to stop.`,
 		"with --refuse, read the configuration that systemd's sheaf.service runs")
 	cmd.Flags().BoolVar(&certificates, "certificates", false,
 		"run no gateway, but keep its copies of the adopted brokers' certificates up to date")
+	cmd.Flags().StringVar(&takesOver, takesOverFlag, "",
+		"check that this program can continue the connections of a `release`, then exit")
+	cmd.Flag(takesOverFlag).Hidden = true
 	cmd.MarkFlagsMutuallyExclusive("check", "refuse", "certificates")
 	cmd.MarkFlagsMutuallyExclusive("config", "service")
 	return cmd
@@ -102,9 +113,12 @@ could not start or had to stop.`,
 // RunGateway runs the gateway of a configuration file until the process is interrupted.
 func RunGateway(cmd *cobra.Command, path string) error {
 	signal.Ignore(syscall.SIGPIPE) // The gateway outlasts the reader of its log.
-	ctx, stop := cli.Interruptible(cmd.Context())
+	ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM)
 	defer stop()
-	return ServeGateway(ctx, path, privilege.Drop, cmd.OutOrStdout(), cmd.ErrOrStderr())
+
+	s := newSuccession()
+	defer s.close()
+	return s.serve(ctx, path, privilege.Drop, cmd.OutOrStdout(), cmd.ErrOrStderr())
 }
 
 // checkOnly reads the configuration, and the files of guests' ports that it names. What is
@@ -226,6 +240,12 @@ func holdBridgePort(cfg *engine.Config, w io.Writer) {
 func ServeGateway(
 	ctx context.Context, path string, ready func(*engine.Config, string, *slog.Logger) error, stdout, stderr io.Writer,
 ) error {
+	return new(succession).serve(ctx, path, ready, stdout, stderr)
+}
+
+func (s *succession) serve(
+	ctx context.Context, path string, ready func(*engine.Config, string, *slog.Logger) error, stdout, stderr io.Writer,
+) error {
 	// SIGHUP ends a process by default. One that arrives during start-up waits in the channel.
 	hangup := make(chan os.Signal, 1)
 	signal.Notify(hangup, syscall.SIGHUP)
@@ -241,7 +261,7 @@ func ServeGateway(
 		slog.SetDefault(slog.New(logs.NewLimiter(log.Handler())))
 	}
 	sweepDirectories(path, cfg)
-	g, err := engine.New(cfg, log)
+	g, err := s.resume(cfg, log)
 	if err != nil {
 		return upTrouble(err, cfg)
 	}
@@ -264,6 +284,8 @@ func ServeGateway(
 	}
 	cli.Announce(stdout, "sheaf is up: "+display.Escape(g.Describe()))
 
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
 	go func() {
 		for {
 			select {
@@ -274,8 +296,15 @@ func ServeGateway(
 			}
 		}
 	}()
+	go s.stopAtInterrupt(ctx, stop, path, log)
 	go supervised(ctx, g.Probe, log)
-	return errors.Join(g.Run(ctx), g.Close())
+
+	err = errors.Join(g.Run(ctx), g.Close())
+	if err != nil && s.hasLeft.Load() { // sheaf.service empties the store after a failure.
+		log.Error("the gateway did not stop cleanly after its handover", "err", err)
+		return nil
+	}
+	return err
 }
 
 // sweepDirectories deletes the temporary files that a killed gateway or command has left. A directory
