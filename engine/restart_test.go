@@ -132,6 +132,7 @@ func TestConnectionOutlivesRestarts(t *testing.T) {
 			if used.Load() != 1 {
 				t.Errorf("the server has had %d connections, want 1", used.Load())
 			}
+			wantEcho(t, dial(t, address), []byte("a new connection"))
 		})
 	}
 }

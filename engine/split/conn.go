@@ -274,7 +274,9 @@ func (c *conn) Close() {
 
 // close is Close for a caller that holds mu, and that calls [Peer.update] next.
 func (c *conn) close(now time.Duration) {
-	c.core.Close(now)
+	if c.frozen.Load() == nil { // Otherwise the connection goes on, and the estimate must not count a close.
+		c.core.Close(now)
+	}
 	c.wake()
 	c.releaseSlot()
 	c.leavePortQueue()
