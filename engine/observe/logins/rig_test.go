@@ -58,11 +58,7 @@ func newRig(t testing.TB, f framing) *rig {
 	r := &rig{t: t, now: time.Hour, framing: f, registry: builtin.Registry()}
 	for _, g := range []*gateway{&r.site, &r.hub} {
 		registry := r.registry
-		g.table.Init(logins.Config{
-			Registry: registry, Clock: func() time.Duration { return r.now }, IsBroker: registry.IsServerPort,
-			HasStream: func(_, _ netip.AddrPort) bool { return !r.hasLostStreams },
-			Translate: func(a netip.Addr) netip.Addr { return a },
-		})
+		g.table.Init(r.tableConfig())
 		g.scanner = topics.NewScanner(new(topics.Counter), registry, nil)
 		g.scanner.OnSpans = func(a *codec.Arrival, payload []byte, spans []parsers.Span, more bool) {
 			g.table.Observe(&logins.Packet{
@@ -75,6 +71,14 @@ func newRig(t testing.TB, f framing) *rig {
 		}
 	}
 	return r
+}
+
+func (r *rig) tableConfig() logins.Config {
+	return logins.Config{
+		Registry: r.registry, Clock: func() time.Duration { return r.now }, IsBroker: r.registry.IsServerPort,
+		HasStream: func(_, _ netip.AddrPort) bool { return !r.hasLostStreams },
+		Translate: func(a netip.Addr) netip.Addr { return a },
+	}
 }
 
 func (r *rig) carry(s codectest.Segment) {
