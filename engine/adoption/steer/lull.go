@@ -9,7 +9,7 @@ import (
 	"sheaf/engine/host/hostconns"
 )
 
-// After a restart or an outage, the devices connect directly at the very moment when the tunnel returns. Moving the
+// After a stop or an outage, the devices connect directly at the very moment when the tunnel returns. Moving the
 // server into the tunnel resets their connections, and libmosquitto exits if it is reset during its TLS handshake.
 // This file therefore waits for a lull, which is a moment at which no direct connection can still be in its handshakes.
 // A client that still awaits its SYN-ACK counts too, unless the site can deflect its attempt.

@@ -144,7 +144,7 @@ func (s *Site) stepRaces(v *server) (d decision) {
 }
 
 // promptLegs finds out which connections in packet mode have survived a reconnection of the tunnel. A hub that
-// has restarted has lost the connections that it relayed, and resets each one when it receives its next segment.
+// has stopped has lost the connections that it relayed, and resets each one when it receives its next segment.
 // An idle client would send no segment before its next keepalive. The caller holds mu.
 func (s *Site) promptLegs() {
 	for _, v := range *s.servers.Load() {

@@ -84,7 +84,7 @@ type server struct {
 	rounds int
 	due    time.Duration
 
-	// hasHadSources is set once a plan has had sources. After a restart, the hub reports their lost connections at
+	// hasHadSources is set once a plan has had sources. After a crash, the hub reports their lost connections at
 	// once, which may be before the server enters the tunnel.
 	hasHadSources atomic.Bool
 
