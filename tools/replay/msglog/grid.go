@@ -167,7 +167,9 @@ func (g *grid) suitsBetter(l *linesFormat, timed bool) bool {
 
 	hasFalseTopic := isTimeValue(topic) || (l.time != timeAbsent && isNumber(topic))
 	missesTime := l.time == timeAbsent && l.separator == g.separator
-	missesDate := g.hasDate && timeKindOf(at) == clockOnly && !l.names.denies(roleDate)
+	// The date must have a cell of its own, and not be the payload or a part of it.
+	missesDate := g.hasDate && timeKindOf(at) == clockOnly && !l.names.denies(roleDate) &&
+		hasMoreCells && l.separator == g.separator
 	if !timed {
 		return hasFalseTopic || (g.header != nil && !isRead)
 	}

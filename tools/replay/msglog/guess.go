@@ -67,98 +67,23 @@ func guessFields(t *text, f format, timed bool) {
 	}
 }
 
-// A candidate is a field that has one kind of time in most records.
-type candidate struct {
-	column
-	kind     timeKind
-	depth    int
-	records  int
-	distinct map[string]bool
-}
-
-// timeCandidates returns the fields that may have the time or the date. Those with the most distinct values come
-// first, because a constant is more likely to describe the device or the export.
-func timeCandidates(records []*fields, names Fields) (all []*candidate) {
-	type key struct {
-		address string
-		kind    timeKind
-	}
-	byKey := map[key]*candidate{}
-	add := func(c column, text string, depth int) {
-		k := key{c.address, timeKindOf(text)}
-		if k.address == "" || !mayBeTime(c, k.kind, names) {
-			return
-		}
-		if byKey[k] == nil {
-			byKey[k] = &candidate{column: c, kind: k.kind, depth: depth, distinct: map[string]bool{}}
-			all = append(all, byKey[k])
-		}
-		byKey[k].records++
-		byKey[k].distinct[text] = true
-	}
-	for _, f := range records {
-		for _, m := range f.members {
-			if !f.isJSON {
-				add(m.column, m.text, 0)
-				continue
-			}
-			if m.isNested {
-				continue
-			}
-			add(m.column, plainText(m.text), 0)
-			walkNested(m.name, m.text, func(path, text string) bool {
-				add(names.nestedColumn(path), plainText(text), strings.Count(path, "."))
-				return true
-			})
-		}
-	}
-
-	all = slices.DeleteFunc(all, func(c *candidate) bool {
-		isIdentifier := c.kind == epochNumber && len(c.distinct) == 1
-		return 2*c.records <= len(records) || isIdentifier
-	})
-	slices.SortStableFunc(all, func(a, b *candidate) int {
-		return cmp.Or(len(b.distinct)-len(a.distinct), a.depth-b.depth)
-	})
-	return all
-}
-
-// mayBeTime reports whether a value of the given kind may make its column the time or the date.
-func mayBeTime(c column, kind timeKind, names Fields) bool {
-	switch {
-	case kind == noTime, c.role != roleNone && names.states(c.role):
-		return false
-	case c.role == rolePayload: // In several languages, "data" is the date.
-		return kind != epochNumber && !strings.EqualFold(c.name, "payload")
-	}
-	return c.role == roleNone || c.role == roleTime || c.role == roleDate
-}
-
 // guessTime finds the time unless a name shows it, and the date that belongs to a time of day.
 func guessTime(t *text, records []*fields) {
 	inMost := func(holds func(*fields) bool) bool {
 		return 2*len(slices.DeleteFunc(slices.Clone(records), holds)) < len(records)
 	}
-	hasClock := inMost(func(f *fields) bool { return timeKindOf(f.values[roleTime].text) == clockOnly })
+	namedTime := func(f *fields) string {
+		return strings.TrimSpace(cmp.Or(f.values[roleTime].text, f.values[roleDate].text))
+	}
 	hasDate := t.names.states(roleDate) ||
 		inMost(func(f *fields) bool { return timeKindOf(f.values[roleDate].text) == dateOnly })
-	hasTime := t.names.states(roleTime) || inMost(func(f *fields) bool {
-		text := strings.TrimSpace(cmp.Or(f.values[roleTime].text, f.values[roleDate].text))
-		return isTime(text) && timeKindOf(text) != dateOnly
-	})
-	if hasTime && (hasDate || !hasClock) {
-		return
-	}
+	all := timeCandidates(records, t.names)
 
-	candidates := timeCandidates(records, t.names)
-	find := func(kind timeKind) *candidate {
-		if i := slices.IndexFunc(candidates, func(c *candidate) bool { return c.kind == kind }); i >= 0 {
-			return candidates[i]
-		}
-		return nil
-	}
 	t.guess.roles = map[string]role{}
 	take := func(c *candidate, r role) {
+		if c == nil {
+			return
+		}
 		t.guess.roles[c.address] = r
 		if c.role != r {
 			t.notes.add(fmt.Sprintf("the %s was recognised by its values in %.80q; to name another field, add %s",
@@ -166,26 +91,25 @@ func guessTime(t *text, records []*fields) {
 		}
 	}
 
-	date := find(dateOnly)
-	if !hasTime {
-		// A large number may also be a counter, and a time of day without a date may be a duration.
-		order := []*candidate{find(dateAndClock), find(epochNumber), find(clockOnly)}
-		if hasDate || date != nil {
-			order = []*candidate{find(dateAndClock), find(clockOnly), find(epochNumber)}
-		}
-		varies := func(c *candidate) bool { return c != nil && len(c.distinct) > 1 }
-		best := cmp.Or(order...)
-		if i := slices.IndexFunc(order, varies); i >= 0 {
-			best = order[i]
-		}
-		if best == nil {
-			return
-		}
+	var clock *candidate
+	switch {
+	case inMost(func(f *fields) bool { return timeKindOf(f.values[roleTime].text) == clockOnly }):
+		clock = namedClock(records)
+	case t.names.states(roleTime):
+	case inMost(func(f *fields) bool { return isTime(namedTime(f)) && timeKindOf(namedTime(f)) != dateOnly }):
+	case inMost(func(f *fields) bool { return midnight().MatchString(namedTime(f)) }):
+		// Midnight is the true time of daily records, unless a time of day stands beside it.
+		clock = all.first(clockOnly, nil)
+		take(clock, roleTime)
+	default:
+		best := all.bestTime(hasDate)
 		take(best, roleTime)
-		hasClock = best.kind == clockOnly
+		if best != nil && best.kind == clockOnly {
+			clock = best
+		}
 	}
-	if hasClock && !hasDate && date != nil {
-		take(date, roleDate)
+	if clock != nil && !hasDate {
+		take(all.dateOf(clock), roleDate)
 	}
 }
 

@@ -7,6 +7,11 @@ import (
 	"time"
 )
 
+// numbers replaces # with a number that rises from record to record, and ? with one that has no order.
+func numbers(record int) *strings.Replacer {
+	return strings.NewReplacer("#", fmt.Sprint(10+record), "?", fmt.Sprint(10+record*5%12))
+}
+
 // shifts returns a log of three days with four records each, in which a layout of package time stands between < and >.
 // It also returns the time from the first record to the last.
 func shifts(header, line string) (string, time.Duration) {
@@ -18,7 +23,7 @@ func shifts(header, line string) (string, time.Duration) {
 		for n, part := range strings.FieldsFunc("\x00"+line, func(r rune) bool { return r == '<' || r == '>' }) {
 			switch {
 			case n%2 == 0:
-				log += strings.ReplaceAll(strings.TrimPrefix(part, "\x00"), "#", fmt.Sprint(10+i))
+				log += numbers(i).Replace(strings.TrimPrefix(part, "\x00"))
 			case part == "unix":
 				log += fmt.Sprint(at.UnixMilli())
 			default:
@@ -65,6 +70,8 @@ var timesByValue = []struct{ name, header, line, account string }{
 	},
 	{"MongoDB", "", `{"time":{"$date":"` + instant + `"},"topic":"a","payload":#}`, `time from "time.$date"; topic from "topic"`},
 	{"date in JSON", "", `{"data":"<02/01/2006>","hora":"<15:04>","valor":#}`, `time from "hora"; date from "data"; payload from "valor"`},
+	{"identifiers", "id,stamp\n", "15000000?,<unix>", `time from "stamp"`},
+	{"two dates with times", "installed,stamp\n", "2020-01-01 10:?," + instant, `time from "stamp"`},
 	{"payload with a time", "", `{"t":<unix>,"topic":"a","payload":"2020-01-01 10:#"}`, `time from "t"; topic from "topic"; payload from`},
 }
 
@@ -82,6 +89,69 @@ func TestTimesAreFoundByTheirValues(t *testing.T) {
 		}
 		if got := r.Account()[1]; !strings.Contains(got, c.account) {
 			t.Errorf("%s: got %s, want %s", c.name, got, c.account)
+		}
+	}
+}
+
+// numbered returns a log of twelve records.
+func numbered(header, line string) string {
+	log := header
+	for i := range 12 {
+		log += numbers(i).Replace(line) + "\n"
+	}
+	return log
+}
+
+func TestOtherValuesDoNotChangeTheTime(t *testing.T) {
+	const seconds, days = 11 * time.Second, 11 * 24 * time.Hour
+	for _, c := range []struct {
+		name, header, line string
+		span               time.Duration
+		payload            string
+	}{
+		{"date as the third part", "", "08:00:#,a/b,2020-01-#", seconds, "2020-01-10"},
+		{"date within a payload", "", "08:00:# hall 1,2020-01-#,5", seconds, "1,2020-01-10,5"},
+		{"date as the only payload", "time,topic,value\n", "08:00:#,a/b,2020-01-#", seconds, "2020-01-10"},
+		{"counter like a date", "", `{"time":"08:00:#","topic":"a","message":"202001#"}`, seconds, "20200110"},
+		{"date in a JSON payload", "", `{"time":"08:00:#","topic":"a","payload":{"due":"2020-01-#"}}`, seconds, `{"due":"2020-01-10"}`},
+		{"date of each device", "time,topic,payload,built\n", "08:00:#,a/b,on,20?-03-04", seconds, "on"},
+		{"daily at midnight", "time,topic,payload,wh\n", "2026-01-# 00:00:00,a/b,on,15000000#", days, "on"},
+		{"daily by each sensor", "Tag,time,topic,payload\n", "2026-01-?,08:00,a/b,on", days, "on"},
+		{"no order at all", "Tag,Ora,topic,payload\n", "2026-01-?,08:00:?,a/b,on", days + seconds, "on"},
+	} {
+		all, err := readAll(NewReader(strings.NewReader(numbered(c.header, c.line)), 0))
+		if err != nil || len(all) != 12 {
+			t.Errorf("%s: got %d messages and %v, want 12", c.name, len(all), err)
+			continue
+		}
+		if span := all[11].Time.Sub(all[0].Time); span != c.span || string(all[0].Payload) != c.payload {
+			t.Errorf("%s: got %v and the payload %s, want %v and %s", c.name, span, all[0].Payload, c.span, c.payload)
+		}
+	}
+}
+
+func TestOtherValuesAreNoTime(t *testing.T) {
+	for name, log := range map[string]string{
+		"identifiers":      numbered("id,topic,payload\n", "15000000?,a/b,on"),
+		"durations":        numbered("lap,duration\n", "#,00:?:00"),
+		"the only payload": numbered("topic,value\n", "a/b,2026-01-19T08:00:#Z"),
+	} {
+		if _, got := readWith(log, ""); !strings.Contains(got, "no time") {
+			t.Errorf("%s: got %s, want no time", name, got)
+		}
+	}
+}
+
+func TestOrderOfTimes(t *testing.T) {
+	for values, want := range map[string]bool{
+		"123451": true, "543215": true, "111111": true, "1": true, "12341": false, "43214": false,
+	} {
+		var c candidate
+		for _, v := range values {
+			c.add("08:0" + string(v))
+		}
+		if got := c.isInOrder(); got != want {
+			t.Errorf("minutes %s: got in order: %v, want %v", values, got, want)
 		}
 	}
 }

@@ -53,6 +53,19 @@ func timeKindOf(text string) timeKind {
 	return dateAndClock
 }
 
+// timeOf returns the microseconds by which a value is ordered among those of its timeKind.
+func timeOf(text string) int64 {
+	text = strings.TrimSpace(text)
+	if isDate(text) {
+		text += " 12:00"
+	}
+	s, _ := (&clock{notes: new(notes)}).parse(text, 0, false) // Every timeKind is valid.
+	if s.Readings[0] == noReading {
+		return s.Readings[1]
+	}
+	return s.Readings[0]
+}
+
 func isDate(text string) bool {
 	return !strings.Contains(text, ":") && !versionNumber().MatchString(text) && isTime(text+" 12:00")
 }
