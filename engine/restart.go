@@ -125,6 +125,7 @@ func (g *Gateway) leave(stop *lifecycle.Shutdown, next *carryover.Restart, drain
 
 // handOver takes the steps of a restart that follow the freezing of the relays.
 func (g *Gateway) handOver(d *restart.Departure, next *carryover.Restart) {
+	g.routing.failover.HoldRoutes(func(p *peers.Peer) bool { return p.Role.Tunnelled.Load() && p.Tunnel.Status().Connected })
 	g.path.tunnel.SetRestarting()
 	_ = g.path.Close() // Gateway.Close reports the error.
 	d.Silence()

@@ -225,6 +225,14 @@ func (t *Interface) replaceAddresses() error {
 	return nil
 }
 
+// HasKeptRoute reports whether the previous process has left a route for p that this one has not installed or dropped.
+func (t *Interface) HasKeptRoute(p netip.Prefix) bool {
+	t.routing.Lock()
+	defer t.routing.Unlock()
+	_, found := t.kept.routes[t.route(KernelPrefixes(p)[0]).key()]
+	return found
+}
+
 // DropKeptRoutes removes the previous process's routes that this one has not installed, and its bypass. It does nothing
 // on a new interface, or when it is called again.
 func (t *Interface) DropKeptRoutes() (all error) {

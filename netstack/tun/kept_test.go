@@ -139,6 +139,9 @@ func TestKeptStandbyRouteStaysOnlyIfItIsInstalledAgain(t *testing.T) {
 	d = reopen(t, d, cfg)
 	must(t, d.AddRoute(prefixes[0]), d.AddRoute(prefixes[1]))
 	wantRoute(t, "sheaf0", "10.2.0.1", "10.3.0.1")
+	if !d.HasKeptRoute(prefixes[1]) || d.HasKeptRoute(netip.MustParsePrefix("0.0.0.0/0")) {
+		t.Errorf("HasKeptRoute is wrong, want it to know only %v", prefixes)
+	}
 	must(t, d.SetInstalled(prefixes[0], true), d.DropKeptRoutes())
 	wantRoute(t, "sheaf0", "10.2.0.1")
 	wantRoute(t, "refused", "10.3.0.1")

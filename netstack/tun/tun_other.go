@@ -61,6 +61,7 @@ type linuxDevice interface {
 	Faults() ([]Fault, error)
 	Restore() ([]Fault, error)
 	Detach() (*os.File, error)
+	HasKeptRoute(netip.Prefix) bool
 	DropKeptRoutes() error
 	DropKeptSteering() error
 	Close() error

@@ -19,6 +19,9 @@ import (
 // timeout (TCP_RTO_MIN), so hosts would gain little from a shorter one.
 const bypassDelay = 200 * time.Millisecond
 
+// restartGrace is how long a route stays for a peer that the gateway's own restart has disconnected.
+const restartGrace = 10 * time.Second
+
 // Failover makes the routes follow the state of the peers. It selects one hub of each group, and
 // withdraws the kernel routes of absent peers if [tun] asks for that. It looks only at peers whose
 // connection or lanes have reported a change.
@@ -35,14 +38,16 @@ type Failover struct {
 	// mu guards the maps and serialises decisions. It is taken before the route editor's lock.
 	mu     sync.Mutex
 	groups map[string]*hubGroup
-	// bypasses is used only with fallback = "plain".
+	// bypasses is used only if a withdrawn route lets the packets leave without the tunnel.
 	bypasses map[*peers.Peer]*bypassState
 }
 
 // A bypassState tracks when a peer's traffic may leave without the tunnel.
 type bypassState struct {
 	holdDown
-	timer *time.Timer
+	// graceEnd is when a route may be withdrawn again after the gateway's own restart.
+	graceEnd time.Time
+	timer    *time.Timer
 }
 
 // FailoverConfig connects a [Failover] to the gateway.
@@ -110,17 +115,21 @@ func (f *Failover) follow(p *peers.Peer) (changed bool) {
 	if !f.tun.WithdrawsRoutes() {
 		return false
 	}
-	connected := p.Tunnel.Status().Connected
+
+	now := time.Now()
+	link := p.Tunnel.Status()
+	if end := f.restartEnd(p, &link); now.Before(end) && s.Tunnelled.Load() {
+		b := f.bypassOf(p)
+		b.timer = f.changes.Reschedule(b.timer, p, end)
+		return false
+	}
+
+	connected := link.Connected
 	if !f.tun.Plain() { // Epochs do not count here, because each change travels to other routers.
 		return s.Tunnelled.Swap(connected) != connected
 	}
-	now := time.Now()
 	fault := p.Fault()
-	b := f.bypasses[p]
-	if b == nil {
-		b = new(bypassState)
-		f.bypasses[p] = b
-	}
+	b := f.bypassOf(p)
 	tunnelled, deadline := b.update(now, fault == nil)
 	if !tunnelled && connected {
 		deadline = now.Add(bypassDelay) // An unstable lane becomes healthy without an event.
@@ -135,6 +144,49 @@ func (f *Failover) follow(p *peers.Peer) (changed bool) {
 		f.log.Warn("traffic now bypasses the tunnel, unencrypted", "peer", p.Name, "why", fault)
 	}
 	return changed
+}
+
+func (f *Failover) bypassOf(p *peers.Peer) *bypassState {
+	if f.bypasses[p] == nil {
+		f.bypasses[p] = new(bypassState)
+	}
+	return f.bypasses[p]
+}
+
+// restartEnd returns until when a peer's routes stay because either gateway is restarting. A server that gets a split
+// connection's packet without the tunnel would reset the connection.
+func (f *Failover) restartEnd(p *peers.Peer, link *tunnel.PeerStatus) (end time.Time) {
+	if b := f.bypasses[p]; b != nil {
+		end = b.graceEnd
+	}
+
+	isPeerRestarting := link.BackBy.After(end) && time.Now().Before(link.BackBy) && p.Fault() != nil
+	if !isPeerRestarting || !f.tun.Plain() {
+		return end
+	}
+	if split := p.Split.Status(); split != nil && split.Connections > 0 {
+		return link.BackBy
+	}
+	return end
+}
+
+// HoldRoutes keeps the chosen peers' routes in the kernel while the gateway restarts. It does nothing if a withdrawn
+// route refuses its packets, because a site may then be connecting to another hub.
+func (f *Failover) HoldRoutes(chosen func(*peers.Peer) bool) {
+	if !f.tun.WithdrawsRoutes() || config.Refuses(f.tun) {
+		return
+	}
+
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, p := range f.peers.All() {
+		if chosen(p) {
+			f.bypassOf(p).graceEnd = time.Now().Add(restartGrace)
+			p.Role.Tunnelled.Store(true)
+			f.follow(p)
+			f.refresh(p)
+		}
+	}
 }
 
 func (f *Failover) refresh(p *peers.Peer) {
