@@ -16,7 +16,7 @@ test_flags='-vet=off -tags=bubble -ldflags=-checklinkname=0'
 toolexec='-toolexec=env GOMAXPROCS=1 GOGC=off GOMEMLIMIT=2GiB'
 
 # `make check` runs these end-to-end and package tests. `make check-all` runs the other end-to-end tests, and all package tests.
-core_e2e='^Test(Isolation|Exact|MosquittoClients|Restart|KillBoth|SlowLossyLink|Split|NothingLeftBehind|Commands|ReadOnlyCommands|TUNIsRepaired|Fallback|Twins|TLSExact|TLSClientOutlivesGateways|TLSTermination|ClientCertificates|BrokerSeesEachDevice|GuestsHost|BrokerRecipe|BridgeBesideTheTunnel|OrdinarySetups|ContainersAreAdoptedLikeTheHostsPrograms|SiteNetworks|RootlessPage|RootlessFiles|SeveralGateways|Purge|DDS|DemoTUN|DemoAfterGoInstall|PageInBrowser)$'
+core_e2e='^Test(Isolation|Exact|MosquittoClients|Restart|RestartKeepsConnections|KillBoth|SlowLossyLink|Split|NothingLeftBehind|Commands|ReadOnlyCommands|TUNIsRepaired|Fallback|Twins|TLSExact|TLSClientOutlivesGateways|TLSTermination|ClientCertificates|BrokerSeesEachDevice|GuestsHost|BrokerRecipe|BridgeBesideTheTunnel|OrdinarySetups|ContainersAreAdoptedLikeTheHostsPrograms|SiteNetworks|RootlessPage|RootlessFiles|SeveralGateways|Purge|DDS|DemoTUN|DemoAfterGoInstall|PageInBrowser)$'
 core_packages='^Test(Debian|Exposure|MakeBuild|PackagedDocumentation|ManPagesAndCompletions)$'
 
 prepare() { tools/ci/prepare.sh "$@"; }

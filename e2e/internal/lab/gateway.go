@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/internal/testbed/supervisor"
 )
 
 // A Gateway is the sheaf process of a site.
@@ -27,6 +28,8 @@ type Gateway struct {
 	Unprivileged bool     // Unprivileged runs the gateway as the user nobody, who owns its files.
 	Env          []string // Env holds extra environment variables as NAME=VALUE.
 	Cores        string   // Cores lists the cores that it may use, as for taskset(1), or is empty.
+	// Store stands in for systemd's store of file descriptors. It may be nil.
+	Store *supervisor.Store
 	*Process
 }
 
@@ -158,6 +161,11 @@ func (g *Gateway) Start() {
 	}
 	cmd := g.Site.Router.Command(up[0], up[1:]...)
 	cmd.Env = append(os.Environ(), g.Env...)
+	if g.Store != nil {
+		files, env := g.Store.Inheritance()
+		cmd.ExtraFiles = files
+		cmd.Env = append(cmd.Env, env...)
+	}
 	g.Process = Launch(t, "sheaf on "+g.Site.Router.Name, cmd)
 }
 
@@ -177,9 +185,20 @@ func (g *Gateway) Kill() { g.Stop(syscall.SIGKILL) }
 // Terminate asks the program to end, as a service manager does.
 func (g *Gateway) Terminate() {
 	g.T.Helper()
-	g.Stop(syscall.SIGTERM)
+	g.stopCleanly(syscall.SIGTERM)
+}
+
+// Interrupt asks the program to end, as systemd does for a restart.
+func (g *Gateway) Interrupt() {
+	g.T.Helper()
+	g.stopCleanly(syscall.SIGINT)
+}
+
+func (g *Gateway) stopCleanly(by syscall.Signal) {
+	g.T.Helper()
+	g.Stop(by)
 	if g.Err != nil {
-		g.T.Errorf("%s after SIGTERM: %v", g.Name, g.Err)
+		g.T.Errorf("%s after the signal %q: %v", g.Name, by, g.Err)
 	}
 }
 
