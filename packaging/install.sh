@@ -44,7 +44,7 @@ uninstall)
 	fi
 	rm -rf "$root"/bin/sheaf{,-demo} "$root"/share/doc/sheaf "$root"/share/man/man8/sheaf{,-*}.8.gz \
 		"$root"/share/{bash-completion/completions/sheaf,fish/vendor_completions.d/sheaf.fish,zsh/{vendor-completions,site-functions}/_sheaf} \
-		"$root"/lib/{systemd/{system/sheaf{{,-refuse,-shutdown,-certificates}.service,-certificates.path},sheaf-shutdown,networkd.conf.d/50-sheaf.conf},sysusers.d/sheaf.conf}
+		"$root"/lib/{systemd/{system/sheaf{{,-refuse,-release,-shutdown,-certificates}.service,-certificates.path},sheaf-shutdown,networkd.conf.d/50-sheaf.conf},sysusers.d/sheaf.conf}
 	rm -f "$root/lib/NetworkManager/conf.d/50-sheaf.conf"
 	drop_in=$destdir/etc/NetworkManager/conf.d/50-sheaf.conf
 	if [[ $(readlink "$drop_in") == "$prefix/lib/NetworkManager/conf.d/50-sheaf.conf" ]]; then

@@ -298,13 +298,7 @@ func (s *succession) serve(
 	}()
 	go s.stopAtInterrupt(ctx, stop, path, log)
 	go supervised(ctx, g.Probe, log)
-
-	err = errors.Join(g.Run(ctx), g.Close())
-	if err != nil && s.hasLeft.Load() { // sheaf.service empties the store after a failure.
-		log.Error("the gateway did not stop cleanly after its handover", "err", err)
-		return nil
-	}
-	return err
+	return errors.Join(g.Run(ctx), g.Close())
 }
 
 // sweepDirectories deletes the temporary files that a killed gateway or command has left. A directory

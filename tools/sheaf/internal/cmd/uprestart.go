@@ -10,7 +10,6 @@ import (
 	"os/signal"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"sheaf/engine"
@@ -36,8 +35,6 @@ type succession struct {
 	interrupts chan os.Signal
 	// program is the path at which the service manager finds the next program.
 	program string
-	// hasLeft is set once the store has this process's handover.
-	hasLeft atomic.Bool
 }
 
 // newSuccession takes the previous process's handover, and catches SIGINT until close.
@@ -88,12 +85,7 @@ func (s *succession) stopCause(ctx context.Context, path string, log *slog.Logge
 		}
 		return nil
 	}
-
-	return &carryover.Restart{Leave: func(h *carryover.Handover) error {
-		err := slot.Leave(h)
-		s.hasLeft.Store(err == nil)
-		return err
-	}}
+	return &carryover.Restart{Leave: slot.Leave}
 }
 
 // prepare makes sure that a handover can work. The gateway can then still deliver the messages that it holds.

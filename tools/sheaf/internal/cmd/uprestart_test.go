@@ -57,7 +57,7 @@ func TestInterruptIsARestartOnlyIfAHandoverCanWork(t *testing.T) {
 		if got := log.String(); !strings.Contains(got, test.wantLog) || (got == "") != (test.wantLog == "") {
 			t.Errorf("%s: got the log %q, want %q", test.name, got, test.wantLog)
 		}
-		if isRestart && (restart.Leave(new(carryover.Handover)) != nil || !s.hasLeft.Load()) {
+		if isRestart && restart.Leave(new(carryover.Handover)) != nil {
 			t.Errorf("%s: the handover has not been left", test.name)
 		}
 	}

@@ -18,7 +18,7 @@ import (
 const IsSupported = true
 
 const (
-	// storedName identifies the socket in the store. sheaf.service has the same name.
+	// storedName identifies the socket in the store. Every later release needs this name.
 	storedName = "sheaf-handover"
 
 	storeRequest  = "FDSTORE=1\nFDNAME=" + storedName
