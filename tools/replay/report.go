@@ -59,6 +59,8 @@ type Report struct {
 	SplitOmitted bool          `json:"split_omitted,omitempty"`
 	// AssumesLogin is set if Split rests on a made-up login, for a connection that began before the capture.
 	AssumesLogin bool `json:"-"`
+	// AssumesWaiting is set if Split takes a client to wait for each acknowledgement, because its timing suggests that.
+	AssumesWaiting bool `json:"-"`
 	// Terminated predicts the bytes on the link in split mode if the site terminates TLS,
 	// from the sizes and times of the records. It ranges from typical bodies to ones that do not compress.
 	// It is zero without SplitConfig.TerminateTLS, and if the capture has no TLS data.

@@ -139,6 +139,8 @@ type Fleet struct {
 	IsSplit bool `json:"-"`
 	// AssumesLogin is set if a connection in split mode began before the capture, and was given a made-up login.
 	AssumesLogin bool `json:"-"`
+	// AssumesWaiting is set if a client in split mode was taken to wait for each acknowledgement.
+	AssumesWaiting bool `json:"-"`
 	// Interval is the time that the month has between two repetitions of the recording.
 	Interval time.Duration `json:"-"`
 
@@ -210,12 +212,13 @@ func checkLength(length time.Duration) error {
 }
 
 // A splitUse says what split mode has done in one or more replays.
-type splitUse struct{ isSplit, assumesLogin bool }
+type splitUse struct{ isSplit, assumesLogin, assumesWaiting bool }
 
 // describe adds the use to a fleet.
 func (s splitUse) describe(f *Fleet) {
 	f.IsSplit = s.isSplit
 	f.AssumesLogin = s.assumesLogin
+	f.AssumesWaiting = s.assumesWaiting
 }
 
 // finish ends a replay at the given time, and adds it to the use.
@@ -238,5 +241,6 @@ func (s *splitUse) count(p *replay.Report) Usage {
 	}
 	s.isSplit = s.isSplit || len(p.Split) > 0
 	s.assumesLogin = s.assumesLogin || p.AssumesLogin
+	s.assumesWaiting = s.assumesWaiting || p.AssumesWaiting
 	return u
 }

@@ -41,6 +41,8 @@ type Capture struct {
 	hasDecrypted  bool
 	assumesLogin  bool
 	large         int64 // large is the result of LargeBytes.
+	// clientWrites counts the writes that followTurns has judged, and waitingWrites those that it has made wait.
+	clientWrites, waitingWrites int64
 	// isBridged is set by StoreAndForward. bridge is nil until an MQTT client appears.
 	isBridged bool
 	bridge    *captured
@@ -232,10 +234,18 @@ func (c *Capture) followTurns(at time.Duration, w *Write, ack seqnum.Value) {
 		}
 		return
 	}
-	if hasWaited := conn.turns.wrote(at); hasWaited && hasReceivedAll {
+
+	c.clientWrites++
+	hasWaited := conn.turns.wrote(at)
+	if hasWaited && hasReceivedAll && w.after != conn.ways[Hub].written {
 		w.after = conn.ways[Hub].written
+		c.waitingWrites++
 	}
 }
+
+// AssumesWaiting reports whether only their times have made more than a tenth of the clients' writes wait for an answer.
+// That is a guess, because a client that sends quickly to a server nearby looks the same.
+func (c *Capture) AssumesWaiting() bool { return 10*c.waitingWrites > c.clientWrites }
 
 // isKeepalive reports whether a client's segment is a TCP keepalive, which begins one before the next sequence number,
 // and has at most one byte (RFC 9293 section 3.8.4).

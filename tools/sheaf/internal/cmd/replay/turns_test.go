@@ -38,7 +38,11 @@ func TestWindowsGainNothingForASenderThatWaits(t *testing.T) {
 	} {
 		for _, e := range []exchange{mqtt, redis} {
 			capture := captureOf(t, agentWrites(e, c.roundTrip, c.spacing))
-			windowed := verdictOf(t, capture, "-c", hub).With
+			v := verdictOf(t, capture, "-c", hub)
+			windowed := v.With
+			if isStated := strings.Contains(fmt.Sprint(v.Assumptions), "waits for each"); isStated != c.waits {
+				t.Errorf("%s, %s: got the assumptions %q; want one about waiting: %v", c.name, e.server, v.Assumptions, c.waits)
+			}
 
 			// A sender that waits needs two packets for each message.
 			const messages, leastExchange = 14 * 30 * 86400 / 10, 2 * 35
@@ -52,6 +56,26 @@ func TestWindowsGainNothingForASenderThatWaits(t *testing.T) {
 	report := verdictText(replayText(t, captureOf(t, agentWrites(mqtt, 80*ms, 81*ms))))
 	if strings.Contains(report, "split.window=") || !strings.Contains(report, "with store and forward") {
 		t.Errorf("want store and forward instead of windows in:\n%s", report)
+	}
+}
+
+func TestVerdictMentionsWaitingOnlyIfItIsCommon(t *testing.T) {
+	const roundTrip, messages = 100 * time.Microsecond, 20
+	server, publish, ack := "192.0.2.2:1883", []byte("\x32\x09\x00\x01t\x00\x0121.5"), []byte("\x40\x02\x00\x01")
+	for waiting, want := range map[int]bool{messages / 10: false, messages/10 + 1: true} {
+		var writes []hostWrite
+		at := time.Duration(0)
+		for n := range messages {
+			writes = append(writes, hostWrite{at, 0, server, false, publish}, hostWrite{at + roundTrip, 0, server, true, ack})
+			at += 2 * roundTrip
+			if n >= waiting {
+				at += time.Second
+			}
+		}
+		assumptions := fmt.Sprint(verdictOf(t, captureOf(t, writes), "-c", windowedHub(t)).Assumptions)
+		if strings.Contains(assumptions, "waits for each") != want {
+			t.Errorf("with %d of %d messages that wait: got %s; want waiting mentioned: %v", waiting, messages, assumptions, want)
+		}
 	}
 }
 

@@ -116,6 +116,8 @@ func assumptions(fleet *forecast.Fleet, res result, cfg *forecast.Config) (all [
 		"The compression stays as it is after so few messages. It usually improves.")
 	add(fleet.AssumesLogin,
 		"Connections that began before the capture have regular keepalives, and confirm only what it shows.")
+	add(fleet.AssumesWaiting,
+		"A client waits for each acknowledgement, as its timing suggests. If it does not, replay a message log instead.")
 	add(isLog && p.Synthesised.Clients == 1,
 		"Each site has one client, because the log names no others. Further clients add pings, mostly without sheaf.")
 	add(isLog && cfg.ClientKeepalive > 0,
