@@ -224,6 +224,9 @@ func (c *conn) run() {
 		if !c.race.hold.has(holdTunnel) {
 			c.feedTunnel(now)
 		}
+		if c.race.isMuteAndClosed() && c.race.direct.isOpen() {
+			c.direct.write(c.take(now, c.direct))
+		}
 		// The client's later connections read this flag, so that they do not overtake the held bytes.
 		c.holdsBytes.Store(len(c.held) > 0 && !c.race.tunnel.hasBytes && c.race.greeting != dialogue.GreetingHello)
 
@@ -349,6 +352,7 @@ func (c *conn) feedTunnel(now time.Duration) {
 		return
 	}
 	c.race.tunnel.hasBytes = l.given > 0
+	c.race.tunnel.hasFIN = l.isClosed
 	if !c.race.greeting.IsRepeatable() {
 		c.carrying.Store(l)
 	}

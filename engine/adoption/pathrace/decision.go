@@ -14,6 +14,9 @@ import (
 func (c *conn) finish(now time.Duration, a action, conditions conditions) {
 	switch a {
 	case useTunnel:
+		if c.race.isMuteAndClosed() && c.race.direct.isClosed {
+			c.server.noteMuteIgnored()
+		}
 		c.detachGuess(now, conditions)
 		c.decide(c.tunnel, nil)
 	case useDirect:

@@ -46,6 +46,9 @@
 // therefore waits, and does not try the direct path. If the server ends that wait, the client is reset, and the tunnel
 // is not blamed.
 //
+// A check of the port closes without a byte, and the server then closes too. Once an hour, the site repeats such a
+// connection on the direct path. It blames the tunnel only if the server speaks there, or keeps that connection open.
+//
 // The site notices a dead tunnel about 3 s after a device has sent something. In split mode, it can take a minute
 // longer if the devices send only at QoS 0, or if TLS hides their pings. If the tunnel runs over TCP, the site notices
 // a frozen hub only at the next heartbeat or ping.

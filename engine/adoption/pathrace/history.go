@@ -15,6 +15,8 @@ const (
 	minUptime = 30 * time.Second
 	// serverDownTime is how long after a failure on both paths the server may still be starting.
 	serverDownTime = 5 * time.Minute
+	// muteTime is how long a server that has sent nothing to a mute client on either path is expected to do so again.
+	muteTime = time.Hour
 	// maxAnswerTime limits the server's measured response time, which extends the tunnel's head start.
 	maxAnswerTime = 20 * time.Second
 	// leftoverTime is how long a tunnel that is down keeps the bytes of its streams.
@@ -104,6 +106,8 @@ type history struct {
 	answerTime   time.Duration
 	// expectsHello is set if the last client that the tunnel has served began with a dialogue.GreetingHello.
 	expectsHello bool
+	// ignoresMuteUntil is when a mute client next tries the direct path. It is not saved, because that costs one connection.
+	ignoresMuteUntil time.Duration
 
 	devices map[netip.Addr]*device
 	// directDevices has those of the devices that the status may have to show, so that it need not visit the others.

@@ -158,3 +158,37 @@ func TestPauseHidesNoFailureOfTheTunnel(t *testing.T) {
 		})
 	}
 }
+
+// dialMute returns a client that has closed its direction without a byte, as a check of the port does.
+func (w *world) dialMute(device byte) *client {
+	c := w.dial(device, "")
+	_ = c.CloseWrite()
+	return c
+}
+
+func TestCheckOfThePortIsNoFailure(t *testing.T) {
+	runWorld(t, func(w *world) {
+		w.dialMute(1).want("closed", 2*rtt)
+		w.wantLog("T D")
+
+		time.Sleep(muteTime - 8*rtt - 1)
+		for range 9 {
+			w.dialMute(1).want("closed", rtt)
+		}
+		w.wantLog("T T T T T T T T T")
+		w.dialMute(1).want("closed", 2*rtt)
+		w.wantLog("T D")
+
+		w.wantDirect(0, CauseNone)
+		w.wantTrusted(1)
+	})
+}
+
+// The client only listens, and a proxy turns the hub away.
+func TestMuteClientGetsItsAnswerDirectly(t *testing.T) {
+	runWorld(t, func(w *world) {
+		w.change(func() { w.tunnel, w.direct = closes, greets })
+		w.dialMute(1).want("D", 3*rtt)
+		w.wantDirect(1, CauseClosed)
+	})
+}

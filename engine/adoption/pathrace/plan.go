@@ -27,6 +27,7 @@ func (p plan) isChosen(taken path) bool {
 // begin returns the race and the plan for a client's new connection.
 func (h *history) begin(now time.Duration, client netip.Addr) (r race, p plan) {
 	r = race{began: now, mayRetry: h.serverDownAt != 0 && now-h.serverDownAt < serverDownTime}
+	r.ignoresMute = now < h.ignoresMuteUntil
 	d := h.devices[client]
 	if d != nil {
 		p.lost = d.lost

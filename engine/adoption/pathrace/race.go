@@ -89,6 +89,8 @@ type attempt struct {
 	began, ended time.Duration
 	// hasBytes is set once the attempt's leg has been given bytes of the client.
 	hasBytes bool
+	// hasFIN is set once the leg has been given the client's FIN.
+	hasFIN bool
 	// isClosed is set if the attempt has failed because the server has closed it without a byte.
 	isClosed bool
 }
@@ -146,6 +148,8 @@ type race struct {
 	// mayRetry permits a second attempt through the tunnel, because the server has just been down on both paths. It may
 	// have started between the tunnel's attempt and the direct one.
 	mayRetry bool
+	// ignoresMute is set if the server has lately sent nothing to a mute client on either path.
+	ignoresMute bool
 
 	tunnel, direct attempt
 	client         clientState
@@ -291,6 +295,12 @@ func (r *race) hasOutwaitedServer() bool {
 	return r.tunnel.isClosed && hasPaused && !hasGreeted
 }
 
+// isMuteAndClosed reports whether the server has closed the tunnel's attempt after the FIN of a mute client, which has
+// sent no byte. Most are checks of the port. But a client that only listens looks the same if a proxy turns the hub away.
+func (r *race) isMuteAndClosed() bool {
+	return r.tunnel.isClosed && r.tunnel.hasFIN && !r.tunnel.hasBytes
+}
+
 // unblockedAt returns when the race began, or when it last had to wait at the site.
 func (r *race) unblockedAt() time.Duration { return max(r.began, r.queuedAt) }
 
@@ -374,6 +384,10 @@ func (r *race) stepAfterFailure(now time.Duration, c conditions) (action, time.D
 		return giveUp, never
 	case !r.isRepeatable():
 		return resetClient, never
+	case r.isMuteAndClosed() && (r.ignoresMute || r.isConfined || r.direct.isClosed): // The close is the server's answer.
+		return useTunnel, never
+	case r.isMuteAndClosed() && r.direct.state == attemptConnected: // The server will close this leg too, or speak.
+		return at(now, r.direct.ended+c.grace(), useDirect, never)
 	case r.isConfined:
 		return giveUp, never
 	case r.direct.state == attemptUnused:

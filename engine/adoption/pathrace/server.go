@@ -281,6 +281,12 @@ func (s *Server) noteServerDown() {
 	s.history.failedOnBothPaths(s.now())
 }
 
+func (s *Server) noteMuteIgnored() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.history.ignoresMuteUntil = s.now() + muteTime
+}
+
 func (s *Server) lose(c *conn, cause Cause) {
 	if c.isConfined.Load() {
 		return
