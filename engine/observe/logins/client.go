@@ -16,6 +16,8 @@ const (
 	// successorTime is how long a problem outlasts the first login of another client at the same address, which
 	// may be the same device under a corrected name. A client that still has the problem tries again before that.
 	successorTime = time.Minute
+	// maxFormerIDs limits the identifiers that a renamed client remembers. It forgets further ones.
+	maxFormerIDs = 4
 
 	// minDrops is how often a broker must close a client's connections before that is a pattern.
 	minDrops = 3
@@ -52,8 +54,8 @@ type client struct {
 	conns int  // conns counts the connections that refer to it.
 	// hasReturned is set once a second connection has had its identifier.
 	hasReturned bool
-	// isRenamed is set once it has taken another identifier.
-	isRenamed bool
+	// formerIDs has the first identifiers that it has given up for another one. One that returns was not generated.
+	formerIDs []string
 	// accepted is its last connection that was let in, or nil once that has been removed.
 	accepted *conn
 	// neighbours counts the other clients on its path that were connected when it was last let in.
@@ -67,7 +69,8 @@ type client struct {
 	// several, because connections without an identifier share a client.
 	unexplained int
 
-	visits visitRun
+	visits    visitRun
+	visitedAt time.Duration // visitedAt is when its last visit ended, also in an earlier run, or 0.
 
 	denial  Denial
 	subject uint16 // subject is that of the denied request.
@@ -125,19 +128,22 @@ func (t *Table) attach(now time.Duration, c *conn, id string, hasID bool) {
 	from, server := c.endpoints()
 	var known *client
 	var failedOnce []*client
+	var hasReturned bool
 	for _, cl := range t.clients {
 		switch {
 		case cl.path() != path{from.Addr(), server}, cl.direction != c.direction, cl.hasID != hasID:
 		case cl.ID == id:
 			known = cl
+			hasReturned = true
+		case slices.Contains(cl.formerIDs, id):
+			cl.formerIDs = slices.DeleteFunc(cl.formerIDs, func(former string) bool { return former == id })
+			hasReturned = true
 		case cl.conns == 0 && cl.hasProblem() && !cl.hasReturned:
 			failedOnce = append(failedOnce, cl)
 		}
 	}
 
-	if known != nil {
-		known.hasReturned = true
-	} else {
+	if !hasReturned {
 		known = pickRenamed(now, failedOnce)
 	}
 	if known == nil {
@@ -148,6 +154,7 @@ func (t *Table) attach(now time.Duration, c *conn, id string, hasID bool) {
 
 	c.client = known
 	known.Session = Session{Server: server, ID: id}
+	known.hasReturned = hasReturned
 	known.conns++
 	known.touch(now)
 }
@@ -156,7 +163,8 @@ func (t *Table) attach(now time.Duration, c *conn, id string, hasID bool) {
 // have had a problem with their only connection. If there are several, a device takes a new identifier for each attempt.
 // That device then remains one client while it has a problem, so that its failures add up.
 func pickRenamed(now time.Duration, failedOnce []*client) *client {
-	if i := slices.IndexFunc(failedOnce, func(cl *client) bool { return cl.isRenamed }); i >= 0 {
+	if i := slices.IndexFunc(failedOnce, func(cl *client) bool { return len(cl.formerIDs) > 0 }); i >= 0 {
+		failedOnce[i].giveUpID()
 		return failedOnce[i]
 	}
 	if len(failedOnce) < 2 {
@@ -167,8 +175,15 @@ func pickRenamed(now time.Duration, failedOnce []*client) *client {
 		cl.expiresAt = min(cl.expiresAt, now+successorTime)
 	}
 	last := failedOnce[len(failedOnce)-1]
-	last.isRenamed = true
+	last.giveUpID()
 	return last
+}
+
+// giveUpID remembers the identifier of a client that is about to get another one.
+func (cl *client) giveUpID() {
+	if len(cl.formerIDs) < maxFormerIDs {
+		cl.formerIDs = append(cl.formerIDs, cl.ID)
+	}
 }
 
 // countNeighbours counts the other clients on a client's path that are connected, and have not said goodbye.

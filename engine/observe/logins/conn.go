@@ -82,7 +82,7 @@ type conn struct {
 	heardAt  time.Duration // heardAt is the time of the last packet in either direction.
 	closedAt time.Duration // closedAt is when the first host closed the connection.
 
-	lastWord lastWord // lastWord is followed while the login is hidden.
+	exchange exchange
 
 	noCertificate error // noCertificate is for [Login.NoCertificate].
 
@@ -193,8 +193,12 @@ func (t *Table) readPayload(now time.Duration, c *conn, from host, p *Packet, se
 	if p.More { // The rest is done once, with the packet's last part.
 		return
 	}
+	if isNew {
+		t.noteTurn(now, c, from, p.Segment.Payload())
+	}
 	switch isFirst := isNew && f.beginsAt(seq); {
 	case isFirst && from == theClient:
+		t.noteRequest(c, p)
 		t.readGreeting(now, c, p)
 	case isFirst:
 		t.readFirstReply(now, c, p)

@@ -6,7 +6,7 @@
 //     and its MQTT messages (requests.go, answers.go). Package reply reads the logins of NATS, AMQP, STOMP and
 //     WebSocket (reading.go), and the spans show the errors after those (protocols.go, errors.go).
 //  3. Its results go to a client, which outlives the connection (client.go). If its logins cannot be read, a client is
-//     judged by whether its connections keep ending at once (visits.go).
+//     judged by whether its connections keep ending at once (visits.go, exchange.go).
 //  4. [Table.Report] returns the evidence, which package health puts into words.
 //
 // Both gateways see the same bytes, so they need not tell each other anything. Of a CONNECT, only the client
@@ -20,6 +20,7 @@
 //   - A client of another protocol that is refused from its first connection on looks like a health check, unless the
 //     answer is an error of Redis or HTTP. A success of another program at its address hides its errors, and so does
 //     a connection that it keeps open.
+//   - A health check that expects an error for a GET of another path than the root looks like a refused client.
 //   - A WebSocket with a program's own messages, or with compressed NATS or AMQP, counts as let in unless the server
 //     closes it at once. Only an error code in that close shows a refusal. With compressed MQTT, the login is unseen.
 //   - A client whose WebSocket upgrade is redirected counts as unseen, whether or not it follows the redirect.

@@ -312,6 +312,14 @@ var wholeScripts = map[string]func(r *rig){
 		}
 		r.want(`no .* disconnected 10.1.0.1 \("ESP32Client-3"\) .* 3 times`)
 	},
+	"fixed identifiers that take turns": func(r *rig) {
+		for range 2 {
+			for _, id := range []string{"boiler", "pump", "door", "meter"} {
+				r.login(1, 4, id, 5)
+			}
+		}
+		r.want(`no .* login of (10.1.0.1 \("\w+"\),? ){4}0 s`)
+	},
 	"renamed": func(r *rig) {
 		r.login(2, 4, "device-broken", 5)
 		r.login(2, 4, "device-worker", 0)

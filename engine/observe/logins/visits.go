@@ -3,17 +3,15 @@ package logins
 import (
 	"time"
 
-	"sheaf/engine/observe/reply"
 	"sheaf/engine/status"
-	"sheaf/parsers"
-	"sheaf/parsers/resp"
 )
 
 // This file judges the clients whose logins cannot be read. A visit is such a client's connection that ends at once.
 //
 // A client that a server turns away makes one visit after another, in every protocol. So do health checks, and devices
 // that connect for each message, with the same sizes and at the same pace. A run of visits is therefore a problem only
-// with one of two further signs: the server's last word on each visit is an error, or the client used to stay connected.
+// with one of two further signs: the server's last word on each visit is an error, or the client used to stay connected
+// and now gives up after an answer. The file exchange.go finds those signs in a connection.
 
 const (
 	// minVisits is how many visits make a run.
@@ -36,27 +34,13 @@ type Visits struct {
 // IsProblem reports whether the visits are more than the client's habit.
 func (v *Visits) IsProblem() bool { return v.HaveErrors || v.FollowStay }
 
-// A lastWord is what the server's latest answer on a connection has shown.
-type lastWord struct {
-	kind       wordKind
-	httpStatus uint16 // httpStatus is 0 unless the answer was a response of HTTP.
-}
-
-type wordKind uint8
-
-const (
-	wordUnknown wordKind = iota
-	wordSuccess
-	wordError
-)
-
 // A visitRun counts a client's visits since the last sign that the server serves it.
 type visitRun struct {
 	count  int
 	errors int // errors counts the latest visits that have all ended with an error.
 	// These describe the last visit.
-	at         time.Duration
-	httpStatus uint16
+	beganAt, at time.Duration
+	httpStatus  uint16
 
 	longestGap time.Duration
 	// stayEndedAt is when the server ended a lasting connection that no visits had accompanied, or 0.
@@ -72,7 +56,8 @@ func (r *visitRun) isCurrent(now time.Duration) bool {
 }
 
 // add counts a visit.
-func (r *visitRun) add(now time.Duration, word lastWord) {
+func (r *visitRun) add(now time.Duration, c *conn) {
+	word := c.exchange.lastWord
 	followsStay := r.count == 0 && now-r.stayEndedAt < status.Recent
 	switch {
 	case word.kind == wordSuccess:
@@ -89,6 +74,10 @@ func (r *visitRun) add(now time.Duration, word lastWord) {
 	if word.kind != wordError {
 		r.errors = 0
 	}
+	if c.hasClientGoneOn() {
+		r.stayEndedAt = 0
+	}
+	r.beganAt = c.askedAt
 	r.at = now
 	r.httpStatus = word.httpStatus
 }
@@ -103,33 +92,6 @@ func (r *visitRun) describe(now time.Duration) Visits {
 		HaveErrors: r.errors >= minVisits,
 		HTTPStatus: r.httpStatus,
 		FollowStay: r.stayEndedAt != 0,
-	}
-}
-
-// noteWord records whether a piece of the server's bytes begins an error or another answer, if that shows.
-func (t *Table) noteWord(c *conn, m *piece) {
-	if m.Protocol != parsers.Opaque && m.Protocol == t.protocols.resp {
-		switch {
-		case m.At > 0:
-		case resp.Name(m.Name) == resp.Failed:
-			c.lastWord = lastWord{kind: wordError}
-		default:
-			c.lastWord = lastWord{kind: wordSuccess}
-		}
-		return
-	}
-
-	// Clients poll for what does not exist yet, so "Not Found" is an ordinary answer (RFC 9110 section 15.5).
-	const (
-		firstError = 400
-		notFound   = 404
-	)
-	switch code := reply.HTTPStatus(m.bytes); {
-	case code == 0:
-	case code < firstError, code == notFound:
-		c.lastWord = lastWord{wordSuccess, code}
-	default:
-		c.lastWord = lastWord{wordError, code}
 	}
 }
 
@@ -148,8 +110,9 @@ func (t *Table) followVisit(now time.Duration, c *conn) {
 	// The client's request may have waited for a window, so a visit can take as long as an acknowledgement.
 	length := until - c.askedAt
 	if length < t.ackTimeout() {
-		if !c.closing.isOpen() {
-			run.add(now, c.lastWord)
+		if !c.closing.isOpen() && !c.exchange.isRefusedCheck() {
+			run.add(now, c)
+			c.client.visitedAt = now
 			c.client.touch(now)
 		}
 		return
@@ -157,10 +120,12 @@ func (t *Table) followVisit(now time.Duration, c *conn) {
 
 	// A connection from before the run says little about errors, because it may belong to another program.
 	run.stayEndedAt = 0
-	if c.askedAt >= run.at {
+	if c.askedAt >= run.beganAt {
 		*run = visitRun{}
 	}
-	if length >= minStay && c.closing.isByServer() && !run.isCurrent(until) {
+	isStay := length >= minStay && c.closing.isByServer() && !c.wasLongPoll()
+	areVisitsHabit := c.client.visitedAt != 0 && until-c.client.visitedAt < status.Recent
+	if isStay && !areVisitsHabit {
 		*run = visitRun{stayEndedAt: until}
 		c.client.touch(now)
 	}
