@@ -3,7 +3,9 @@ package advice
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"time"
+	"unicode"
 
 	"sheaf/engine/status"
 	"sheaf/parsers"
@@ -21,6 +23,10 @@ const (
 	maxBodyShare = 2
 	// maxBodyOffset is how far into a span a body is looked for. Unknown protocols have headers, such as HTTP's.
 	maxBodyOffset = 1024
+	// In an unknown protocol, a body ends where minText bytes of text begin a span, as in the next request of HTTP.
+	// It also ends after maxBodyLength bytes, so that a chance match does not claim the rest of a binary stream.
+	minText       = 16
+	maxBodyLength = 64 << 10
 	// The advice ends after calmGaps times the mean gap between two bodies, but not before [status.Recent].
 	calmGaps = 3
 )
@@ -40,8 +46,13 @@ type compressedBodies struct {
 	// format and port are those of the last body.
 	format string
 	port   uint16
-	// flow is the one whose next bytes may continue that body, or zero.
-	flow parsers.FlowKey
+	open   openBody
+}
+
+// An openBody is the last body, which the next bytes of its flow may continue. The zero value is none.
+type openBody struct {
+	flow   parsers.FlowKey
+	length int
 }
 
 // add looks at a span, whose bytes are borrowed for the call.
@@ -56,22 +67,29 @@ func (c *compressedBodies) add(flow *parsers.FlowKey, s *parsers.Span, b []byte)
 			c.bytes += len(b) - i
 			c.format = f.name
 			c.port = min(flow.SrcPort, flow.DstPort)
-			c.flow = *flow
+			c.open = openBody{*flow, len(b) - i}
 			return
 		}
 	}
 
 	switch {
-	case c.flow != *flow:
-	case s.At > 0, s.Protocol == parsers.Opaque:
+	case c.open.flow != *flow:
+	case s.At > 0 && s.Protocol != parsers.Opaque:
 		c.bytes += len(b)
+	case s.Protocol == parsers.Opaque && c.open.length < maxBodyLength && !beginsWithText(b):
+		c.bytes += len(b)
+		c.open.length += len(b)
 	default:
-		c.flow = parsers.FlowKey{}
+		c.open = openBody{}
 	}
 }
 
+func beginsWithText(b []byte) bool {
+	return len(b) >= minText && !slices.ContainsFunc(b[:minText], func(c byte) bool { return c > unicode.MaxASCII })
+}
+
 // Next returns the empty description of the frame that follows f in its direction.
-func (f *Frame) Next() Frame { return Frame{compressed: compressedBodies{flow: f.compressed.flow}} }
+func (f *Frame) Next() Frame { return Frame{compressed: compressedBodies{open: f.compressed.open}} }
 
 // compression sums up the compressed bodies of all frames.
 type compression struct {

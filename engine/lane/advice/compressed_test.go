@@ -1,6 +1,7 @@
 package advice
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,7 +17,7 @@ const (
 	chunked   = "POST /write HTTP/1.1\r\nContent-Encoding: gzip\r\nTransfer-Encoding: chunked\r\n\r\n12c\r\n"
 )
 
-var filler = strings.Repeat("x", 300)
+var filler = strings.Repeat("\x9c", 300)
 
 // post sends count messages in an unknown protocol, one a second. Each of a message's parts has a frame of its own.
 func (s *site) post(count int, parts ...string) {
@@ -44,6 +45,8 @@ func TestCompressedMessagesAreNamed(t *testing.T) {
 		"zstd":              {[]string{"\x28\xb5\x2f\xfd" + filler}, "zstd on port 8086"},
 		"uncompressed":      {[]string{chunked + filler}, ""},
 		"a small part":      {[]string{filler + gzipMagic + "x"}, ""},
+		"before plain ones": {[]string{chunked + gzipMagic + "x", chunked + filler, filler, filler}, ""},
+		"by chance":         {append([]string{gzipMagic}, slices.Repeat([]string{filler}, 5*maxBodyLength/len(filler))...), ""},
 		"too far inside":    {[]string{strings.Repeat("x", maxBodyOffset) + gzipMagic + filler + filler}, ""},
 	} {
 		s := newSite(true)
