@@ -123,7 +123,8 @@ func (c *command) examine(ctx context.Context, server string) (_ *adoptee, err e
 	isUDP := func(address netip.Addr) bool { return c.network.servesUDP(netip.AddrPortFrom(address, portOf(server))) }
 	switch {
 	case err != nil && slices.ContainsFunc(a.addresses, isUDP):
-		return nil, fmt.Errorf("the server at %s uses UDP and accepts no TCP connection; %s", server, health.OnlyTCP)
+		return nil, fmt.Errorf("the server at %s uses UDP and accepts no TCP connection; %s; "+
+			"if a TCP server shares that port, start it and repeat this command", server, health.OnlyTCP)
 	case err != nil && a.pair != nil:
 		return nil, fmt.Errorf("the hub cannot connect to %s, so it cannot check the certificate: %w", server, err)
 	case err != nil:
