@@ -3,7 +3,6 @@ package relay
 import (
 	"io"
 	"net"
-	"sync"
 	"sync/atomic"
 
 	"sheaf/internal/base/carryover"
@@ -23,8 +22,9 @@ type Resumed struct {
 	unread   []byte
 	hasBegun bool
 
-	// mu is held during each write, and guards unsent and hasCaughtUp.
-	mu          sync.Mutex
+	// writing has a token during each write, and guards unsent and hasCaughtUp. A write can block for long, and virtual
+	// time would stand still while another waited for a mutex.
+	writing     chan struct{}
 	unsent      []byte
 	hasCaughtUp bool
 	// owed is the length of unsent, for the callers that must not wait for a blocked write.
@@ -38,7 +38,8 @@ func Resume(base Stream, saved *carryover.End) *Resumed {
 	}
 	r := &Resumed{
 		Stream: base, isBroken: saved.IsBroken, isClosed: saved.IsClosed, unread: saved.Unread, unsent: saved.Unsent,
-		chain: saved.Chain, identity: saved.Identity,
+		writing: make(chan struct{}, 1),
+		chain:   saved.Chain, identity: saved.Identity,
 	}
 	r.owed.Store(int64(len(r.unsent)))
 	return r
@@ -67,8 +68,8 @@ func (r *Resumed) TryRead(b []byte) (int, error) {
 
 // Send implements [Stream].
 func (r *Resumed) Send(b []byte) error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+	r.writing <- struct{}{}
+	defer func() { <-r.writing }()
 	if err := r.catchUp(); err != nil || len(b) == 0 {
 		return err
 	}
@@ -76,7 +77,7 @@ func (r *Resumed) Send(b []byte) error {
 }
 
 // catchUp sends the saved bytes once. It also does so if there are none, because a stream of split mode may hold bytes
-// of its own for which its writer was blocked. The caller holds mu.
+// of its own for which its writer was blocked. The caller holds the token.
 func (r *Resumed) catchUp() error {
 	if r.hasCaughtUp || r.isClosed {
 		return nil
