@@ -1,8 +1,10 @@
 package restart
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"sheaf/engine/routing/peers"
@@ -15,6 +17,8 @@ const (
 	handshakeTimeout = 3 * time.Second
 	// restTimeout limits each wait for the gateway's own goroutines, which normally takes a moment.
 	restTimeout = 3 * time.Second
+	// lateDrainTimeout limits the delivery for the connections that have broken since the survey. All others are frozen then.
+	lateDrainTimeout = 15 * time.Second
 
 	// A wait looks at all connections, so its interval doubles between these bounds.
 	minPoll, maxPoll = time.Millisecond, 200 * time.Millisecond
@@ -73,6 +77,7 @@ func (d *Departure) Settle(p *peers.Peer) { p.Split.Settle(d.kept, d.lost) }
 
 // Freeze brings the relays to rest, and resets the connections that cannot be saved.
 func (d *Departure) Freeze() {
+	surveyed := d.kept
 	d.kept = make(map[carryover.Part]bool)
 	for _, r := range d.relays() {
 		client, _ := r.Addrs()
@@ -94,6 +99,7 @@ func (d *Departure) Freeze() {
 		d.keep(r.Bases())
 		return false
 	})
+	d.drainLate(surveyed)
 
 	for _, s := range d.stacks() {
 		s.ResetOthers(d.kept)
@@ -101,6 +107,21 @@ func (d *Departure) Freeze() {
 	for _, p := range d.Peers.All() {
 		p.Split.Freeze()
 	}
+}
+
+// drainLate delivers the last bytes of the connections that could be saved at the survey, but were not frozen. A client
+// that has closed behind a backlog breaks its connection with the reset that answers its server's next message.
+func (d *Departure) drainLate(surveyed map[carryover.Part]bool) {
+	maps.DeleteFunc(surveyed, func(base carryover.Part, _ bool) bool { return d.kept[base] })
+	if len(surveyed) == 0 {
+		return
+	}
+
+	var draining sync.WaitGroup
+	for _, p := range d.Peers.All() {
+		draining.Go(func() { p.Split.DrainOnly(surveyed, lateDrainTimeout) })
+	}
+	draining.Wait()
 }
 
 // Silence freezes the stacks, and waits until the gateway has taken their last packets.

@@ -64,7 +64,7 @@ func (p *Peer) isDraining() bool { return p.link.Drains > 0 || p.proxy.stopping.
 // Drain closes the peer's connections gracefully, because the gateway stops or disconnects the peer.
 // Both gateways send the messages that they hold, and then the connections are closed.
 // Drain returns when the peer and the hosts have acknowledged that, or at its deadline.
-func (p *Peer) Drain() { p.drain(nil) }
+func (p *Peer) Drain() { p.drain(nil, MaxDrain) }
 
 // Settle is like Drain for a gateway that restarts, and keeps the connections that are among the parts. It does not
 // keep one whose host is among the lost ones, which are given with the addresses of that host and the other.
@@ -73,7 +73,19 @@ func (p *Peer) Settle(parts map[carryover.Part]bool, lost map[[2]netip.AddrPort]
 	p.drain(func(c *conn) bool {
 		key := c.stream.Key()
 		return parts[connPart{c}] && !lost[[2]netip.AddrPort{key.Local, p.remoteOf(key)}]
-	})
+	}, MaxDrain)
+}
+
+// DrainOnly is like Drain for the connections that are among the parts, and takes no longer than the limit.
+func (p *Peer) DrainOnly(parts map[carryover.Part]bool, limit time.Duration) {
+	isKept := func(c *conn) bool { return !parts[connPart{c}] }
+	p.mu.Lock()
+	hasNone := (&drain{peer: p, isKept: isKept}).hasNone()
+	p.mu.Unlock()
+
+	if !hasNone {
+		p.drain(isKept, limit)
+	}
 }
 
 // KeepsAll reports whether all of the peer's connections are among the parts.
@@ -84,7 +96,7 @@ func (p *Peer) KeepsAll(parts map[carryover.Part]bool) bool {
 	return d.hasNone()
 }
 
-func (p *Peer) drain(isKept func(*conn) bool) {
+func (p *Peer) drain(isKept func(*conn) bool, limit time.Duration) {
 	if p == nil {
 		return
 	}
@@ -96,9 +108,9 @@ func (p *Peer) drain(isKept func(*conn) bool) {
 	p.link.Drains++
 	defer p.endDrain()
 	p.clients.unblocked.send()
-	timeout := min(minDrain+drainTrips*p.link.RTT, MaxDrain)
+	timeout := min(minDrain+drainTrips*p.link.RTT, limit)
 	d := drain{
-		peer: p, isKept: isKept, deadline: p.now() + timeout, limit: p.now() + MaxDrain, progress: make(map[*conn]int64),
+		peer: p, isKept: isKept, deadline: p.now() + timeout, limit: p.now() + limit, progress: make(map[*conn]int64),
 	}
 	d.arrived = p.link.Session.Arrivals().Bytes
 	d.hadEpoch = p.wakeWriter != nil
