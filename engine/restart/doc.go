@@ -6,9 +6,12 @@
 //  1. It waits for the handshakes that are under way.
 //  2. It sends the held messages. It closes the connections that cannot be saved as any stop does, after their bytes.
 //  3. It freezes the other relays, and waits until they are at rest. The stacks still acknowledge the hosts' bytes.
+//     A split connection that has broken since step 1 is delivered and closed now.
 //  4. The gateway closes the tunnel, so that the streams no longer change.
 //  5. It freezes the stacks, and the gateway stops reading its port. The hosts repeat what is dropped from here on.
 //  6. It saves the relays and the sessions, and releases the relays. No host notices the rest of the stop.
+//
+// From step 1 on, a peer's new streams wait for the new process, which connects them to their servers.
 //
 // The new process calls [Resume] before it reads a packet. That rebuilds the ends of each relay, and offers the relay
 // to the part that owned it. A relay that the new configuration does not permit is reset at both its hosts.

@@ -100,6 +100,11 @@ func (a *arrival) start(runs []func()) {
 			run()
 		}
 	}
+	for _, s := range a.sessions {
+		if s.err == nil {
+			s.peer.Split.AcceptParked(func(client, server netip.AddrPort) bool { return a.Permits(s.peer, client, server, false) })
+		}
+	}
 }
 
 // guard returns a relay's function so that it ends with the gateway's split connections. The stack of a relay in packet

@@ -63,6 +63,8 @@ type Peer struct {
 	// hasShutDown is set if the last epoch has ended because a gateway has stopped.
 	hasShutDown bool
 
+	// isRestarting is set by ExpectRestart.
+	isRestarting bool
 	// isFrozen is set once the session is left to the gateway's next process. saved has the connections that go with it.
 	isFrozen bool
 	saved    []*conncore.Conn

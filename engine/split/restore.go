@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/netip"
 
+	"sheaf/engine/split/stream"
 	"sheaf/internal/base/carryover"
 )
 
@@ -48,6 +49,35 @@ func (p *Peer) restore(saved *carryover.Peer) ([]*Leg, error) {
 		}
 	}
 	return legs, nil
+}
+
+// AcceptParked connects the streams that the peer has opened during the restart, if permits allows their addresses. It
+// must follow Restore.
+func (p *Peer) AcceptParked(permits func(client, server netip.AddrPort) bool) {
+	p.mu.Lock()
+	parked := p.link.Parked
+	p.link.Parked = nil
+	p.mu.Unlock()
+
+	for _, s := range parked {
+		isPermitted := permits(p.remoteOf(s.Key()), s.Key().Local)
+		p.acceptParked(s, isPermitted)
+	}
+}
+
+func (p *Peer) acceptParked(s *stream.Stream, isPermitted bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := p.now()
+	if isPermitted {
+		p.accept(now, s)
+	} else {
+		s.Close(now, p.proxy.policy().Prompt())
+	}
+	if s.Notify != nil { // The client's first bytes may have arrived long ago.
+		s.Notify()
+	}
+	p.update(now)
 }
 
 // Remote returns the address under which this end's hosts know the leg's other host.

@@ -76,6 +76,13 @@ func (p connPart) Save(to carryover.Slot) error {
 	return nil
 }
 
+// ExpectRestart leaves the peer's further streams to the next process. They stay within the peer's budget meanwhile.
+func (p *Peer) ExpectRestart() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.isRestarting = true
+}
+
 // Freeze makes the session outlast the end of the peer's lanes.
 func (p *Peer) Freeze() {
 	p.mu.Lock()

@@ -28,6 +28,11 @@ const portsPoll = 10 * time.Millisecond
 // accept connects a stream that the peer has opened to its server, in a goroutine of its own. The
 // caller holds mu.
 func (p *Peer) accept(now time.Duration, s *stream.Stream) {
+	if p.isRestarting { // A client that has not waited for the outcome would take a refusal for a reset.
+		p.link.Parked = append(p.link.Parked, s)
+		return
+	}
+
 	x := p.proxy
 	key := s.Key()
 	c := p.newConn(s, keepalive.Broker)

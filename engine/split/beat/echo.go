@@ -6,6 +6,7 @@ import "time"
 const stallTime = 5 * time.Second
 
 // A supply says which WebSocket pings a host gets. In every state but the first, the hint asks for the real ones.
+// A restart saves its number.
 //
 // The repeating only stops at a real ping or at a pong that crosses. That pong takes the hint to the other gateway, which
 // takes out no ping while one is unanswered. No ping is therefore left without a replacement.

@@ -15,7 +15,7 @@ const (
 	steadyScore = -3
 )
 
-// A meaning says what the payloads of a host's beats have shown so far.
+// A meaning says what the payloads of a host's beats have shown so far. A restart saves its number.
 type meaning uint8
 
 const (

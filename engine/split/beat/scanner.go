@@ -6,7 +6,7 @@ import (
 	"sheaf/internal/base/carryover"
 )
 
-// A kind says what a unit of a protocol is.
+// A kind says what a unit of a protocol is. A restart saves its number.
 type kind uint8
 
 const (

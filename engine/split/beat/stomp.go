@@ -14,7 +14,7 @@ var stomp = &dialect{
 	beat:       "\n",
 }
 
-// A stompState names the part of a frame that comes next.
+// A stompState names the part of a frame that comes next. A restart saves its number.
 type stompState uint8
 
 const (

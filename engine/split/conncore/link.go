@@ -32,6 +32,9 @@ type Link struct {
 	Drains    int // Drains counts the drains in progress, during which nothing waits for a window.
 	// IsListener is set if the peer has opened the tunnel, and may therefore be behind a NAT.
 	IsListener bool
+	// Parked has the peer's new streams that have no Conn, because they wait for the gateway's next process. Save takes
+	// them along, and Restore returns them here.
+	Parked []*stream.Stream
 
 	// The connections keep these fields up to date.
 	Clients         ClientTable

@@ -83,7 +83,7 @@ func (t *ClientTable) UploadPause(
 	return pause, pause != stream.Never
 }
 
-// A placeStage is how far a place has come in its ClientTable.
+// A placeStage is how far a place has come in its ClientTable. A restart saves its number.
 type placeStage uint8
 
 const (

@@ -41,6 +41,12 @@ func (l *Link) Restore(now time.Duration, saved *carryover.Link, wake func(i int
 		l.Servers.Trust(server)
 	}
 
+	for i, s := range streams {
+		if saved.Streams[i].IsParked && !s.IsClosed() {
+			l.Parked = append(l.Parked, s)
+		}
+	}
+
 	isRestored := false
 	for i, c := range conns {
 		if streams[i].IsClosed() {

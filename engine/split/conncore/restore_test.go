@@ -148,6 +148,28 @@ func TestStreamThatWaitsForItsServerIsRefused(t *testing.T) {
 	}
 }
 
+func TestParkedStreamKeepsItsBytesForTheNextProcess(t *testing.T) {
+	w := newWorld(t, 0)
+	site, hub := &w.gateways[keepalive.Client], &w.gateways[keepalive.Broker]
+	w.writeAll("client", packets["BYTES"])
+	for b := site.Session.Next(nil, w.now, 1, false); b != nil; b = site.Session.Next(nil, w.now, 1, false) {
+		var segment stream.Segment
+		segment.Parse(b)
+		if s, _ := hub.Session.Receive(w.now, &segment, true); s != nil {
+			hub.Parked = append(hub.Parked, s)
+		}
+	}
+
+	w.save(keepalive.Broker)
+	w.restore(keepalive.Broker)
+	if len(hub.Parked) != 1 || hub.budget.Used() != stream.Cost {
+		t.Fatalf("%d streams are parked with %d bytes reserved, want one with %d", len(hub.Parked), hub.budget.Used(), stream.Cost)
+	}
+	if b, err := hub.Parked[0].Peek(); string(b) != packets["BYTES"] || err != nil || hub.Parked[0].Outcome() != stream.Pending {
+		t.Errorf("the stream has %q, %v and the outcome %v, want the client's bytes and no outcome", b, err, hub.Parked[0].Outcome())
+	}
+}
+
 // The driver may get to the predecessor's bytes later than to the successor's.
 func TestSuccessorWaitsForTheBytesThatTheDriverKeeps(t *testing.T) {
 	w := newWorld(t, 0)

@@ -34,8 +34,8 @@ func (c *Conn) OwnPending() { c.in.pending = slices.Clone(c.in.pending) }
 func (c *Conn) Pause() { c.in.isPaused = c.in.state != inputEnded }
 
 // Save returns the state of the session between two epochs. The argument conns has every Conn that the next process is
-// to continue, and result.Streams[i] belongs to conns[i]. The session's other streams follow. Those that are still open
-// will be reset after their written bytes, or refused if their server has not accepted.
+// to continue, and result.Streams[i] belongs to conns[i]. The session's other streams follow. Unless they are parked, those
+// that are still open will be reset after their written bytes, or refused if their server has not accepted.
 func (l *Link) Save(now time.Duration, conns []*Conn) carryover.Link {
 	places := l.Clients.reachable(conns)
 	streams := make([]*stream.Stream, len(places))
@@ -45,7 +45,10 @@ func (l *Link) Save(now time.Duration, conns []*Conn) carryover.Link {
 		placeRefs[p] = carryover.RefTo(i)
 	}
 
-	saved := l.Session.Save(now, streams)
+	saved := l.Session.Save(now, append(streams, l.Parked...))
+	for i := range l.Parked {
+		saved.Streams[len(places)+i].IsParked = true
+	}
 	for i, p := range places {
 		saved.Streams[i].Place = p.save(placeRefs)
 	}

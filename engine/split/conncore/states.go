@@ -1,6 +1,6 @@
 package conncore
 
-// The package comment has the diagrams of these states.
+// The package comment has the diagrams of these states. A restart saves their numbers.
 
 // A phase is the state of a connection as a whole. It never decreases.
 type phase uint8

@@ -113,7 +113,7 @@ func (c *Conn) wouldMisreadStop() bool {
 	return c.side == keepalive.Client && c.mqtt.Left() && c.stream.Unacknowledged() > 0
 }
 
-// A server is what the client's end has noted about the other host.
+// A server is what the client's end has noted about the other host. A restart saves its number.
 type server uint8
 
 const (

@@ -41,6 +41,7 @@ var (
 	pingResponse = []byte{byte(mqtt.PINGRESP) << 4, 0}
 )
 
+// A state says how far the handshake has come. A restart saves its number.
 type state uint8
 
 const (

@@ -16,7 +16,7 @@ const (
 	maxUnmasked = 512
 )
 
-// A kind says what a unit is.
+// A kind says what a unit is. A restart saves its number.
 type kind uint8
 
 const (

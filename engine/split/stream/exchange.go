@@ -26,7 +26,7 @@ type exchange struct {
 	peer []byte
 }
 
-// A postState says how far this end's latest message has got.
+// A postState says how far this end's latest message has got. A restart saves its number.
 type postState uint8
 
 const (

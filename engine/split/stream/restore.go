@@ -14,8 +14,8 @@ import (
 // Restore undoes Save in a new session, and returns the saved streams in their order. [Session.Resume] must precede the
 // next frame. Restore changes nothing if the state is damaged.
 //
-// A stream stays open only if it has a Core, and the budget has room. Any other is closed. If it was still open, it is
-// reset after its written bytes.
+// A stream stays open only if it has a Core or is parked, and the budget has room. Any other is closed. If it was
+// still open, it is reset after its written bytes.
 func (ss *Session) Restore(now time.Duration, saved *carryover.Link) ([]*Stream, error) {
 	if len(ss.streams) > 0 {
 		return nil, errors.New("the session is in use")
@@ -40,7 +40,7 @@ func (ss *Session) Restore(now time.Duration, saved *carryover.Link) ([]*Stream,
 	ss.restoreOrder(now, saved, streams)
 
 	for i, s := range streams {
-		isWanted := saved.Streams[i].Core != nil && !s.closed
+		isWanted := (saved.Streams[i].Core != nil || saved.Streams[i].IsParked) && !s.closed
 		needsMemory := isWanted || !s.out.data.small()
 		hasRoom := needsMemory && s.reserveRestored()
 		if !s.closed && !(isWanted && hasRoom) {
@@ -177,6 +177,9 @@ func isValidStream(s *carryover.Stream) bool {
 	isTLSValid := hasDescription || (len(tls.Description) == 0 && !tls.IsOwed)
 	isExchangeValid := postState(e.OwnState) <= postInFlight && max(len(e.Own), len(e.Peer)) <= MaxAnswer
 	hasEnded := s.IsDetached || s.Out.HasFIN || s.Out.HasReset
+	if s.IsParked && (s.IsOpener || s.Core != nil || s.Place != nil) {
+		return false
+	}
 	return isValidKey(s.Key) && Outcome(s.Outcome) <= NoRoom && (hasEnded || !s.IsClosed) && isTLSValid && isExchangeValid &&
 		isValidSendHalf(&s.Out, s.IsDetached) && isValidReceiveHalf(&s.In)
 }

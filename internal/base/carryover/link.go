@@ -77,6 +77,8 @@ type Stream struct {
 	IsDetached, IsClosed bool
 	// IsInFlight is set if the stream's last frame is unacknowledged.
 	IsInFlight bool
+	// IsParked is set if the peer has opened the stream during the restart. The next process connects it to its server.
+	IsParked bool
 
 	Out       SendHalf
 	In        ReceiveHalf
