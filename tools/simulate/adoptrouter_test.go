@@ -99,11 +99,16 @@ func (r *siteRouter) hasLackedMemory() bool {
 	return slices.ContainsFunc(w.past, isLimit) || slices.ContainsFunc(w.active, func(f *fault) bool { return isLimit(*f) })
 }
 
-// steers reports whether the rules of a running gateway select a connection.
+// steers reports whether the rules of a running or restarting gateway select a connection.
 func (s *site) steers(client, server netip.AddrPort) (selected bool) {
 	s.w.locked(func() {
-		p := s.process
-		selected = p != nil && !p.closed && slices.ContainsFunc(p.steered[server], func(from netip.Prefix) bool { return from.Contains(client.Addr()) })
+		var sources []netip.Prefix
+		if d := s.departure; d != nil {
+			sources = d.process.steered[server]
+		} else if p := s.process; p != nil && !p.closed {
+			sources = p.steered[server]
+		}
+		selected = slices.ContainsFunc(sources, func(from netip.Prefix) bool { return from.Contains(client.Addr()) })
 	})
 	return selected
 }

@@ -25,8 +25,10 @@ type beatCase struct {
 	Heartbeat time.Duration
 	// AdoptsTLS gives the clients TLS, and makes the hub adopt their servers with the certificate.
 	AdoptsTLS bool
-	Faults    []faultSpec
-	Clients   []beatClient
+	// DeviceAddresses also puts those servers on the hub's host, and sets that key.
+	DeviceAddresses bool `json:",omitzero"`
+	Faults          []faultSpec
+	Clients         []beatClient
 }
 
 // A beatClient describes a client and its server.

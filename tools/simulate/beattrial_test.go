@@ -92,6 +92,9 @@ func (t *beatTrial) splitPlan() *plan {
 	p.setUp = t.setUp
 	p.script = t.run
 	p.configure = t.configure
+	if t.DeviceAddresses {
+		p.prepare = t.hostServers
+	}
 	return p
 }
 
@@ -123,18 +126,31 @@ func (t *beatTrial) configure(s *site, c *engine.Config) {
 			c.Sites.Adopt = append(c.Sites.Adopt, conn.server().String())
 			c.Adoptions = append(c.Adoptions, t.fleet.certificate.adoptions(conn.server(), tlsEndsAtSite)...)
 		}
+		setDeviceAddresses(c, t.DeviceAddresses)
 	}
+}
+
+// hostServers gives the hub's host the servers' addresses.
+func (t *beatTrial) hostServers(s *site, g *engine.Gateway) {
+	if s.isHub {
+		addOwnAddresses(s, g, t.serverAddrs()...)
+	}
+}
+
+func (t *beatTrial) serverAddrs() (addrs []netip.Addr) {
+	for _, c := range t.conns {
+		addrs = append(addrs, c.server().Addr())
+	}
+	return addrs
 }
 
 func (t *beatTrial) run(w *world) {
 	w.note("RUN with the plain link: %v", w.plan.plain)
-	var addrs []netip.Addr
 	var ports []uint16
 	for _, c := range t.conns {
-		addrs = append(addrs, c.server().Addr())
 		ports = append(ports, c.server().Port())
 	}
-	devices, servers := t.fleet.lans[0].boot(lanAddr(0, 0, false)), t.fleet.lans[1].boot(addrs...)
+	devices, servers := t.fleet.lans[0].boot(lanAddr(0, 0, false)), t.fleet.lans[1].boot(t.serverAddrs()...)
 	defer devices.powerOff()
 	defer servers.powerOff()
 	slices.Sort(ports)
@@ -287,6 +303,8 @@ func (c *beatCase) allowance() time.Duration {
 			recovery += sec
 		case "blackout", "blackout-one-way", "stall", "set-heartbeat":
 			recovery += 3*sec + 6*c.Link.RTT()
+		case plannedRestart.name: // The run without gateways has no pause.
+			recovery = max(recovery, c.pauseOf(f))
 		case "loss", "bursts":
 			recovery += lossAllowance
 		default: // Only the site can end these faults, and an idle one notices them through its heartbeat.

@@ -42,6 +42,7 @@ const (
 	keptScenarios = "testdata/scenarios"
 	keptAdoptions = "testdata/scenarios/adoption"
 	keptBeats     = "testdata/scenarios/keepalives"
+	keptRestarts  = "testdata/scenarios/restarts"
 )
 
 // A storedCase is a scenario of any family.
@@ -69,6 +70,7 @@ func TestKeptScenarios(t *testing.T) {
 	runKept(t, keptScenarios, fleetBounds, s.checkScenario)
 	runKept(t, keptAdoptions, adoptionBounds, s.checkAdoption)
 	runKept(t, keptBeats, nil, s.checkBeats)
+	runKept(t, keptRestarts, nil, s.checkRestarts)
 }
 
 // runKept runs each scenario of a folder as a subtest, with its bound if it has one.

@@ -29,11 +29,11 @@ type stop struct {
 }
 
 // faultsOf returns the faults that have hit a site or a hub. A change of the settings counts only if it begins a new
-// epoch, and then for all sites.
+// epoch, and then for all sites. A planned restart excuses nothing, so it does not count.
 func (t *trial) faultsOf(site int) (all []fault) {
 	for _, f := range t.w.past {
 		switch {
-		case f.name == "reload", f.name == "set-windows":
+		case f.name == "reload", f.name == "set-windows", f.name == plannedRestart.name:
 		case f.site == site, t.isHub(f.site), beginsEpoch(f):
 			all = append(all, f)
 		}
@@ -102,7 +102,7 @@ func (p *party) stops() []stop {
 	if p.accepted != 0 && p.usesPacketMode() {
 		return nil
 	}
-	return slices.DeleteFunc(p.stopsOf(p.Site), func(s stop) bool {
+	return slices.DeleteFunc(p.possibleStops(), func(s stop) bool {
 		if p.accepted == 0 { // The site need not have known of the stop yet.
 			s.to = p.recovered(p.Site, s.to)
 		}

@@ -127,6 +127,8 @@ func (t *trial) faultOf(spec faultSpec) fault {
 	switch spec.Kind {
 	case "stall":
 		k = stall
+	case plannedRestart.name:
+		k = t.restartNotingOutages()
 	case "policer":
 		k = policer(spec.Rate)
 	case "reload":

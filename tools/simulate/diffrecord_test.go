@@ -92,6 +92,8 @@ type record struct {
 	releases                        []serverRelease
 	// installations has the times at which a site has installed its rules for an adopted server.
 	installations []time.Duration
+	// restartsInOutages has the beginnings of the planned restarts at which an adopted site had no tunnel.
+	restartsInOutages []time.Duration
 }
 
 // expectLocked begins an event of the party.

@@ -128,6 +128,16 @@
 // The tests in beatbill_test.go use the same hosts. They measure the bills, the bytes without sheaf and the time to
 // notice a cut link, and compare small sites with gateways that let all beats cross.
 //
+// # Planned restarts
+//
+// TestPlannedRestarts replaces the faults of a fleet, an adopted fleet and a case of keepalives by up to four planned
+// restarts of any gateway, in a login, a burst, a window or a close. The hosts' packets wait for the next process, and the
+// site's rules stay. The checks above apply, and a planned restart excuses nothing in them. Each session that a twin
+// without gateways completes with one login and without a will must do the same. The hosts' timeouts allow for the pause.
+//
+// The exceptions are those that docs/reference/guarantees.md lists for a restart during an outage. In addition, a
+// connection that a gateway has in a socket of the simulated network is delivered and closed as at a stop.
+//
 // # Kept scenarios
 //
 // TestKeptScenarios runs the stored scenarios that have found a fault, or that need an exception of the two checks.

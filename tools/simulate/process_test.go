@@ -11,6 +11,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"sheaf/engine"
@@ -24,11 +25,12 @@ import (
 type process struct {
 	site     *site
 	gateway  *engine.Gateway
-	cancel   context.CancelFunc
+	cancel   context.CancelCauseFunc
 	exited   chan struct{}
 	device   chan []byte   // device holds the packets that the gateway has not yet read.
 	traffic  chan struct{} // traffic wakes the workers of the splitStack.
 	activity chan struct{} // activity says that a packet may soon pass between the gateway's stacks.
+	hasRead  atomic.Bool   // hasRead is set by the first Read.
 	closed   bool          // closed is set once the port is closed.
 	backlog  chan struct{} // backlog is set while the UDP sockets claim to have unread packets.
 	sockets  []io.Closer
@@ -43,6 +45,7 @@ const deviceQueue = 500
 func (p *process) BatchSize() int { return 4 }
 
 func (p *process) Read(bufs [][]byte, sizes []int) (n int, err error) {
+	p.hasRead.Store(true)
 	for ; n == 0 || n < len(bufs) && len(p.device) > 0; n++ {
 		packet, ok := <-p.device
 		if !ok {
