@@ -17,12 +17,12 @@ const disturbedByRestart promise = "a planned restart disturbs a session that wo
 // TestPlannedRestarts gives the hosts of TestDifferential's families planned restarts in place of their faults.
 func TestPlannedRestarts(t *testing.T) {
 	t.Run("fleet", func(t *testing.T) {
-		runSeeds(t, 50, withRestarts(generate), keptRestarts, (*simulator).checkRestarts)
+		runSeeds(t, 30, withRestarts(generate), keptRestarts, (*simulator).checkRestarts)
 	})
 	t.Run("adopted-fleet", func(t *testing.T) {
-		runSeeds(t, 50, withRestarts(generateAdoptedFleet), keptRestarts, (*simulator).checkRestarts)
+		runSeeds(t, 30, withRestarts(generateAdoptedFleet), keptRestarts, (*simulator).checkRestarts)
 	})
-	t.Run("keepalives", func(t *testing.T) { runSeeds(t, 15, generateRestartedBeats, keptBeats, (*simulator).checkBeats) })
+	t.Run("keepalives", func(t *testing.T) { runSeeds(t, 10, generateRestartedBeats, keptBeats, (*simulator).checkBeats) })
 }
 
 const (

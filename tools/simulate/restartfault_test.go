@@ -99,12 +99,20 @@ func (a *attempt) possibleStops() []stop {
 		case f.name != plannedRestart.name:
 		case isInOutage && (a.isHub(f.site) || isUnanswered):
 			all = append(all, stop{span: span{f.at, f.end()}, gateway: f.site})
-		case a.hasSocketAt(f.site):
+		case a.hasSocketAt(f.site), a.outlastsHandshakeWait(f.at):
 			all = append(all, stop{span: span{f.at, f.end()}, isClean: true, gateway: f.site})
 		}
 	}
 	slices.SortStableFunc(all, func(a, b stop) int { return cmp.Compare(a.from, b.from) })
 	return all
+}
+
+// outlastsHandshakeWait reports whether the link is so slow that the attempt's TLS handshake with a gateway has taken
+// longer than a restart waits for it.
+func (a *attempt) outlastsHandshakeWait(restartAt time.Duration) bool {
+	const wait, handshakeBytes = 3 * sec, 5 * linkMTU
+	isSlow := a.isDecrypted() && a.Link.TransmissionTime(handshakeBytes) >= wait
+	return isSlow && a.began <= restartAt && (a.accepted == 0 || a.accepted > restartAt+wait)
 }
 
 // hasSocketAt reports whether a gateway connects to the attempt's server from a socket of its host.
