@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/internal/testbed/supervisor"
 	"sheaf/e2e/internal/lab"
 	"sheaf/engine/status"
 	"sheaf/internal/testbed/results"
@@ -80,14 +81,15 @@ type fleetScenario struct {
 
 func fleetSetups() []fleetSetup {
 	load, crash := fleetScenario{"load", (*fleetBench).measureLoad}, fleetScenario{"crash", (*fleetBench).measureCrash}
+	carry := fleetScenario{"carry", (*fleetBench).measureCarryOver}
 	ordinary := []fleetScenario{
-		load, {"idle", (*fleetBench).measureIdle}, crash, {"restart", (*fleetBench).measureRestarts}, {"full", (*fleetBench).measureFull},
+		load, {"idle", (*fleetBench).measureIdle}, carry, crash, {"restart", (*fleetBench).measureRestarts}, {"full", (*fleetBench).measureFull},
 	}
 	short, medium, long := pauseScenario(5*time.Second), pauseScenario(30*time.Second), pauseScenario(2*time.Minute)
 	withTLS := []fleetScenario{{"load", (*fleetBench).measureTLSMemory}, {"crash", (*fleetBench).measureReturn}}
 	// Large messages also enlarge each site's codec, for which a full hub has no room.
 	records := []fleetScenario{{"records", (*fleetBench).measureLargestRecords}}
-	crowd := []fleetScenario{{"idle", (*fleetBench).measureCrowd}}
+	crowd := []fleetScenario{{"idle", (*fleetBench).measureCrowd}, carry}
 	aged := []fleetScenario{{"year", (*fleetBench).measureAge}}
 	n := *fleetSites
 	return []fleetSetup{
@@ -176,6 +178,7 @@ type fleetBench struct {
 func startFleetBench(t *testing.T, program string, s fleetSetup, table *fleetTable) *fleetBench {
 	peers := s.size + s.spare
 	h := newFleetHub(t, program, s.gibibytes*manifestMemory, peers, peers).setLoad(s.load)
+	h.Store = supervisor.NewStore(t, 1)
 	h.pin()
 	h.startAndWait()
 	b := &fleetBench{

@@ -134,6 +134,30 @@ func (b *fleetBench) measureRestart(fault string, sig syscall.Signal, talking bo
 	return r
 }
 
+// measureCarryOver restarts the hub as its service does, which must break no connection.
+func (b *fleetBench) measureCarryOver() {
+	before := b.order(fleetOrder{Talking: !b.load.IsCrowd})
+	resident := b.Memory()
+
+	began := time.Now()
+	b.Interrupt()
+	ended := time.Now()
+	oldPeak := b.Cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss << 10
+	b.startAndWait()
+
+	// Only a PUBACK shows that a connection has survived. The sites' own return is that of their tunnels.
+	const row = "restart, all tunnels back after"
+	r := b.awaitReturn(row, fleetOrder{Talking: true, Since: ended, AcknowledgedSince: ended})
+	b.record("restart, the old process ends after", "", "%.1f s", ended.Sub(began).Seconds())
+	b.record(row, "", "%.1f s", r.Last.Sub(began).Seconds())
+	b.check(r.Broken == before.Broken, "restart, connections broken", "0", "%d", r.Broken-before.Broken)
+	b.record("restart, resident memory before / highest in the old process / in the new", "", "%.0f / %.0f / %.0f MB",
+		float64(resident)/1e6, float64(oldPeak)/1e6, float64(b.peakMemory())/1e6)
+	if b.consumer != nil {
+		b.wantNoneLost(r)
+	}
+}
+
 // measureFull starts all sites that the hub knows, which is more than it has memory for. No scenario can follow it.
 func (b *fleetBench) measureFull() {
 	before := b.order(fleetOrder{Talking: true})
