@@ -304,7 +304,7 @@ func (c *beatCase) allowance() time.Duration {
 		case "blackout", "blackout-one-way", "stall", "set-heartbeat":
 			recovery += 3*sec + 6*c.Link.RTT()
 		case plannedRestart.name: // The run without gateways has no pause.
-			recovery = max(recovery, c.pauseOf(f))
+			recovery = max(recovery, c.restartPause())
 		case "loss", "bursts":
 			recovery += lossAllowance
 		default: // Only the site can end these faults, and an idle one notices them through its heartbeat.
@@ -343,6 +343,9 @@ func (t *beatTrial) compareWith(plain *beatTrial) {
 		for r, h := range c.hosts {
 			if plain.conns[i].firstFailure() == nil {
 				h.grace = max(0, t.allowance()-plain.conns[i].hosts[r].margin)
+			}
+			if plain.conns[i].hosts[r].margin == never { // Only a restart's pause makes a busy host ping.
+				h.grace = t.restartPause()
 			}
 		}
 	}

@@ -99,7 +99,17 @@ func generateRestartedBeats(seed uint64) *beatCase {
 	return c
 }
 
-// pauseOf returns how long a planned restart may hold up the hosts' bytes, together with those that directly follow it.
+// restartPause returns how long the case's planned restarts may hold up the hosts' bytes at a time.
+func (c *beatCase) restartPause() (longest time.Duration) {
+	for _, f := range c.Faults {
+		if f.Kind == plannedRestart.name {
+			longest = max(longest, c.pauseOf(f))
+		}
+	}
+	return longest
+}
+
+// pauseOf returns the pause of a planned restart, together with those that directly precede or follow it.
 func (c *beatCase) pauseOf(restart faultSpec) (pause time.Duration) {
 	for _, f := range c.Faults {
 		if f.Kind == plannedRestart.name && (f.At-restart.At).Abs() < restartPatience {
@@ -156,7 +166,8 @@ func (t *trial) disturbances() map[string]string {
 	excused := map[*visit]bool{}
 	for _, a := range t.attempts {
 		client := a.parties[clientRole]
-		excused[a.visit] = excused[a.visit] || len(client.stops()) > 0 || len(client.peer().stops()) > 0
+		returnsAfterOutage := a.isDirect && len(t.restartsInOutages) > 0 && client.mayChangePath()
+		excused[a.visit] = excused[a.visit] || returnsAfterOutage || len(client.stops()) > 0 || len(client.peer().stops()) > 0
 		logins[a.visit]++
 		name := fmt.Sprintf("client %d, session %d", a.number, a.index)
 		switch {
