@@ -50,6 +50,10 @@ func (d *decryption) newTable(p *peers.Peer) *seal.Table {
 		isHubsServer := d.keys.HasAdopted(from) && d.hubs.Has(p) // No route leads to an adopted server.
 		return isHubsServer || d.router.BelongsTo(p.PrefixMap.Load().Local(from), p)
 	}
+	findResumed := c.Resumed
+	c.Resumed = func(client, server netip.AddrPort) *seal.Session {
+		return findResumed(netip.AddrPortFrom(p.PrefixMap.Load().Local(client.Addr()), client.Port()), server)
+	}
 	return seal.NewTable(c, 0) // The lane sizes the table for each epoch.
 }
 

@@ -28,6 +28,7 @@ func (g *Gateway) restartParts() *restart.Gateway {
 		Local:    g.path.local.relayStack(),
 		Network:  g.network.local,
 		TLS:      g.termination.tlsServers,
+		Keys:     g.live.decryption.keys,
 		Permits:  g.path.inbound.permitsConnection,
 		Log:      g.log,
 	}

@@ -1,7 +1,8 @@
 // Package keylog collects the TLS session keys that let lanes decrypt connections
 // for compression. They come from key logs in the SSLKEYLOGFILE format (RFC 9850),
 // and from the servers whose TLS the gateway terminates. [Keys] knows which servers
-// are decrypted, and holds a gateway's keys.
+// are decrypted, and holds a gateway's keys. After a restart, it also holds those
+// of the sessions that the gateway continues, which no key log has.
 //
 // A [Store] indexes secrets by the ClientHello's random, and serves as the
 // gateway's seal.Source. It receives lines from a capture through [Store.Add],

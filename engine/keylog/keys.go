@@ -24,6 +24,7 @@ type Keys struct {
 	store   *Store // store is nil if only the peer has keys.
 	owner   func(parsers.FlowKey) string
 	logs    []*Follower
+	resumed resumedSessions
 }
 
 // OpenKeys starts following the key logs of the [[tls]] tables.
@@ -113,6 +114,7 @@ func (s *Keys) SealConfig() seal.Config {
 		server = netip.AddrPortFrom(server.Addr().Unmap(), server.Port())
 		return s.served[server] || slices.Contains(*s.adopted.Load(), server)
 	}}
+	c.Resumed = s.resumed.find
 	if s.store != nil {
 		c.Secrets = s.store
 	}

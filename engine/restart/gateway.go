@@ -9,6 +9,7 @@ import (
 	"sheaf/engine/adoption/adoptrelay"
 	"sheaf/engine/adoption/packetleg"
 	"sheaf/engine/host/localnet"
+	"sheaf/engine/keylog"
 	"sheaf/engine/routing/peers"
 	"sheaf/engine/split/hosttcp"
 	"sheaf/engine/tlsterm"
@@ -25,6 +26,7 @@ type Gateway struct {
 	// Network is the one for remote clients.
 	Network localnet.Network
 	TLS     tlsterm.Servers
+	Keys    *keylog.Keys
 	Site    *Site // Site is nil unless the gateway can steer adopted servers.
 
 	// Permits reports whether a peer may have a connection between a host behind it and one at this end.

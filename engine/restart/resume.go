@@ -64,7 +64,7 @@ func Resume(g *Gateway, state *carryover.State) {
 			declines = append(declines, r.Decline)
 			continue
 		}
-		runs = append(runs, a.guard(r, run))
+		runs = append(runs, a.guard(r, a.shareKeys(r.Saved, run)))
 	}
 
 	g.Log.Info("continuing the connections of the previous process", "connections", len(runs))

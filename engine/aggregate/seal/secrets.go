@@ -58,4 +58,7 @@ type Config struct {
 	// Trusted reports whether the peer may send from an address, and so may supply keys for that address's
 	// connections. If it is nil, all addresses are trusted.
 	Trusted func(from netip.Addr) bool
+	// Resumed, if set, returns the [Session] between a client behind the peer and a server in this process, or nil.
+	// The caller owns the result and erases it.
+	Resumed func(client, server netip.AddrPort) *Session
 }
