@@ -30,10 +30,15 @@ type userspaceGroup struct {
 }
 
 func startUserspaceGroup(t testing.TB, transport string) *userspaceGroup {
+	return startUserspaceGroupWith(t, transport, "")
+}
+
+// startUserspaceGroupWith gives all three gateways further top-level keys.
+func startUserspaceGroupWith(t testing.TB, transport, keys string) *userspaceGroup {
 	u := &userspaceGroup{t: t, hubs: map[string]*site{}, tables: map[string]string{}, forward: networkOf(t).Free()}
 	dir, server := t.TempDir(), echoServer(t)
 	common := func(name string) string {
-		return fmt.Sprintf("key = %q\ncontrol = 'off'\ncarrier = [%q]\n", filepath.Join(dir, name), transport)
+		return fmt.Sprintf("key = %q\ncontrol = 'off'\ncarrier = [%q]\n", filepath.Join(dir, name), transport) + keys
 	}
 	siteKey := newKey(t, filepath.Join(dir, "site"))
 	for _, name := range []string{"a", "b"} {

@@ -65,7 +65,6 @@ func (g *Gateway) resume() {
 	g.previous = nil
 	defer g.handover.Close()
 
-	g.routing.failover.Continue(state.Hubs)
 	if g.site != nil {
 		g.site.steering.restore(state)
 	}

@@ -109,7 +109,7 @@ func (g *Gateway) setUp(cfg *Config, log *slog.Logger, port Port, network networ
 		g.closers.Push(g.site.Close)
 	}
 
-	if g.routing, err = newRouting(g.path, roster, g.site, &g.firewall); err != nil {
+	if g.routing, err = newRouting(g.path, roster, g.site, &g.firewall, g.previous); err != nil {
 		return err
 	}
 	g.closers.Push(g.routing.Close)

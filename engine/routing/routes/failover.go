@@ -34,6 +34,7 @@ type Failover struct {
 	changes  *peers.Changes
 	log      *slog.Logger
 	onChange func()
+	previous []string
 
 	// mu guards the maps and serialises decisions. It is taken before the route editor's lock.
 	mu     sync.Mutex
@@ -62,6 +63,9 @@ type FailoverConfig struct {
 	Log     *slog.Logger
 	// OnChange is called after peers have changed and the hubs have been selected. It may be nil.
 	OnChange func()
+	// Previous is what [Failover.Selected] has returned in the gateway's previous process. The groups begin with those
+	// hubs, because a moment on standby would end the connections that they still have.
+	Previous []string
 }
 
 // NewFailover returns a Failover that knows no groups yet.
@@ -74,6 +78,7 @@ func NewFailover(c FailoverConfig) *Failover {
 		changes:  c.Changes,
 		log:      c.Log,
 		onChange: c.OnChange,
+		previous: c.Previous,
 		groups:   map[string]*hubGroup{},
 		bypasses: map[*peers.Peer]*bypassState{},
 	}

@@ -19,9 +19,13 @@ type hubGroup struct {
 	timer    *time.Timer
 }
 
-// newHubGroup takes ownership of hubs. It begins with a hub that is connected, if there is one.
-func newHubGroup(name string, hubs []*peers.Peer) *hubGroup {
-	first := max(0, slices.IndexFunc(hubs, func(p *peers.Peer) bool { return p.Tunnel.Status().Remote != nil }))
+// newHubGroup takes ownership of hubs. It begins with a hub that is connected, or else with a previous one, if there is one.
+func newHubGroup(name string, hubs []*peers.Peer, previous []string) *hubGroup {
+	first := slices.IndexFunc(hubs, func(p *peers.Peer) bool { return p.Tunnel.Status().Remote != nil })
+	if first < 0 {
+		first = max(0, slices.IndexFunc(hubs, func(p *peers.Peer) bool { return slices.Contains(previous, p.Name) }))
+	}
+
 	g := &hubGroup{
 		Group:    &peers.Group{Name: name, Hubs: hubs},
 		selected: hubs[first],
@@ -65,7 +69,7 @@ func (f *Failover) Configure(tables []config.Peer) {
 			return cmp.Compare(rank(f.site, a.Name), rank(f.site, b.Name))
 		})
 		if old := f.groups[name]; old == nil || !slices.Equal(old.Hubs, hubs) {
-			f.groups[name] = newHubGroup(name, hubs)
+			f.groups[name] = newHubGroup(name, hubs, f.previous)
 			f.selectHub(f.groups[name])
 		}
 	}
@@ -79,20 +83,6 @@ func (f *Failover) Selected() (hubs []string) {
 		hubs = append(hubs, g.selected.Name)
 	}
 	return hubs
-}
-
-// Continue makes the groups begin with the hubs that the gateway's previous process has used, because those still have
-// its connections. It must be called before the lanes start.
-func (f *Failover) Continue(hubs []string) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for _, g := range f.groups {
-		if i := slices.IndexFunc(g.Hubs, func(p *peers.Peer) bool { return slices.Contains(hubs, p.Name) }); i >= 0 {
-			g.selected = g.Hubs[i]
-			g.selector = newSelector(time.Now(), len(g.Hubs), i)
-			f.selectHub(g)
-		}
-	}
 }
 
 // selectHub steps a group's selector and carries out its decision. The caller holds mu.
