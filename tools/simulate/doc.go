@@ -135,7 +135,7 @@
 // site's rules stay. The checks above apply, and a planned restart excuses nothing in them. Each session that a twin
 // without gateways completes with one login and without a will must do the same. The hosts' timeouts allow for the pause.
 //
-// The exceptions are those that docs/reference/guarantees.md lists: a slow TLS handshake, and a restart during an outage.
+// The exceptions are those that docs/reference/guarantees.md lists: a slow handshake, and a restart during an outage.
 // In addition, a connection that a gateway has in a socket of the simulated network is delivered and closed as at a stop.
 //
 // # Kept scenarios

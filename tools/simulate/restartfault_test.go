@@ -99,7 +99,7 @@ func (a *attempt) possibleStops() []stop {
 		case f.name != plannedRestart.name:
 		case isInOutage && (a.isHub(f.site) || isUnanswered):
 			all = append(all, stop{span: span{f.at, f.end()}, gateway: f.site})
-		case a.hasSocketAt(f.site), a.outlastsHandshakeWait(f.at):
+		case a.hasSocketAt(f.site), a.outlastsHandshakeWait(f):
 			all = append(all, stop{span: span{f.at, f.end()}, isClean: true, gateway: f.site})
 		}
 	}
@@ -107,12 +107,15 @@ func (a *attempt) possibleStops() []stop {
 	return all
 }
 
-// outlastsHandshakeWait reports whether the link is so slow that the attempt's TLS handshake with a gateway has taken
-// longer than a restart waits for it.
-func (a *attempt) outlastsHandshakeWait(restartAt time.Duration) bool {
+// outlastsHandshakeWait reports whether one of the attempt's handshakes with a gateway has taken longer than a restart
+// waits for it. That of TCP waits for a tunnel that is down, and that of TLS for a slow link.
+func (a *attempt) outlastsHandshakeWait(restart fault) bool {
 	const wait, handshakeBytes = 3 * sec, 5 * linkMTU
+	giveUpAt := restart.at + wait
+	hasLateTCP := restart.site == a.Site && giveUpAt < a.connected && a.connected < restart.end()
 	isSlow := a.isDecrypted() && a.Link.TransmissionTime(handshakeBytes) >= wait
-	return isSlow && a.began <= restartAt && (a.accepted == 0 || a.accepted > restartAt+wait)
+	hasLateTLS := isSlow && (a.accepted == 0 || a.accepted > giveUpAt)
+	return a.began <= restart.at && (hasLateTCP || hasLateTLS)
 }
 
 // hasSocketAt reports whether a gateway connects to the attempt's server from a socket of its host.
