@@ -39,7 +39,7 @@ type Failover struct {
 	// mu guards the maps and serialises decisions. It is taken before the route editor's lock.
 	mu     sync.Mutex
 	groups map[string]*hubGroup
-	// bypasses is used only if a withdrawn route lets the packets leave without the tunnel.
+	// bypasses is used only with fallback = "plain".
 	bypasses map[*peers.Peer]*bypassState
 }
 
@@ -178,7 +178,7 @@ func (f *Failover) restartEnd(p *peers.Peer, link *tunnel.PeerStatus) (end time.
 // HoldRoutes keeps the chosen peers' routes in the kernel while the gateway restarts. It does nothing if a withdrawn
 // route refuses its packets, because a site may then be connecting to another hub.
 func (f *Failover) HoldRoutes(chosen func(*peers.Peer) bool) {
-	if !f.tun.WithdrawsRoutes() || config.Refuses(f.tun) {
+	if !f.tun.Plain() {
 		return
 	}
 
