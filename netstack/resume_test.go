@@ -405,3 +405,28 @@ func TestDamagedConnectionIsNotRestored(t *testing.T) {
 		c.Close()
 	}
 }
+
+// A host that faces a closed window probes it ever more rarely.
+func TestClosedWindowOpensAfterARestart(t *testing.T) {
+	if !bubble.Virtual {
+		t.Skip("the probes take minutes to become rare")
+	}
+	bubble.Test(t, func(t *testing.T) {
+		r := newRestartRig(t, 0, nettest.Client4, nettest.Server4)
+		client, server := r.connect()
+		want := bytes.Repeat([]byte("0123456789"), 1<<20)
+		r.running.Go(func() {
+			if err := errors.Join(client.Send(want), client.CloseWrite()); err != nil {
+				t.Error(err)
+			}
+		})
+		time.Sleep(5 * time.Minute)
+
+		r.restart(func() {})
+		began := time.Now()
+		got, _ := readToEnd(server, func() {})
+		if took := time.Since(began); !bytes.Equal(got, want) || took > 3*time.Second {
+			t.Errorf("the server has %d bytes after %v, want the %d that were sent within 3 s", len(got), took, len(want))
+		}
+	})
+}

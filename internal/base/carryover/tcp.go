@@ -16,6 +16,8 @@ type TCP struct {
 	ReceiveNext uint32
 
 	HasSentFIN, HasReceivedFIN bool
+	// OwesWindow is set if the receive buffer was in use, so that the host may be waiting for a larger window.
+	OwesWindow bool
 
 	// These fields hold what the handshake has agreed on (RFC 7323 and RFC 2018).
 	MaxPayload              int

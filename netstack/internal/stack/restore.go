@@ -49,6 +49,10 @@ func (s *Stack) Restore(saved *carryover.TCP) (relay.Stream, error) {
 		return nil, fmt.Errorf("%w: %w", errDamagedTCP, err)
 	}
 	s.deliver(networkProtocol(saved.Local.Addr()), lastSegment(saved))
+
+	if saved.OwesWindow && !saved.HasReceivedFIN {
+		s.owingWindows = append(s.owingWindows, saved)
+	}
 	return c, nil
 }
 
@@ -107,14 +111,21 @@ func acceptance(saved *carryover.TCP) []byte {
 
 // lastSegment repeats the host's window, and its FIN if that has arrived.
 func lastSegment(saved *carryover.TCP) []byte {
-	fields := header.TCPFields{
-		SeqNum:     saved.ReceiveNext,
-		Flags:      header.TCPFlagAck,
-		WindowSize: uint16(saved.SendWindow >> saved.SendScale),
-	}
 	if saved.HasReceivedFIN {
-		fields.Flags |= header.TCPFlagFin
+		return emptySegment(saved, saved.ReceiveNext, header.TCPFlagAck|header.TCPFlagFin)
 	}
+	return emptySegment(saved, saved.ReceiveNext, header.TCPFlagAck)
+}
+
+// windowProbe returns an old segment, which makes gVisor announce its window (RFC 9293 section 3.10.7.4).
+// The host's own next probe may be two minutes away.
+func windowProbe(saved *carryover.TCP) []byte {
+	return emptySegment(saved, saved.ReceiveNext-1, header.TCPFlagAck)
+}
+
+// emptySegment returns one with the host's window.
+func emptySegment(saved *carryover.TCP, sequence uint32, flags header.TCPFlags) []byte {
+	fields := header.TCPFields{SeqNum: sequence, Flags: flags, WindowSize: uint16(saved.SendWindow >> saved.SendScale)}
 	return fromHost(saved, fields, make([]byte, 0, header.TCPOptionsMaximumSize))
 }
 

@@ -67,8 +67,14 @@ func (f *repairFields) queued(ep *tcp.Endpoint) (bytes []byte) {
 // The hosts repeat their segments for the next process.
 func (s *Stack) Freeze() { s.endpoint.isFrozen.Store(true) }
 
-// Thaw undoes Freeze.
-func (s *Stack) Thaw() { s.endpoint.isFrozen.Store(false) }
+// Thaw undoes Freeze, and sends the window updates that the restored connections owe.
+func (s *Stack) Thaw() {
+	s.endpoint.isFrozen.Store(false)
+	for _, saved := range s.owingWindows {
+		s.deliver(networkProtocol(saved.Local.Addr()), windowProbe(saved))
+	}
+	s.owingWindows = nil
+}
 
 // Others returns the connections that are not among the parts, by the addresses of the stack's end and the host.
 func (s *Stack) Others(parts map[carryover.Part]bool) (others [][2]netip.AddrPort) {
@@ -108,6 +114,7 @@ func (p connPart) Freeze(parked func()) {
 func (p connPart) Save(to carryover.Slot) error {
 	c := p.conn
 	end := to.Own
+	unreadAbove := len(end.Unread)
 
 	// gVisor may still be working on the last segments. The state is taken between two of them, with no byte unread.
 	for isSaved := false; !isSaved; {
@@ -120,6 +127,10 @@ func (p connPart) Save(to carryover.Slot) error {
 		if isSaved, err = c.saveEndpoint(end); err != nil {
 			return err
 		}
+	}
+
+	if end.TCP != nil {
+		end.TCP.OwesWindow = len(end.Unread) > unreadAbove
 	}
 	return nil
 }
