@@ -23,8 +23,9 @@ var (
 	errEmptyRecords   = errors.New("too many TLS records in a row have no content")
 )
 
-// Resume returns the decrypted bytes of a session that the gateway's previous process has left. The result owns the
-// stream, unless there is an error. It takes ownership of the saved state, which must never be used again.
+// Resume returns the decrypted bytes of a session that the gateway's previous process has left. The stream is a
+// result of [relay.Resume], which repeats an earlier close_notify as an end of file. The result owns that stream, unless
+// there is an error. Resume takes ownership of the saved state, which must never be used again.
 func Resume(encrypted relay.Stream, saved *carryover.TLS) (relay.Stream, error) {
 	suite := recordcipher.Find(saved.Suite)
 	s := &resumedSession{Stream: encrypted}
@@ -34,11 +35,8 @@ func Resume(encrypted relay.Stream, saved *carryover.TLS) (relay.Stream, error) 
 	s.withheld = saved.Withheld
 	s.recordLimit = saved.RecordLimit
 
-	switch {
-	case saved.HasFailed:
+	if saved.HasFailed {
 		s.err = errFailedEarlier
-	case saved.In.IsClosed:
-		s.err = io.EOF
 	}
 
 	isValid := s.in.prepare() == nil && s.out.prepare() == nil &&

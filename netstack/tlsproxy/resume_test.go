@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"pgregory.net/rapid"
 
@@ -347,6 +348,28 @@ func TestCloseNotifyIsSentOnce(t *testing.T) {
 			if p.gateway.Send([]byte("late")) == nil {
 				t.Error("Send succeeds after the close_notify, want an error")
 			}
+		}
+	})
+}
+
+// The server has answered a client that has half-closed, and sends nothing more.
+func TestUnsentRecordsFollowAHalfClose(t *testing.T) {
+	server, client := settings(t, tls.VersionTLS13)
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t, false, server, client)
+		_ = p.host.CloseWrite()
+		p.deliverAll()
+		_ = p.gateway.Send([]byte("answer"))
+
+		saved := save(t, carryover.PartsOf(p.gateway))
+		saved.Unsent = p.wire.toHost.bytes
+		p.wire.toHost.bytes = nil
+		p.gateway = resume(t, &p.wire, saved)
+		p.deliverAll()
+		synctest.Wait()
+
+		if got, _ := p.hostReads(); string(slices.Concat(got...)) != "answer" || p.err != io.EOF {
+			t.Errorf("the host reads %q and the gateway %v, want the answer and an end of file", got, p.err)
 		}
 	})
 }

@@ -13,7 +13,9 @@ import (
 // on their way to and from that base.
 type Resumed struct {
 	Stream
-	isBroken, isClosed bool
+	isClosed bool
+	// inputErr follows unread, unless the base has further bytes.
+	inputErr error
 	// chain and identity are only saved again.
 	chain    [][]byte
 	identity *carryover.Identity
@@ -37,11 +39,19 @@ func Resume(base Stream, saved *carryover.End) *Resumed {
 		base = endedStream{}
 	}
 	r := &Resumed{
-		Stream: base, isBroken: saved.IsBroken, isClosed: saved.IsClosed, unread: saved.Unread, unsent: saved.Unsent,
+		Stream: base, isClosed: saved.IsClosed, unread: saved.Unread, unsent: saved.Unsent,
 		writing: make(chan struct{}, 1),
 		chain:   saved.Chain, identity: saved.Identity,
 	}
 	r.owed.Store(int64(len(r.unsent)))
+
+	switch {
+	case saved.TLS != nil && saved.TLS.In.IsClosed: // RFC 8446 section 6.1 ignores what follows a close_notify.
+		r.unread = nil
+		r.inputErr = io.EOF
+	case saved.IsBroken:
+		r.inputErr = system.ECONNRESET
+	}
 	return r
 }
 
@@ -60,8 +70,8 @@ func (r *Resumed) TryRead(b []byte) (int, error) {
 		return n, nil
 	}
 	r.unread = nil
-	if r.isBroken {
-		return 0, system.ECONNRESET
+	if r.inputErr != nil {
+		return 0, r.inputErr
 	}
 	return r.Stream.TryRead(b)
 }
