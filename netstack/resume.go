@@ -22,12 +22,18 @@ type Frozen = relay.Frozen
 // Only sheaf itself needs this.
 func NewFrozen(parked func()) *Frozen { return relay.NewFrozen(parked) }
 
+// Flush waits until a reset would discard none of a stream's bytes. A stream that wraps another must have a method of
+// this name that calls it.
+//
+// Only sheaf itself needs this.
+func Flush(s Stream) { relay.Flush(s) }
+
 // A Resumed is a relay of the gateway's previous process whose ends have been rebuilt. Its owner must either splice
 // the streams of the two ends, or call Decline.
 //
 // Only sheaf itself needs this.
 type Resumed struct {
-	// Saved is the state from which the ends have been rebuilt.
+	// Saved is the state from which the ends have been rebuilt. It is nil once the relay runs.
 	//
 	// Only sheaf itself needs this.
 	Saved *carryover.Relay

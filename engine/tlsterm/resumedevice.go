@@ -45,6 +45,9 @@ type savedStream struct {
 	conn *deviceConn
 }
 
+// Flush lets the relay deliver the bytes that a reset would discard.
+func (s savedStream) Flush() { netstack.Flush(s.Stream) }
+
 // Parts implements [carryover.Saver].
 func (s savedStream) Parts() []carryover.Part {
 	return carryover.PartsOf(s.Stream, carryover.SaveFunc(func(to carryover.Slot) error {

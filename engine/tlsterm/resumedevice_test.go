@@ -146,3 +146,31 @@ func TestEveryReasonHasAStoredName(t *testing.T) {
 		t.Errorf("reasons.go declares %d reasons, want %d: add the new one to storedReasons", declared, want)
 	}
 }
+
+// A flushedStream records whether it has been flushed.
+type flushedStream struct {
+	netstack.Stream
+	isFlushed bool
+}
+
+func (s *flushedStream) Flush() { s.isFlushed = true }
+
+// Without the flush, a broker's reset would overtake its last messages.
+func TestResumedDeviceIsFlushed(t *testing.T) {
+	h := newHubProcess(brokerFiles(t), nil)
+	base := new(flushedStream)
+	r := &netstack.Resumed{Saved: &carryover.Relay{Way: &carryover.HubWay{Way: uint8(ways.AtSite)}}}
+	r.Client.Stream = base
+	_, done, err := h.Resume(t.Context(), h.device, r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer done()
+
+	if f, ok := r.Client.Stream.(interface{ Flush() }); ok {
+		f.Flush()
+	}
+	if !base.isFlushed {
+		t.Error("a flush of the relay's end has not reached the device's connection")
+	}
+}
