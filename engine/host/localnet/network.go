@@ -191,7 +191,7 @@ func (c hostUDP) Close() error {
 // FileConn is like [net.FileConn] for a socket of the gateway's previous process. Like DialTCP, it watches the source
 // address of a connection to loopback.
 func (n Network) FileConn(f *os.File) (net.Conn, error) {
-	c, err := net.FileConn(f)
+	c, err := fileConn(f)
 	tcp, isTCP := c.(*net.TCPConn)
 	if !isTCP || n.sources == nil {
 		return c, err
