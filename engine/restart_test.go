@@ -12,12 +12,14 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
+	"weak"
 
 	"sheaf/engine/config"
 	"sheaf/engine/fleet/siteidentity/identitytest"
@@ -280,6 +282,29 @@ func TestSavedConnectionNeedsItsSitesIdentity(t *testing.T) {
 	wantEnd(t, c)
 	if want := "may no longer use its identity"; !strings.Contains(log.String(), want) {
 		t.Errorf("the log lacks %q:\n%s", want, log)
+	}
+}
+
+// The state has the backlogs and the secrets of all connections, and no budget accounts for it.
+func TestResumedConnectionDoesNotHoldTheState(t *testing.T) {
+	t.Parallel()
+	_, broker, address := startSplitPair(t, echoServer(t), "quic", "[split]", "[split]")
+	c := dial(t, address)
+	wantEcho(t, c, []byte("hello"))
+
+	left := broker.leave(t)
+	g, err := (&Gateway{handover: left}).open(broker.g.cfg, new(logtest.Buffer).Logger(), nil, broker.g.network)
+	must(t, err)
+	encoded := weak.Make(&left.State[0])
+	relays := weak.Make(&g.previous.Relays[0])
+	session := weak.Make(&g.previous.Peers[0])
+	*broker = *runGateway(t, g)
+	wantEcho(t, c, []byte("again"))
+
+	runtime.GC()
+	if encoded.Value() != nil || relays.Value() != nil || session.Value() != nil {
+		t.Errorf("the gateway holds the encoded state: %v, its relays: %v, and its session: %v; want none",
+			encoded.Value() != nil, relays.Value() != nil, session.Value() != nil)
 	}
 }
 

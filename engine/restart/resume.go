@@ -65,6 +65,7 @@ func Resume(g *Gateway, state *carryover.State) {
 			continue
 		}
 		runs = append(runs, a.guard(r, a.shareKeys(r.Saved, run)))
+		r.Saved = nil // One relay would otherwise keep the bytes and the secrets of all in memory.
 	}
 
 	g.Log.Info("continuing the connections of the previous process", "connections", len(runs))

@@ -119,7 +119,7 @@ func (s *State) descriptors() (all []*Descriptor) {
 	return all
 }
 
-// Close closes the files, and overwrites the encoded state. The handover may be nil.
+// Close closes the files, and overwrites and frees the encoded state. The handover may be nil.
 func (h *Handover) Close() {
 	if h == nil {
 		return
@@ -128,4 +128,5 @@ func (h *Handover) Close() {
 		_ = f.Close() // Whoever has taken a file over may have closed it.
 	}
 	clear(h.State)
+	*h = Handover{}
 }
