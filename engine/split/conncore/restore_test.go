@@ -14,6 +14,7 @@ import (
 	"sheaf/engine/split/keepalive"
 	"sheaf/engine/split/stream"
 	"sheaf/internal/base/carryover"
+	_ "sheaf/internal/testbed/rapidseed"
 	"sheaf/parsers/parsertest"
 )
 

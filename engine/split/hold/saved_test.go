@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"sheaf/engine/split/stream"
+	_ "sheaf/internal/testbed/rapidseed"
 	"sheaf/parsers/parsertest"
 )
 
