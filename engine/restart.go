@@ -77,6 +77,20 @@ func restartOf(ctx context.Context) *carryover.Restart {
 	return next
 }
 
+// canSave reports whether a restart may save the connections. Otherwise it delivers and closes them, as a stop does.
+func (g *Gateway) canSave() bool {
+	if !netstack.HasStack {
+		return false
+	}
+
+	hasRoom := g.restartParts().HasRoom(g.Memory())
+	if !hasRoom {
+		g.log.Warn("this restart ends the connections that the gateway relays",
+			"why", "the gateway lacks the memory to save their backlog")
+	}
+	return hasRoom
+}
+
 // leave passes the connections on to the next process, in place of a drain. It closes the tunnel and the main port.
 func (g *Gateway) leave(stop *lifecycle.Shutdown, next *carryover.Restart, drainEnd time.Time) {
 	t := g.termination

@@ -37,6 +37,11 @@ func (s *Stack) Others(parts map[carryover.Part]bool) [][2]netip.AddrPort { retu
 // Only sheaf itself needs this.
 func (s *Stack) ResetOthers(parts map[carryover.Part]bool) { s.ip.ResetOthers(parts) }
 
+// Buffered returns the memory that the connections' bytes take beyond their fixed reservations.
+//
+// Only sheaf itself needs this.
+func (s *Stack) Buffered() int64 { return s.memory.Buffered() }
+
 // Freeze makes the stack drop all packets in both directions, so that its connections can be saved or restored.
 // Read still returns the packets that had been queued.
 //

@@ -50,6 +50,7 @@ type wholeStack interface {
 	Relays() []*Relay
 	Others(map[carryover.Part]bool) [][2]netip.AddrPort
 	ResetOthers(map[carryover.Part]bool)
+	Buffered() int64
 	Freeze()
 	HasQueued() bool
 	Thaw()

@@ -83,6 +83,13 @@ func (p *Peer) ExpectRestart() {
 	p.isRestarting = true
 }
 
+// Buffered is [stream.Session.Buffered].
+func (p *Peer) Buffered() int64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.link.Session.Buffered()
+}
+
 // Freeze makes the session outlast the end of the peer's lanes.
 func (p *Peer) Freeze() {
 	p.mu.Lock()

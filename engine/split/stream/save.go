@@ -75,3 +75,11 @@ func (s *Stream) save() carryover.Stream {
 	}
 	return saved
 }
+
+// Buffered returns how many bytes the streams hold in both directions.
+func (ss *Session) Buffered() (bytes int64) {
+	for _, s := range ss.streams {
+		bytes += int64(s.out.data.len() + s.in.data.len())
+	}
+	return bytes
+}
