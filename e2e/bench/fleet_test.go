@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/testbed/supervisor"
 	"sheaf/e2e/internal/lab"
 	"sheaf/engine/status"
 	"sheaf/internal/testbed/results"
+	"sheaf/internal/testbed/supervisor"
 )
 
 var (
