@@ -28,7 +28,9 @@ type Group struct {
 	running sync.WaitGroup
 }
 
-// Splice is like the function [Splice], but resets both ends at once if the group is closed.
+// Splice copies bytes between two ends until both have half-closed. If either breaks, both are reset, after the other
+// has been given all bytes that had arrived from the broken one. If the group is closed, both are reset at once.
+// Splice closes both before it returns.
 func (g *Group) Splice(client, server End, label Label) {
 	r := newRelay(client, server, g.Memory)
 	r.label = label

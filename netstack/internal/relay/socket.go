@@ -108,7 +108,7 @@ func (e *Socket) Send(b []byte) error {
 	return err
 }
 
-// CloseWrite implements [End]. It resets a connection that cannot half-close, which makes [Splice]
+// CloseWrite implements [End]. It resets a connection that cannot half-close, which makes [Group.Splice]
 // end both directions.
 func (e *Socket) CloseWrite() error {
 	if e.frozen.Load() != nil { // The next process finds the end of file again, behind the bytes that it has to send.

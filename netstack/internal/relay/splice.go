@@ -14,7 +14,7 @@ import (
 // the way can have acknowledged. Beyond it, the other host is still sending, and its bytes may cost money.
 const maxDiscarded = 2 << 20
 
-// An End is one of the two connections that [Splice] joins.
+// An End is one of the two connections that [Group.Splice] joins.
 type End interface {
 	// Receive waits for bytes and returns them in a chunk, which the caller must return to the
 	// budget. The error is io.EOF after a half-close. Any other error means that the connection broke.
@@ -26,10 +26,6 @@ type End interface {
 	Flusher
 	Sender
 }
-
-// Splice copies bytes between a and b until both have half-closed. If either breaks, both are reset, after the other
-// has been given all bytes that had arrived from the broken one. It closes both before it returns.
-func Splice(a, b End, memory *budget.Budget) { newRelay(a, b, memory).run() }
 
 // A direction is one half of a splice.
 type direction struct {

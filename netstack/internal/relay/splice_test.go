@@ -117,7 +117,7 @@ func (e *fakeEnd) write(bytes int) {
 	}
 }
 
-func startSplice(a, b End) { go Splice(a, b, budget.New(1<<30, 1<<20)) }
+func startSplice(a, b End) { go newRelay(a, b, budget.New(1<<30, 1<<20)).run() }
 
 // A device has closed, and its server writes to it while the device's upload still waits for a slow link.
 func TestFailedWriteEndsOnlyItsOwnDirection(t *testing.T) {
