@@ -24,8 +24,8 @@ import (
 	"sheaf/netstack/internal/relay"
 )
 
-// patience only keeps a failing test from hanging.
-const patience = time.Minute
+// hangGuard only keeps a failing test from hanging.
+const hangGuard = time.Minute
 
 // A liveEnd is an end on a socket of the kernel, which is read as a relay would read it.
 type liveEnd struct {
@@ -61,7 +61,7 @@ func (e *liveEnd) start(end relay.End) {
 
 func (e *liveEnd) expect(want string) {
 	e.t.Helper()
-	defer time.AfterFunc(patience, e.Reset).Stop()
+	defer time.AfterFunc(hangGuard, e.Reset).Stop()
 	var got string
 	for more := range e.received {
 		got += more
@@ -102,7 +102,7 @@ func listen(t *testing.T, network, address string) net.Listener {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { l.Close() })
-	timer := time.AfterFunc(patience, func() { l.Close() })
+	timer := time.AfterFunc(hangGuard, func() { l.Close() })
 	t.Cleanup(func() { timer.Stop() })
 	return l
 }
@@ -112,7 +112,7 @@ func dialUpstream(t *testing.T, address string) *liveEnd {
 	u := &Upstream{Address: address, TLS: func(UpstreamClient) (*tls.Config, error) {
 		return &tls.Config{InsecureSkipVerify: true, ClientSessionCache: tls.NewLRUClientSessionCache(1)}, nil
 	}}
-	c, err := Connect(t.Context(), u, netip.AddrPort{}, netip.AddrPort{}, patience)
+	c, err := Connect(t.Context(), u, netip.AddrPort{}, netip.AddrPort{}, hangGuard)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -177,7 +177,7 @@ func startOpenSSL(t *testing.T, arguments string) *openSSL {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	_ = stdout.(*os.File).SetDeadline(time.Now().Add(patience))
+	_ = stdout.(*os.File).SetDeadline(time.Now().Add(hangGuard))
 
 	o := &openSSL{t: t, input: os.NewFile(uintptr(fds[0]), "input"), output: bufio.NewScanner(stdout)}
 	t.Cleanup(func() {

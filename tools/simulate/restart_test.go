@@ -28,8 +28,8 @@ func TestPlannedRestarts(t *testing.T) {
 const (
 	// longestPause is the longest time between two processes.
 	longestPause = 3 * sec
-	// restartPatience is the shortest timeout of a host. It covers the old process's last steps, the pause and a new epoch.
-	restartPatience = 20 * sec
+	// restartTimeout is the shortest timeout of a host. It covers the old process's last steps, the pause and a new epoch.
+	restartTimeout = 20 * sec
 )
 
 // withRestarts returns a generator whose scenarios have planned restarts, and no other reason to end a connection.
@@ -60,15 +60,15 @@ func withRestarts(generate func(uint64) *scenario) func(uint64) *scenario {
 
 // allowPause lengthens the timeouts that a pause of the link would exceed too.
 func (g *generator) allowPause(c *clientSpec) {
-	patience := restartPatience + g.timeout(0)
-	c.DialTimeout += patience
-	c.WelcomeTimeout += patience
-	c.PongWithin += patience
-	c.Leniency += patience
-	c.IdleCut += onlyIf(c.IdleCut > 0, patience)
+	extra := restartTimeout + g.timeout(0)
+	c.DialTimeout += extra
+	c.WelcomeTimeout += extra
+	c.PongWithin += extra
+	c.Leniency += extra
+	c.IdleCut += onlyIf(c.IdleCut > 0, extra)
 	for r := range c.Ends {
 		c.Ends[r].Refuses = false
-		c.Ends[r].TCPKeepalive += onlyIf(c.Ends[r].TCPKeepalive > 0, patience/3) // TCP gives up after three probes.
+		c.Ends[r].TCPKeepalive += onlyIf(c.Ends[r].TCPKeepalive > 0, extra/3) // TCP gives up after three probes.
 	}
 }
 
@@ -112,7 +112,7 @@ func (c *beatCase) restartPause() (longest time.Duration) {
 // pauseOf returns the pause of a planned restart, together with those that directly precede or follow it.
 func (c *beatCase) pauseOf(restart faultSpec) (pause time.Duration) {
 	for _, f := range c.Faults {
-		if f.Kind == plannedRestart.name && (f.At-restart.At).Abs() < restartPatience {
+		if f.Kind == plannedRestart.name && (f.At-restart.At).Abs() < restartTimeout {
 			pause += f.Length + 3*sec + 10*c.Link.RTT()
 		}
 	}

@@ -31,7 +31,7 @@ type Visits struct {
 	FollowStay bool
 }
 
-// IsProblem reports whether the visits are more than the client's habit.
+// IsProblem reports whether the visits show a server that turns the client away.
 func (v *Visits) IsProblem() bool { return v.HaveErrors || v.FollowStay }
 
 // A visitRun counts a client's visits since the last sign that the server serves it.
