@@ -5,6 +5,8 @@ package engine
 import (
 	"bytes"
 	"crypto/tls"
+	"fmt"
+	"path/filepath"
 	"testing"
 )
 
@@ -37,4 +39,35 @@ func TestTerminatedTLSStaysDecryptedAfterBothRestart(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The lanes decrypt only a connection whose handshake they have seen, and they forget it when both gateways restart.
+func TestRestartEndsConnectionsThatWouldStayEncrypted(t *testing.T) {
+	const table = "\n[[tls]]\nserver = ['10.2.0.10:1883']\n"
+	for _, mode := range []string{"", "[split]"} {
+		t.Run("key log"+mode, func(t *testing.T) {
+			t.Parallel()
+			keyLog := fmt.Sprintf("keylog = %q\n", filepath.Join(t.TempDir(), "keys"))
+			clients, broker, address := startSplitPair(t, echoServer(t), "quic", mode+table, mode+table+keyLog)
+			c := dial(t, address)
+			wantEcho(t, c, []byte("hello"))
+
+			clients.restart(t)
+			wantEcho(t, c, []byte("the broker's gateway still has the keys"))
+			broker.restart(t)
+			wantEnd(t, c)
+		})
+	}
+
+	t.Run("new table", func(t *testing.T) {
+		t.Parallel()
+		texts, address := userspaceTexts(t, echoServer(t), "quic")
+		clients := start(t, texts[0]+"[split]")
+		waitUp(t, clients, start(t, texts[1]+"[split]"))
+		c := dial(t, address)
+		wantEcho(t, c, []byte("hello"))
+
+		clients.resume(t, parseChanged(t, texts[0]+"[split]", "[split]", "[split]"+table), clients.leave(t))
+		wantEnd(t, c)
+	})
 }

@@ -20,6 +20,7 @@ import (
 type Keys struct {
 	servers []string
 	served  map[netip.AddrPort]bool
+	logged  []netip.AddrPort // logged has the servers whose keys come from a key log.
 	adopted atomic.Pointer[[]netip.AddrPort]
 	store   *Store // store is nil if only the peer has keys.
 	owner   func(parsers.FlowKey) string
@@ -46,6 +47,7 @@ func OpenKeys(tables []config.TLS, log *slog.Logger) (*Keys, error) {
 			s.openStore()
 		}
 		if t.KeyLog != "" {
+			s.logged = append(s.logged, servers...)
 			s.follow(t, log)
 		}
 	}
@@ -104,6 +106,9 @@ func (s *Keys) HasAdopted(a netip.Addr) bool {
 		return server.Addr() == a.Unmap()
 	})
 }
+
+// HasKeyLog reports whether this gateway reads a server's keys from a key log.
+func (s *Keys) HasKeyLog(server netip.AddrPort) bool { return slices.Contains(s.logged, server) }
 
 // HasServers reports whether any server is decrypted.
 func (s *Keys) HasServers() bool { return len(s.served)+len(*s.adopted.Load()) > 0 }

@@ -50,7 +50,9 @@ func Depart(g *Gateway, isMoving func(client netip.Addr) bool) *Departure {
 func (d *Departure) survey() (keepsAll bool) {
 	d.kept = make(map[carryover.Part]bool)
 	for _, r := range d.relays() {
-		d.keep(r.Bases())
+		if !d.needsKeyLog(r) {
+			d.keep(r.Bases())
+		}
 	}
 
 	keepsAll = true
@@ -81,7 +83,8 @@ func (d *Departure) Freeze() {
 	d.kept = make(map[carryover.Part]bool)
 	for _, r := range d.relays() {
 		client, _ := r.Addrs()
-		if d.isMoving(client.Addr()) || !r.Freeze() {
+		mustEnd := d.isMoving(client.Addr()) || d.needsKeyLog(r)
+		if mustEnd || !r.Freeze() {
 			d.closed++
 			continue
 		}

@@ -20,6 +20,8 @@
 //
 //   - A connection cannot be saved during its handshakes with the gateway, or if one of its ends is a socket of a
 //     network that the program has supplied, or of vsock. The same holds for a TLS session whose cipher is no AEAD.
+//   - A connection that the gateway decrypts with its key log is closed, because the lanes' keys are not saved.
+//   - If the tunnel is down, a client in packet mode learns of such an end only when it next sends.
 //   - A connection that breaks in the milliseconds before step 3 is reset without its last bytes.
 //   - A host's segments that have arrived out of order are dropped, and its TCP repeats them.
 //   - Datagrams of UDP and the connection of a bridge are not carried over.

@@ -1,9 +1,21 @@
 package restart
 
 import (
+	"slices"
+
 	"sheaf/engine/aggregate/seal"
+	"sheaf/engine/split"
 	"sheaf/internal/base/carryover"
+	"sheaf/netstack"
 )
+
+// needsKeyLog reports whether the lanes decrypt a relay's connection with keys from a key log. The next process could not
+// find those keys without the handshake, so the client must connect again.
+func (d *Departure) needsKeyLog(r *netstack.Relay) bool {
+	_, server := r.Addrs()
+	isLogged := func(base carryover.Part) bool { return d.Keys.HasKeyLog(split.ServerOf(base)) }
+	return d.Keys.HasKeyLog(server) || slices.ContainsFunc(r.Bases(), isLogged)
+}
 
 // shareKeys returns a relay's function so that the lanes have the keys of its client's TLS while it runs. A peer that
 // has restarted too has lost them, and the session would then cross the link uncompressed for the rest of its life.

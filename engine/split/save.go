@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"sheaf/engine/split/keepalive"
 	"sheaf/internal/base/carryover"
 	"sheaf/netstack"
 )
@@ -69,10 +68,7 @@ func (p connPart) Save(to carryover.Slot) error {
 	to.Own.IsClosed = c.core.InputHasEnded()
 	peer.saved = append(peer.saved, c.core)
 
-	to.Relay.From, to.Relay.To = key.Local, peer.remoteOf(key)
-	if c.side == keepalive.Broker {
-		to.Relay.From, to.Relay.To = to.Relay.To, to.Relay.From
-	}
+	to.Relay.From, to.Relay.To = p.addrs()
 	return nil
 }
 

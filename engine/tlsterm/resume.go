@@ -16,16 +16,16 @@ import (
 )
 
 // This file decides whether the [[tls]] and [[upstream]] tables still permit a connection of the gateway's previous
-// process. A restart is the only way to change those tables, so the connections of a changed table end.
+// process. A restart is the only way to change those tables, so the connections of a changed table end. That
+// includes a table without a certificate, because the lanes decrypt only the connections whose handshake they have seen.
 
 // digestTables returns a digest of the tables that serve each address.
 func digestTables(cfg *config.Config) map[netip.AddrPort]string {
 	digests := make(map[netip.AddrPort]string)
 	for _, t := range cfg.TLS {
-		if servers, _ := config.TLSServers(&t); t.Certificate != "" {
-			t.Servers = nil
-			addDigest(digests, servers, t)
-		}
+		servers, _ := config.TLSServers(&t)
+		t.Servers = nil
+		addDigest(digests, servers, t)
 	}
 	for _, u := range cfg.Upstreams {
 		servers := u.Addresses()
