@@ -23,6 +23,7 @@ const saveTimeout = 30 * time.Second
 func (g *Gateway) restartParts() *restart.Gateway {
 	parts := &restart.Gateway{
 		Peers:    g.path.peers,
+		Router:   g.router,
 		Hosts:    g.termination.hosts,
 		Adoption: g.adoption,
 		Local:    g.path.local.relayStack(),

@@ -104,9 +104,7 @@ func (d *Departure) Freeze() {
 	})
 	d.drainLate(surveyed)
 
-	for _, s := range d.stacks() {
-		s.ResetOthers(d.kept)
-	}
+	d.resetOthers()
 	for _, p := range d.Peers.All() {
 		p.Split.Freeze()
 	}

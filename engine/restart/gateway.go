@@ -11,6 +11,7 @@ import (
 	"sheaf/engine/host/localnet"
 	"sheaf/engine/keylog"
 	"sheaf/engine/routing/peers"
+	"sheaf/engine/routing/routes"
 	"sheaf/engine/split/hosttcp"
 	"sheaf/engine/tlsterm"
 	"sheaf/netstack"
@@ -19,6 +20,7 @@ import (
 // A Gateway has the parts in which a gateway's connections end.
 type Gateway struct {
 	Peers    *peers.Set
+	Router   *routes.Router
 	Hosts    *hosttcp.Terminator
 	Adoption *adoptrelay.Hub
 	// Local is the stack of userspace mode or of the [[tls]] and [[upstream]] tables, or nil.
