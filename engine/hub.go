@@ -47,8 +47,16 @@ func (h *hubRole) Run(ctx context.Context) {
 
 // poll does the hub's periodic work. The hub may be nil.
 func (h *hubRole) poll() {
-	if h != nil && h.path.network.isHost() && h.path.hasSilentSite() {
+	if h == nil {
+		return
+	}
+	if h.path.network.isHost() && h.path.hasSilentSite() {
 		h.desertions.Wake()
+	}
+
+	hasReplicas := h.replicas.Others() > 0
+	for _, p := range h.path.peers.All() {
+		p.Settings.ReportReplicas(hasReplicas)
 	}
 }
 

@@ -84,12 +84,24 @@ func (g *Gateway) canSave() bool {
 		return false
 	}
 
-	hasRoom := g.restartParts().HasRoom(g.Memory())
-	if !hasRoom {
-		g.log.Warn("this restart ends the connections that the gateway relays",
-			"why", "the gateway lacks the memory to save their backlog")
+	var why string
+	switch {
+	case slices.ContainsFunc(g.path.peers.All(), g.isReplicatedHub):
+		why = "the hub has replicas, and the next process may reach another one"
+	case !g.restartParts().HasRoom(g.Memory()):
+		why = "the gateway lacks the memory to save their backlog"
+	default:
+		return true
 	}
-	return hasRoom
+	g.log.Warn("this restart ends the connections that the gateway relays", "why", why)
+	return false
+}
+
+// isReplicatedHub reports whether this gateway dials a peer that has replicas. A peer that only connects to it
+// has no say in its restart.
+func (g *Gateway) isReplicatedHub(p *peers.Peer) bool {
+	table := g.live.roster.Settings(p)
+	return table != nil && table.Endpoint != "" && p.Settings.PeerHasReplicas()
 }
 
 // leave passes the connections on to the next process, in place of a drain. It closes the tunnel and the main port.

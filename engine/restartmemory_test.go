@@ -1,3 +1,5 @@
+//go:build linux && !slim
+
 package engine
 
 import (

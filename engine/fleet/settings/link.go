@@ -44,7 +44,8 @@ type Link struct {
 	ownPaths   pathsWriter
 	inbox      inbox
 
-	bridge bridgeNotes
+	bridge   bridgeNotes
+	replicas replicaNotes
 }
 
 // An inbox holds the last things that a hub has sent.
@@ -182,6 +183,7 @@ func (l *Link) Begin(wake func()) {
 	l.reconnectDue = false
 	l.ownPaths.begin()
 	l.bridge = bridgeNotes{own: l.bridge.own}
+	l.replicas = replicaNotes{own: l.replicas.own}
 	l.wakeWriter = wake
 }
 
@@ -196,6 +198,7 @@ func (l *Link) AppendNotes(dst []byte) []byte {
 		dst = l.ownPaths.appendDue(dst, !l.ownWritten, l.wakeWriter)
 	}
 	dst = l.bridge.append(dst)
+	dst = l.replicas.append(dst)
 	if l.wakeSite != nil && !l.ownWritten {
 		l.ownWritten = true
 		dst = wire.AppendNote(dst, wire.Note{Kind: wire.NoteReport, Body: appendReport(nil, l.own)})
@@ -224,6 +227,8 @@ func (l *Link) Receive(n wire.Note) error {
 	switch {
 	case n.Kind == wire.NoteBridge:
 		return l.bridge.receive(n.Body)
+	case n.Kind == wire.NoteReplicas:
+		return l.replicas.receive(n.Body)
 	case n.Kind == wire.NoteReport:
 		r, err := parseReport(n.Body)
 		if err != nil {
