@@ -202,7 +202,7 @@ func TestOnlyHandshakesHaveNoParts(t *testing.T) {
 		_ = tls.Client(&deviceConn{site: c}, &tls.Config{InsecureSkipVerify: true}).Handshake()
 		time.Sleep(reportDelay - 1)
 		check("before the report", c, false)
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		check("after the report", c, true)
 	})
 }
