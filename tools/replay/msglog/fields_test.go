@@ -53,6 +53,8 @@ var namedFields = []struct{ log, fields, want string }{
 	{rows(2, "@,a/b,41,0,False"), "payload=3,topic=2", "2: |a/b|41"},
 	{rows(2, "@,a/b,41,0,False"), "topic=2", "2: |a/b|41,0,False"},
 	{rows(2, "@,x,y"), "topic=,payload=3", "2: |data|y"},
+	{"a/b,41,0,1700000000.5\na/c,42,0,1700000001.5", "topic=1,payload=2", "2: |a/c|42"},
+	{"m/s,41,1700000000.5\nm/s,42,1700000001.5", "topic=", "2: |data|m/s,42,1700000001.5"},
 	{"a/b,0.5,x\na/c,1.5,y", "topic=1,time=2,payload=3", "2: |a/c|y"},
 	{"19/01/2026;08:00;a/b;x\n20/01/2026;07:00;a/c;y", "date=1,time=2,topic=3,payload=4", "2: |a/c|y"},
 	{"19/01/2026;08:00;x;a/b\n20/01/2026;07:00;y;a/c", "topic=3,payload=2", "2: |a/c|y"},

@@ -2,6 +2,7 @@ package msglog
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -130,6 +131,23 @@ func (g *grid) findHeader() {
 // isData reports whether a line is known to be a row of data, even if a cell reads like a name. The grid may be nil.
 func (g *grid) isData(line int) bool {
 	return g != nil && g.hasTime && line > g.first && slices.ContainsFunc(g.rows[line-1], isTimeValue)
+}
+
+// checkColumns fails for a recorder's log without a header, unless the user has named its columns. Values cannot tell
+// its payload from its QoS or its delay, and the whole row would be far larger than the message.
+func (g *grid) checkColumns(names Fields) error {
+	if g.header != nil || names.states(roleTopic) || names.states(rolePayload) {
+		return nil
+	}
+
+	c, hasTopics := g.column(func(cell string) bool {
+		return strings.Contains(cell, "/") && !isTimeValue(cell) && !json.Valid([]byte(cell))
+	})
+	if !hasTopics {
+		return nil
+	}
+	return fmt.Errorf("this looks like CSV without a header, with topics in column %d; name the columns with "+
+		"--fields topic=%[1]d,payload=NUMBER, or add --fields topic= if each whole row is a message", c+1)
 }
 
 // table returns the format that reads the grid.

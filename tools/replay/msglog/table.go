@@ -176,6 +176,9 @@ func tableWithoutTopic(t *text, lines []string, g *grid, refusal error) (f forma
 	case widest != nil && (g == nil || len(widest.names) >= len(g.header)): // A narrower line is a title.
 		return widest.table(t), true, nil
 	case g != nil && refusal == nil, widest != nil:
+		if err := g.checkColumns(t.names); err != nil {
+			return nil, true, err
+		}
 		return g.table(t), true, nil
 	}
 	return nil, true, refusal
