@@ -25,7 +25,7 @@ func NewSocket(c net.Conn) *Socket { return relay.NewSocket(c) }
 // Only sheaf itself needs this.
 type SocketRelay struct {
 	memory  *budget.Budget
-	spliced relay.Group
+	spliced *relay.Group
 }
 
 // hostsLabel is that of the relays that the gateway splices itself. Their ends show their addresses.
@@ -35,9 +35,8 @@ var hostsLabel = relay.Label{Owner: carryover.Hosts}
 //
 // Only sheaf itself needs this.
 func NewSocketRelay(memory int64) *SocketRelay {
-	r := &SocketRelay{memory: budget.New(memory, memory)}
-	r.spliced.Memory = r.memory
-	return r
+	b := budget.New(memory, memory)
+	return &SocketRelay{memory: b, spliced: &relay.Group{Memory: b}}
 }
 
 // SetPool makes the relay share its memory with the rest of a gateway, as StackConfig.Pool does for a
