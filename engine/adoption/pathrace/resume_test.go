@@ -136,6 +136,8 @@ func TestResumedConnectionIsRelayedAndSavedAgain(t *testing.T) {
 
 		c.Close()
 		time.Sleep(sec)
+		w.Server.mu.Lock()
+		defer w.Server.mu.Unlock()
 		if len(w.conns.byClient) > 0 {
 			t.Error("the server still has the connection after its end")
 		}
