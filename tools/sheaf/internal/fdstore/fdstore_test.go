@@ -201,3 +201,25 @@ func TestTakeLeavesOtherDescriptorsAlone(t *testing.T) {
 	}
 	must(t, file.Close())
 }
+
+func TestCheckNeedsRoomForACopyOfEachFile(t *testing.T) {
+	_, slot := reserve(t, 1)
+	defer slot.Cancel()
+	h, _ := newHandover(t, 100)
+	defer h.Close()
+
+	var original unix.Rlimit
+	must(t, unix.Getrlimit(unix.RLIMIT_NOFILE, &original))
+	defer func() { must(t, unix.Setrlimit(unix.RLIMIT_NOFILE, &original)) }()
+
+	open, err := os.ReadDir("/proc/self/fd")
+	must(t, err)
+	const slack = 20 // The stand-in for the service manager opens and closes files in this process too.
+	needed := uint64(2*len(open) + spareFiles)
+	for limit, fits := range map[uint64]bool{needed + slack: true, needed - slack: false} {
+		must(t, unix.Setrlimit(unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: limit, Max: original.Max}))
+		if err := slot.Check(); (err == nil) != fits || errors.Is(err, ErrNoStore) {
+			t.Errorf("with %d open files and a limit of %d, the error is %v; want them to fit: %v", len(open), limit, err, fits)
+		}
+	}
+}

@@ -23,6 +23,8 @@ const (
 	maxRights = 253
 	// sendBuffer has room for more files than a process can open. Each message counts as about 800 bytes.
 	sendBuffer = 16 << 20
+	// spareFiles is for the connections that arrive after a check, and for the files of the next process's start.
+	spareFiles = 256
 )
 
 // A Slot is a place in the store for one handover. It ends with one call to [Slot.Leave] or [Slot.Cancel].
@@ -59,9 +61,28 @@ func Reserve(ctx context.Context) (*Slot, error) {
 
 // Check fails with [ErrNoStore] unless the service manager has the socket. systemd does not answer a request, and
 // newer versions close a refused descriptor in the background, so call Check as late as possible.
+// It also fails if the process has too many open files for a handover.
 func (s *Slot) Check() error {
 	if send(s.socket, []byte{0}) != nil {
 		return ErrNoStore
+	}
+	return checkOpenFiles()
+}
+
+// checkOpenFiles fails unless the process may open each of its files twice. Package net copies a socket's descriptor
+// when it is saved, and again when it is restored.
+func checkOpenFiles() error {
+	var limit unix.Rlimit
+	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {
+		return fmt.Errorf("reading the limit of open files: %w", err)
+	}
+	open, err := os.ReadDir("/proc/self/fd")
+	if err != nil {
+		return fmt.Errorf("counting the open files: %w", err)
+	}
+
+	if needed := uint64(2*len(open) + spareFiles); needed > limit.Cur {
+		return fmt.Errorf("a handover needs %d open files, but the limit is %d; raise LimitNOFILE", needed, limit.Cur)
 	}
 	return nil
 }
