@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"sheaf/engine/bill"
-	"sheaf/engine/billing"
+	"sheaf/engine/bill/ledger"
 	"sheaf/engine/config"
 	"sheaf/engine/observe"
 	"sheaf/engine/status"
@@ -44,7 +44,7 @@ func (a *account) configure(cfg *Config) error {
 	if cfg.BillingDay != nil {
 		day = *cfg.BillingDay
 	}
-	return a.path.peers.Bills.Configure(billing.Config{
+	return a.path.peers.Bills.Configure(ledger.Config{
 		Day:       day,
 		Tariff:    cfg.Tariff(),
 		BillsFile: config.BillsPath(cfg),

@@ -48,7 +48,7 @@
 //	restart              the steps that carry the connections over a restart
 //	bridge               a site's own broker
 //	observe, health      evidence about the traffic, and the verdicts on it
-//	billing, bill        the account of the month, and its tariffs and file
+//	bill                 the account of the month, and its tariffs and file
 //	status, logs         what the gateway reports
 //	admin, control       the control socket and the metrics, and their client
 //	page                 the status page

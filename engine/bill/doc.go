@@ -1,5 +1,5 @@
 // Package bill holds the terms in which a metered link is accounted: prices, billing months, and the
-// month file. Package billing builds a gateway's ledger from them.
+// month file. Its subfolder ledger keeps a gateway's account in these terms.
 //
 //   - A [Tariff] converts bytes to money.
 //   - A [Calendar] decides which billing month bytes are counted in. A month begins on a [Day] in UTC.

@@ -5,7 +5,7 @@ import (
 	"encoding/hex"
 
 	"sheaf/engine/bill"
-	"sheaf/engine/billing"
+	"sheaf/engine/bill/ledger"
 	"sheaf/engine/config"
 )
 
@@ -14,11 +14,11 @@ const keyIDSize = 10
 
 // registerBills gives the ledger the keys and tariffs of registered peers.
 func (s *Set) registerBills(cfg *config.Config, peers []config.Peer) {
-	terms := make([]billing.Terms, len(peers))
+	terms := make([]ledger.Terms, len(peers))
 	for i := range peers {
 		p := &peers[i]
 		tariff := bill.NewTariff(cmp.Or(p.Price, cfg.Price), cmp.Or(p.Budget, cfg.PeerBudget))
-		terms[i] = billing.Terms{Name: p.Name, Tariff: tariff, Meter: &s.ByName(p.Name).billMeter}
+		terms[i] = ledger.Terms{Name: p.Name, Tariff: tariff, Meter: &s.ByName(p.Name).billMeter}
 		for _, key := range config.TunnelPeer(p).Fingerprints {
 			terms[i].Keys = append(terms[i].Keys, hex.EncodeToString(key[:keyIDSize]))
 		}

@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 
 	"sheaf/engine/adoption/adoptrelay"
-	"sheaf/engine/billing"
+	"sheaf/engine/bill/ledger"
 	"sheaf/engine/config"
 	"sheaf/engine/config/setkeys"
 	"sheaf/engine/fleet/settings"
@@ -82,8 +82,8 @@ type Peer struct {
 	isBehindPeer func(netip.Addr) bool
 
 	// bills is the set's ledger, whose lock guards billMeter.
-	bills     *billing.Ledger
-	billMeter billing.Meter
+	bills     *ledger.Ledger
+	billMeter ledger.Meter
 }
 
 // Role is what failover has decided for one peer.

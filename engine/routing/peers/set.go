@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"sheaf/engine/adoption/adoptrelay"
-	"sheaf/engine/billing"
+	"sheaf/engine/bill/ledger"
 	"sheaf/engine/config"
 	"sheaf/engine/config/setkeys"
 	"sheaf/engine/config/sitekeys"
@@ -39,7 +39,7 @@ type (
 type Set struct {
 	*Registry
 	// Bills has a bill for each configured peer. Every look at a peer's totals updates it.
-	Bills *billing.Ledger
+	Bills *ledger.Ledger
 
 	// adoption serves the peers' adopted servers. It may be nil.
 	adoption *adoptrelay.Hub
@@ -73,7 +73,7 @@ type Set struct {
 // NewSet returns a set that keeps its peers in r, and reports their number to memory. The relay for their adopted
 // servers may be nil.
 func NewSet(r *Registry, memory *limit.ProcessBudget, adoption *adoptrelay.Hub, log *slog.Logger) *Set {
-	return &Set{Registry: r, Bills: billing.NewLedger(log), memory: memory, adoption: adoption, log: log}
+	return &Set{Registry: r, Bills: ledger.New(log), memory: memory, adoption: adoption, log: log}
 }
 
 // put registers a peer or replaces its keys. A new peer carries nothing until it is configured.

@@ -1,4 +1,4 @@
-// Package billing keeps a gateway's only account of its link by month.
+// Package ledger keeps a gateway's only account of its link by month.
 //
 //	total = the sum of the peers' bills + the rest
 //
@@ -9,4 +9,4 @@
 //
 // If billing_day changes, and the new day has passed since the count started, the whole count becomes last month's
 // bill. In a site's first ten minutes, only JSON, CSV and the metrics have a forecast, and it is far too low.
-package billing
+package ledger

@@ -1,4 +1,4 @@
-package billing
+package ledger
 
 import (
 	"log/slog"
@@ -58,8 +58,8 @@ type Ledger struct {
 	monthFault string
 }
 
-// NewLedger returns a ledger that counts in memory until it is configured with a file.
-func NewLedger(log *slog.Logger) *Ledger {
+// New returns a ledger that counts in memory until it is configured with a file.
+func New(log *slog.Logger) *Ledger {
 	return &Ledger{log: log, sheet: sheet{Peers: map[string]*entry{}}, formerKeys: map[string]string{}}
 }
 

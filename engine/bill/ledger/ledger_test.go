@@ -1,4 +1,4 @@
-package billing
+package ledger
 
 import (
 	"fmt"
@@ -47,7 +47,7 @@ func newHub(t testing.TB, date string, stored bool) *hub {
 }
 
 func (h *hub) start() {
-	h.Ledger, h.up, h.meters = NewLedger(slog.New(slog.NewTextHandler(&h.logged, nil))), 0, map[string]*Meter{}
+	h.Ledger, h.up, h.meters = New(slog.New(slog.NewTextHandler(&h.logged, nil))), 0, map[string]*Meter{}
 	h.reload()
 }
 
