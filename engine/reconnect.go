@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"sheaf/engine/observe/conntrack"
 	"sheaf/engine/routing/peers"
+	"sheaf/engine/split/conntrack"
 	"sheaf/engine/status"
 	"sheaf/netstack"
 )

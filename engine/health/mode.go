@@ -6,8 +6,8 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/host/localnet"
-	"sheaf/engine/observe/conntrack"
 	"sheaf/engine/split"
+	"sheaf/engine/split/conntrack"
 	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
 )

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine/observe/conntrack"
 	"sheaf/engine/split"
+	"sheaf/engine/split/conntrack"
 	"sheaf/engine/status"
 )
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"sheaf/engine/observe"
-	"sheaf/engine/observe/conntrack"
 	"sheaf/engine/split"
+	"sheaf/engine/split/conntrack"
 	"sheaf/engine/status"
 )
 

@@ -7,7 +7,6 @@
 //
 // The subfolders follow single connections:
 //
-//	conntrack  tracks the TCP connections in packet mode, and the flows that this end has opened
-//	logins     follows what brokers answer to logins
-//	reply      reads a server's answer to one login, for logins and for adoption
+//	logins  follows what brokers answer to logins
+//	reply   reads a server's answer to one login, for logins and for adoption
 package observe

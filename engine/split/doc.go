@@ -28,5 +28,6 @@
 //	keepalive  keeps MQTT's pings off the link
 //	beat       does the same for the keepalives of AMQP, STOMP, NATS and WebSocket
 //	retained   keeps different clients' retained messages on one topic in order
+//	conntrack  tracks the connections in packet mode, so that they can be reset and move to split mode
 //	estimate   says what the traffic would cost without sheaf
 package split

@@ -9,7 +9,7 @@ import (
 	"sheaf/engine/adoption/pathrace"
 	"sheaf/engine/host/hostconns"
 	"sheaf/engine/observe"
-	"sheaf/engine/observe/conntrack"
+	"sheaf/engine/split/conntrack"
 )
 
 // A Link describes the tunnel to the hub in use.

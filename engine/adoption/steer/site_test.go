@@ -19,7 +19,7 @@ import (
 
 	"sheaf/engine/adoption/pathrace"
 	"sheaf/engine/host/hostconns"
-	"sheaf/engine/observe/conntrack"
+	"sheaf/engine/split/conntrack"
 	"sheaf/internal/base/tcpsegment"
 	"sheaf/parsers/ip"
 )

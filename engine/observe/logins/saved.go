@@ -1,12 +1,11 @@
 package logins
 
 import (
-	"net/netip"
 	"time"
 
+	"sheaf/engine/packet/layer4"
 	"sheaf/internal/base/carryover"
 	"sheaf/parsers"
-	"sheaf/parsers/ip"
 	"sheaf/tunnel"
 )
 
@@ -40,7 +39,7 @@ func (t *Table) Restore(now time.Duration, all []carryover.Login) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, saved := range all {
-		key := keyOf(saved.Local, saved.Remote)
+		key := layer4.TCPFlow(saved.Local, saved.Remote)
 		isValid := saved.Local.IsValid() && saved.Remote.IsValid() && saved.Transport <= uint8(Terminated)
 		hasEnded := saved.IsSplit && !t.cfg.HasStream(saved.Local, saved.Remote)
 		if isValid && !hasEnded && t.conns[key] == nil {
@@ -80,15 +79,4 @@ func (t *Table) restore(now time.Duration, key parsers.FlowKey, saved *carryover
 	t.settle(now, c, result)
 	c.client.Acknowledged = saved.Acknowledged
 	return c
-}
-
-// keyOf returns the key of a TCP connection.
-func keyOf(from, to netip.AddrPort) parsers.FlowKey {
-	key := parsers.FlowKey{SrcPort: from.Port(), DstPort: to.Port(), Proto: ip.TCP, Version: 6}
-	if from.Addr().Is4() {
-		key.Version = 4
-	}
-	copy(key.Src[:], from.Addr().AsSlice())
-	copy(key.Dst[:], to.Addr().AsSlice())
-	return key
 }

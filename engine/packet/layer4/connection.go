@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	"sheaf/netstack"
+	"sheaf/parsers"
 	"sheaf/parsers/ip"
 )
 
@@ -31,4 +32,15 @@ func ConnectionOf(h *ip.Header) (from, to netip.AddrPort, ok bool) {
 	}
 	src, dst := quote.Ports()
 	return netip.AddrPortFrom(quote.Dst(), dst), netip.AddrPortFrom(quote.Src(), src), true
+}
+
+// TCPFlow returns what [parsers.KeyOf] returns for a segment from src to dst.
+func TCPFlow(src, dst netip.AddrPort) parsers.FlowKey {
+	key := parsers.FlowKey{SrcPort: src.Port(), DstPort: dst.Port(), Proto: ip.TCP, Version: 6}
+	if src.Addr().Is4() {
+		key.Version = 4
+	}
+	copy(key.Src[:], src.Addr().AsSlice())
+	copy(key.Dst[:], dst.Addr().AsSlice())
+	return key
 }

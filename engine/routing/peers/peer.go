@@ -20,10 +20,10 @@ import (
 	"sheaf/engine/lane"
 	"sheaf/engine/limit"
 	"sheaf/engine/observe"
-	"sheaf/engine/observe/conntrack"
 	"sheaf/engine/observe/logins"
 	"sheaf/engine/packet/prefixmap"
 	"sheaf/engine/split"
+	"sheaf/engine/split/conntrack"
 	"sheaf/engine/status"
 	"sheaf/internal/base/recent"
 	"sheaf/tunnel"
@@ -48,7 +48,7 @@ type Peer struct {
 	// These fields limit what the peer may do. Reach is nil until Configure is called.
 	Reach    atomic.Pointer[config.Reach]
 	Adopted  adoptrelay.Site
-	Outgoing conntrack.Outgoing
+	Outgoing limit.Outgoing
 	Meter    limit.Meter
 	Budget   *limit.Budget
 

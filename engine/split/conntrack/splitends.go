@@ -8,6 +8,7 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
+	"sheaf/engine/packet/layer4"
 	"sheaf/parsers"
 	"sheaf/parsers/ip"
 )
@@ -45,13 +46,13 @@ func (t *Table) Diverted(now time.Duration, h *ip.Header) {
 // SplitEnded records the end of a split connection. If the gateway resets it, no host's packet shows that end.
 // The caller may hold split mode's locks.
 func (t *Table) SplitEnded(now time.Duration, local, remote netip.AddrPort) {
-	t.splitEnds.add(now, tcpFlow(local, remote))
+	t.splitEnds.add(now, layer4.TCPFlow(local, remote))
 }
 
 // SplitLost records the end of a split connection that this gateway has never had, as after a crash.
 // The table may already have taken the host's segments for a connection in packet mode.
 func (t *Table) SplitLost(now time.Duration, local, remote netip.AddrPort) {
-	key := tcpFlow(local, remote)
+	key := layer4.TCPFlow(local, remote)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.splitEnds.add(now, key)

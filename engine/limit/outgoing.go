@@ -1,4 +1,4 @@
-package conntrack
+package limit
 
 import (
 	"net/netip"
@@ -23,6 +23,17 @@ const (
 // Outgoing remembers the flows that hosts at this end have opened to one peer's subnets, so that their replies can be
 // let in. A TCP connection is opened by its SYN. UDP and pings have no handshake, so any datagram or request opens
 // their flow, unless the peer has opened it before. The zero value is empty, and is safe for concurrent use.
+//
+// It has these limitations:
+//
+//   - An Outgoing never knows a connection that was open before this gateway started.
+//   - An Outgoing forgets a flow when 4,096 newer flows to the same peer have displaced it. That does not affect a TCP
+//     connection or a connected UDP socket of the gateway's own host, whose replies are admitted for as long as the
+//     socket exists, also after a restart. For UDP, the kernel needs udp_diag.
+//   - An Outgoing remembers that the peer sent a flow's first datagram, so removing a UDP server from reach ends the
+//     flow even if the server keeps sending. Once the flow is forgotten, which also happens after 5 to 10 minutes of
+//     silence, the server's next datagram counts as a new flow from this side, and the peer may answer it. A connected
+//     socket on the gateway's host has the same effect.
 type Outgoing struct {
 	mu sync.Mutex
 	// established has the open TCP connections, which may be silent for any time. The other flows are in brief,
@@ -83,7 +94,7 @@ func (o *Outgoing) Received(now time.Duration, h *ip.Header) {
 
 // SetConnection records that a TCP connection whose packets do not cross the tunnel is open, or has been closed.
 func (o *Outgoing) SetConnection(now time.Duration, client, server netip.AddrPort, isOpen bool) {
-	key := tcpFlow(client, server)
+	key := layer4.TCPFlow(client, server)
 	if !isOpen {
 		o.close(now, key)
 		return
@@ -131,17 +142,6 @@ func isDatagram(h *ip.Header) bool { return h.Proto == ip.UDP && h.Fragment != i
 func flowOf(h *ip.Header) parsers.FlowKey {
 	key := parsers.KeyOf(h)
 	key.SrcPort, key.DstPort = h.Ports()
-	return key
-}
-
-// tcpFlow returns what flowOf returns for a segment from src to dst.
-func tcpFlow(src, dst netip.AddrPort) parsers.FlowKey {
-	key := parsers.FlowKey{SrcPort: src.Port(), DstPort: dst.Port(), Proto: ip.TCP, Version: 6}
-	if src.Addr().Is4() {
-		key.Version = 4
-	}
-	copy(key.Src[:], src.Addr().AsSlice())
-	copy(key.Dst[:], dst.Addr().AsSlice())
 	return key
 }
 

@@ -1,4 +1,4 @@
-package conntrack
+package limit
 
 import (
 	"encoding/binary"

@@ -7,20 +7,10 @@
 // The table looks at the segments that this end sends. Those give the next sequence number of both
 // directions, so one gateway can reset both hosts, whatever release the peer runs.
 //
-// An [Outgoing] has the flows of any protocol that this end's hosts have opened, whose replies pass the peer's reach.
-//
 // # Limitations
 //
-//   - A connection that was open before this gateway started is known to a Table from its next segment on, and
-//     never to an Outgoing.
+//   - A connection that was open before this gateway started is known to a Table from its next segment on.
 //   - A connection that has been silent for an hour is forgotten by a Table until its next segment.
-//   - An Outgoing forgets a flow when 4,096 newer flows to the same peer have displaced it. That does not affect a TCP
-//     connection or a connected UDP socket of the gateway's own host, whose replies are admitted for as long as the
-//     socket exists, also after a restart. For UDP, the kernel needs udp_diag.
-//   - An Outgoing remembers that the peer sent a flow's first datagram, so removing a UDP server from reach ends the
-//     flow even if the server keeps sending. Once the flow is forgotten, which also happens after 5 to 10 minutes of
-//     silence, the server's next datagram counts as a new flow from this side, and the peer may answer it. A connected
-//     socket on the gateway's host has the same effect.
 package conntrack
 
 import (
