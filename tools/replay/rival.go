@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/klauspost/compress/zstd"
+
+	"sheaf/engine/aggregate"
 )
 
 // A Rival is what the same packets would have cost with an alternative to sheaf. These are the names:
@@ -61,8 +63,12 @@ func newRivals(cfg *Config) ([]*rival, error) {
 }
 
 // frame sends the packets of one of sheaf's frames. For a report, it sends only an answer that is owed.
-func (v *rival) frame(d Direction, now time.Duration, l *sentLog, asks bool) (err error) {
-	f := rivalFrame{packets: len(l.entries), asks: asks}
+func (v *rival) frame(d Direction, now time.Duration, l *sentLog, m *aggregate.Merger) (err error) {
+	f := rivalFrame{packets: len(l.entries), asks: m.Asks()}
+	if v.link.peerAwaitsAnswer(d) {
+		f.asks = m.AsksInAnswer()
+	}
+
 	if f.packets > 0 {
 		f.size, err = v.coders[d].size(l)
 	}

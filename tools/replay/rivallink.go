@@ -20,7 +20,7 @@ type rivalLink struct {
 // A rivalFrame describes the frame that a rival builds from the packets of one of sheaf's frames.
 type rivalFrame struct {
 	size, packets int
-	asks          bool // asks is the result of aggregate.Merger.Asks.
+	asks          bool // asks is set if the frame requests an acknowledgement.
 }
 
 func newRivalLink(cfg *Config) *rivalLink {
@@ -39,6 +39,11 @@ func (l *rivalLink) owesAnswer(d Direction) bool {
 	}
 	_, owed := l.ends[d].AnswerAt()
 	return owed
+}
+
+// peerAwaitsAnswer reports whether the next frame in the given direction answers a request.
+func (l *rivalLink) peerAwaitsAnswer(d Direction) bool {
+	return l.ends[d] != nil && l.ends[d].PeerAwaitsAnswer()
 }
 
 // send counts a frame.

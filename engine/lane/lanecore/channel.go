@@ -177,6 +177,14 @@ func (c *channel) answerAt() time.Duration {
 	return at - max(thin.Hold-ReportDelay(c.minStall, *c.path), 0)
 }
 
+// peerAwaitsAnswer reports whether the peer has asked for the next frame, and will therefore notice its loss.
+func (c *channel) peerAwaitsAnswer() bool {
+	if c.requests != nil {
+		return c.reportAt != Never
+	}
+	return c.thin != nil && c.thin.PeerAwaitsAnswer()
+}
+
 // datagramDeadline returns when datagrams need an answer or a repair, or Never.
 func (c *channel) datagramDeadline() time.Duration {
 	if c.thin != nil {

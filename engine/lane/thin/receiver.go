@@ -32,6 +32,7 @@ type pendingAck struct {
 	due              bool
 	at               time.Duration // at is the deadline, if due is set.
 	reliable         bool          // reliable is set if the acknowledgement must not get lost.
+	requested        bool          // requested is set if one of the datagrams has requested it.
 	datagrams, bytes int
 }
 
@@ -44,6 +45,10 @@ func (d *pendingAck) by(at time.Duration) {
 
 // AnswerAt returns when a frame must be written to acknowledge received datagrams.
 func (e *End) AnswerAt() (at time.Duration, ok bool) { return e.owed.at, e.owed.due }
+
+// PeerAwaitsAnswer reports whether the next frame is the first to acknowledge a datagram that has requested that.
+// The peer's timer then reveals the frame's loss.
+func (e *End) PeerAwaitsAnswer() bool { return e.owed.requested }
 
 // Skip examines the next bytes of the stream, which are borrowed and must not be empty. It
 // returns 0 if they begin the next frame. Otherwise it returns the length of a mark or
@@ -149,6 +154,7 @@ func (e *End) Rebuilt(now time.Duration, packets bool, acked uint64) (next uint6
 	if d, _ := e.nextInSequence(); e.thin {
 		e.owed.datagrams++
 		e.owed.bytes += d.size()
+		e.owed.requested = e.owed.requested || d.Flags&flagAsks != 0
 		if e.owed.datagrams >= Window/2 || e.owed.bytes >= maxFlight/2 {
 			e.owed.by(now) // The sender's window must not run out.
 		} else if d.Flags&flagAsks != 0 {

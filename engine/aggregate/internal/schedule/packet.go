@@ -24,6 +24,8 @@ type Packet struct {
 
 	// Interactive is set if the flow is not known to be pub-sub, so that it may be an exchange.
 	Interactive bool
+	// OpaqueUDP is set for UDP that no parser reads.
+	OpaqueUDP bool
 
 	// Covered is the number of segments that a pure ACK acknowledges and no frame has acknowledged yet.
 	Covered int
