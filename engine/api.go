@@ -1,12 +1,18 @@
 package engine
 
 import (
+	"context"
+	"net/netip"
+
 	"sheaf/engine/config"
 	"sheaf/engine/config/configedit"
 	"sheaf/engine/control"
+	"sheaf/engine/fleet/refusal"
 	"sheaf/engine/host/vm"
 	"sheaf/engine/lane"
 	"sheaf/engine/limit"
+	"sheaf/engine/preflight"
+	"sheaf/engine/routing/routes"
 	"sheaf/engine/status"
 	"sheaf/engine/wire"
 	"sheaf/tunnel"
@@ -38,6 +44,19 @@ type (
 // against its directory. A file that other users can write to is refused.
 func LoadConfig(path string) (*Config, error) { return config.Load(path) }
 
+// Check returns the error with which [New] would fail on this host, and warnings about settings that
+// cannot work. Call [Config.Inspect] first. Check binds the configured sockets briefly, but contacts
+// no peer and changes no route.
+//
+// What the gateway holds while it is running counts as free. A missing permission is only a warning,
+// because the gateway may run as another user.
+//
+// If the running gateway is of another release, Check also fails if this one could not talk to one of its peers.
+// It also connects to the configured servers on loopback, and fails if one of them admits only local clients.
+func Check(ctx context.Context, cfg *Config) (warnings []string, err error) {
+	return preflight.Check(ctx, cfg)
+}
+
 // SaveRoute adds a route to its peer's allowed list in a configuration file. Comments and
 // formatting are preserved.
 func SaveRoute(path string, r status.Route) error { return configedit.AddRoute(path, r) }
@@ -50,6 +69,26 @@ func SavePort(path string, p *config.VMPort) error { return configedit.AddPort(p
 
 // ForgetPort removes a VM port from a configuration file or a port directory.
 func ForgetPort(path, name string) error { return configedit.RemovePort(path, name) }
+
+// FallbackMetric returns the metric of a gateway's fallback routes. It loses to ordinary routes, and
+// includes 24 bits of the fingerprint so that each gateway recognises its own.
+func FallbackMetric(own tunnel.Fingerprint) uint32 { return refusal.Metric(own) }
+
+// RefusedSubnet is a subnet without a peer whose packets the host refuses. For its fields, see
+// [status.RefusedSubnet].
+type RefusedSubnet = status.RefusedSubnet
+
+// Refuse installs the fallback routes of a gateway that is not running yet, so that nothing leaves
+// unencrypted while the host boots. It returns their prefixes, which are the peers' subnets, the
+// [Gateway.RefusedSubnets], and the private addresses of the adopted servers whose ports it blocks. Of a hub's routes,
+// it includes only those that the site has accepted. It does nothing unless the configuration has a [tun] table whose
+// fallback is "refuse".
+func Refuse(cfg *Config) ([]netip.Prefix, error) { return routes.Refuse(cfg) }
+
+// Down removes the fallback routes that a gateway leaves behind, and returns their prefixes. It also
+// deletes the record of removed subnets. A running gateway installs the routes again. If another
+// configuration in the same directory has the same key, the routes that only it needs stay.
+func Down(cfg *Config) ([]netip.Prefix, error) { return routes.Down(cfg) }
 
 // Status is a snapshot of a gateway. For its fields, see [status.Gateway] or run
 // "go doc sheaf/engine/status Gateway".

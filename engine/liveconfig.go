@@ -34,7 +34,7 @@ func newCurrentConfig(own *Config, key tunnel.Key, opensPorts bool, log *slog.Lo
 	c := &currentConfig{own: own, reloaded: own, key: key}
 	if own.SettingsFrom != "" {
 		var err error
-		if c.fromHub, err = settings.Open(own, describeHost(own.TUN != nil && opensPorts), log); err != nil {
+		if c.fromHub, err = settings.Open(own, settings.DescribeHost(own.TUN != nil && opensPorts), log); err != nil {
 			log.Warn("starting without the hub's stored settings", "err", err)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	"sheaf/engine/health"
+	"sheaf/engine/routing/routes"
 )
 
 // newNameWatcher returns the watcher of the peers' endpoint names, or nil if the network has no resolver for it.
@@ -28,7 +29,7 @@ func newNameWatcher(path *packetPath) *health.NameWatcher {
 // endpointNames returns the names of the endpoints by peer, and the addresses that lead into the tunnel.
 func endpointNames(path *packetPath) (map[string]string, health.TunnelAddresses) {
 	names := map[string]string{}
-	t := health.TunnelAddresses{Own: ownAddresses(path.cfg), Route: func(a netip.Addr) netip.Prefix {
+	t := health.TunnelAddresses{Own: routes.OwnAddresses(path.cfg), Route: func(a netip.Addr) netip.Prefix {
 		if route := path.router.PeerRoute(a); route != nil {
 			return route.Prefix
 		}

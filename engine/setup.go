@@ -1,14 +1,11 @@
 package engine
 
 import (
-	"errors"
 	"log/slog"
 	"time"
 
 	"sheaf/engine/admin"
 	"sheaf/engine/config"
-	"sheaf/engine/control"
-	"sheaf/engine/host/localnet"
 	"sheaf/engine/limit"
 	"sheaf/engine/routing/peers"
 	"sheaf/engine/routing/routes"
@@ -71,7 +68,7 @@ func (g *Gateway) setUp(cfg *Config, log *slog.Logger, port Port, network networ
 	}
 
 	// 2. The control socket shows whether another gateway is running.
-	if g.admin, err = openAdmin(g.cfg, network.local, log); err != nil {
+	if g.admin, err = admin.Open(g.cfg, network.local, log); err != nil {
 		return err
 	}
 	g.closers.Push(g.admin.Close)
@@ -166,32 +163,4 @@ func (g *Gateway) buildPath(current *currentConfig, roster *routes.Roster, port 
 		path:          g.path,
 	}
 	return g.live.configureBrokers(g.cfg)
-}
-
-func openAdmin(cfg *Config, network localnet.Network, log *slog.Logger) (*admin.Server, error) {
-	token, err := pageToken(cfg, log)
-	if err != nil {
-		return nil, err
-	}
-
-	sockets := admin.Config{
-		Control: config.ControlPath(cfg), Metrics: cfg.Metrics, Page: cfg.PageAddress(), PageToken: token,
-		SummaryMetrics: cfg.MetricsDetail == config.MetricsSummary,
-		Network:        network,
-		File:           cfg.File(),
-	}
-
-	server, err := admin.Listen(sockets)
-	if errors.Is(err, control.ErrControl) && cfg.Control == "" {
-		// A gateway that has started at the same moment may have taken the shared socket.
-		sockets.Control = config.ControlPath(cfg)
-		server, err = admin.Listen(sockets)
-	}
-	if admin.IsStorageFault(err) {
-		log.Warn("running without a control socket, so commands cannot reach this gateway; set control to a path on writable storage",
-			"err", err)
-		sockets.Control = ""
-		return admin.Listen(sockets)
-	}
-	return server, err
 }

@@ -1,5 +1,5 @@
 // Package admin serves a gateway's three HTTP interfaces: the control socket, the status page and
-// the Prometheus metrics. It also has the client for the control socket.
+// the Prometheus metrics. The control socket's client is in package control.
 //
 // Every response is built from a status snapshot on request, so an idle interface costs the data
 // path nothing. The slim build has only the control socket.

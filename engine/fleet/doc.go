@@ -1,5 +1,5 @@
 // Package fleet is the folder of the packages with which a hub adds, configures and removes its sites.
-// It has no code of its own.
+// Its own functions serve the commands that change a hub's peers and invitations, whether or not the gateway runs.
 //
 //	enrol         makes a site a peer in exchange for a token
 //	peerdir       follows the directory of peer files

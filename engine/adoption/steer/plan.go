@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+
+	"sheaf/engine/config"
 )
 
 // maxRules bounds the pairs of a server and a source, each of which needs a policy rule. The kernel walks the rules
@@ -151,4 +153,12 @@ func (s *Survey) selectSources(p *Plan, subnets []netip.Prefix) {
 			p.decline(err.Error())
 		}
 	}
+}
+
+// ServersOf returns the adopted servers of a configuration, for a [Survey].
+func ServersOf(cfg *config.Config) (servers []Plan) {
+	for _, a := range cfg.Adopted {
+		servers = append(servers, Plan{Server: a.Server, TLS: a.TLS})
+	}
+	return servers
 }

@@ -1,7 +1,11 @@
 package settings
 
 import (
+	"net"
 	"net/netip"
+
+	"sheaf/engine/host/underlay"
+	"sheaf/netstack"
 )
 
 // A Host describes the machine of a site. Its networks are empty unless the gateway installs routes on it.
@@ -16,4 +20,26 @@ type Host struct {
 
 	// accepted lists the hub's routes that the site has accepted earlier, and installed those that the host has now.
 	accepted, installed []netip.Prefix
+}
+
+// DescribeHost returns a function that describes this machine. Its networks matter only if the gateway
+// installs routes.
+func DescribeHost(routes bool) func() Host {
+	return func() Host {
+		host := Host{HasStack: netstack.HasStack}
+		if !routes {
+			return host
+		}
+
+		host.LANs, host.Routers = underlay.LANs()
+		host.Containers = underlay.Containers()
+
+		all, _ := net.InterfaceAddrs() // Adding a route checks for the worst conflicts again.
+		for _, a := range all {
+			if p, err := netip.ParsePrefix(a.String()); err == nil {
+				host.Addresses = append(host.Addresses, p.Addr())
+			}
+		}
+		return host
+	}
 }

@@ -4,6 +4,8 @@
 // kernel together. [ScanHost] describes the gateway and its host to package health, and gives each peer its evidence on
 // the connections that pass beside the tunnel.
 //
+// [Refuse] and [Down] install and remove the fallback routes of a gateway that is not running.
+//
 // # Configured peers
 //
 // A [Roster] applies the configured peers to a running gateway, at start-up, at each reload and whenever a peer file

@@ -17,7 +17,6 @@ import (
 	"sheaf/engine/config/tabledir"
 	"sheaf/engine/fleet/peerdir"
 	"sheaf/engine/routing/peers"
-	"sheaf/internal/base/durable"
 	"sheaf/tunnel"
 )
 
@@ -42,7 +41,7 @@ type Roster struct {
 
 // NewRoster reads the peer files. Nothing is applied until Start is called.
 func NewRoster(cfg *config.Config, own tunnel.Fingerprint, log *slog.Logger) (*Roster, error) {
-	dir, err := OpenPeerDir(cfg, own)
+	dir, err := peerdir.OpenFor(cfg, own)
 	if err != nil {
 		return nil, err
 	}
@@ -248,17 +247,4 @@ func (r *Roster) ReplaceKey(p *config.Peer, key tunnel.Fingerprint) error {
 		return nil
 	}
 	return errors.Join(cmp.Or(err, configedit.ErrChanged), undo(), r.syncLocked(p.Name))
-}
-
-// OpenPeerDir reads the peer directory of the gateway whose key has the fingerprint own.
-func OpenPeerDir(cfg *config.Config, own tunnel.Fingerprint) (*peerdir.Dir, error) {
-	index, err := config.NewPeerIndex(cfg, own)
-	if err != nil {
-		return nil, err
-	}
-	record := config.StatePath(cfg, own)
-	if record != "" {
-		record += durable.PeerFilesSuffix
-	}
-	return peerdir.Open(cfg.PeersDir, record, index), nil
 }

@@ -6,9 +6,13 @@ import (
 	"time"
 
 	"sheaf/engine/config"
+	"sheaf/engine/fleet"
 	"sheaf/engine/fleet/enrol"
-	"sheaf/engine/fleet/replica"
+	"sheaf/engine/fleet/peerdir"
+	"sheaf/engine/fleet/settings"
 )
+
+// This file continues api.go with what manages a hub's sites.
 
 // These types describe enrolment, as docs/reference/fleet.md does.
 type (
@@ -39,30 +43,13 @@ func Init(o InitOptions) (created bool, err error) { return enrol.Init(o) }
 // Invite saves an invitation and returns its token. The invited subnets must not overlap the
 // networks that are attached to the hub. The gateway need not be running.
 func Invite(cfg *Config, attached []netip.Prefix, inv Invitation) (Token, error) {
-	return issueToken(cfg, func(peers []Peer) (Token, error) {
-		return enrol.Invite(config.Normalize(cfg), peers, attached, inv)
-	})
-}
-
-// issueToken calls issue with the hub's peers, while no other process can change them or the invitations.
-func issueToken(cfg *Config, issue func([]Peer) (Token, error)) (Token, error) {
-	_ = replica.DirOf(cfg).Create() // Saving the invitation reports the error.
-	lock, err := replica.LockHub(context.Background(), cfg)
-	if err != nil {
-		return Token{}, err
-	}
-	defer lock.Release()
-
-	peers, _ := InspectPeers(cfg) // A bad peer file does not stand in the way of other sites.
-	return issue(peers)
+	return fleet.Invite(cfg, attached, inv)
 }
 
 // InviteReplacement returns a token with which new hardware takes over a peer of the peer
 // directory. Using the token revokes the peer's keys, and changes nothing else in its file.
 func InviteReplacement(cfg *Config, name string, expires time.Time) (Token, error) {
-	return issueToken(cfg, func(peers []Peer) (Token, error) {
-		return enrol.InviteReplacement(config.Normalize(cfg), peers, name, expires)
-	})
+	return fleet.InviteReplacement(cfg, name, expires)
 }
 
 // AssignSubnet returns the prefix under which a hub can see a further subnet of a site. That is a free
@@ -73,12 +60,7 @@ func InviteReplacement(cfg *Config, name string, expires time.Time) (Token, erro
 func AssignSubnet(
 	cfg *Config, attached []netip.Prefix, site string, subnet, mapRange netip.Prefix,
 ) (netip.Prefix, error) {
-	peers, _ := InspectPeers(cfg) // The addresses in invalid files are avoided too.
-	return enrol.AssignSubnet(config.Normalize(cfg), peers, attached, enrol.SiteSubnet{
-		Site:   site,
-		Subnet: subnet,
-		Map:    mapRange,
-	})
+	return fleet.AssignSubnet(cfg, attached, site, subnet, mapRange)
 }
 
 // Invitations returns the store of a hub's invitations.
@@ -98,3 +80,39 @@ func ParseToken(text string) (Token, error) { return enrol.ParseToken(text) }
 func Join(ctx context.Context, o JoinOptions) (g *Grant, created bool, err error) {
 	return enrol.Join(ctx, o)
 }
+
+// ErrNoPeersDir reports that a peer file is needed, but the configuration does not set peers_dir.
+var ErrNoPeersDir = peerdir.ErrNone
+
+// SavePeer is like [Gateway.AddPeer], but is called from outside the gateway's process. It writes the
+// file itself, because the gateway may have no write access to the directory. It reports whether a
+// running gateway has applied the file. The client may be nil.
+func SavePeer(ctx context.Context, cfg *Config, c *Client, p *Peer) (applied bool, err error) {
+	return fleet.SavePeer(ctx, cfg, c, p)
+}
+
+// ForgetPeer deletes a peer's file and its identities at the broker, and reports whether a running
+// gateway has disconnected the peer. The client may be nil.
+func ForgetPeer(ctx context.Context, cfg *Config, c *Client, name string) (applied bool, err error) {
+	return fleet.ForgetPeer(ctx, cfg, c, name)
+}
+
+// InspectPeers returns the peers that a gateway would start with: those of the [[peer]] tables,
+// followed by those of the peer directory. It also returns why any file would be left out.
+func InspectPeers(cfg *Config) ([]Peer, []error) { return peerdir.InspectPeers(cfg) }
+
+// PeerFileWarnings is like [Config.Warnings] for the peer files that a gateway would apply. Each
+// warning starts with the file's path.
+//
+// Only sheaf itself needs this.
+func PeerFileWarnings(cfg *Config) []string {
+	dir, err := peerdir.Inspect(cfg)
+	if err != nil {
+		return nil // InspectPeers reports this.
+	}
+	return dir.Warnings()
+}
+
+// WithHubSettings returns the configuration with which a site would start: its own, with the settings
+// that it has stored from its hub. Without settings_from, or after an error, that is cfg itself.
+func WithHubSettings(cfg *Config) (*Config, error) { return settings.AtStart(cfg) }

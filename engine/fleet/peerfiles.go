@@ -1,4 +1,4 @@
-package engine
+package fleet
 
 import (
 	"cmp"
@@ -16,34 +16,12 @@ import (
 	"sheaf/engine/fleet/peerdir"
 	"sheaf/engine/fleet/replica"
 	"sheaf/engine/fleet/siteidentity"
-	"sheaf/engine/routing/routes"
 	"sheaf/internal/base/advice"
-	"sheaf/tunnel"
 )
 
-// ErrNoPeersDir reports that a peer file is needed, but the configuration does not set peers_dir.
-var ErrNoPeersDir = peerdir.ErrNone
-
-// AddPeer writes a peer's file to the peer directory and applies it. Adding an identical peer again
-// does nothing. If the file exists with other settings, the error matches [io/fs.ErrExist]. After
-// any error, the directory and the peers are as they were.
-func (g *Gateway) AddPeer(p Peer) error {
-	lock, err := replica.LockHub(context.Background(), g.cfg)
-	if err != nil {
-		return err
-	}
-	defer lock.Release()
-
-	if replica.DirOf(g.cfg).MayBeShared() {
-		g.routing.roster.Poll()
-	}
-	return g.routing.roster.AddPeer(p)
-}
-
-// SavePeer is like [Gateway.AddPeer], but is called from outside the gateway's process. It writes the
-// file itself, because the gateway may have no write access to the directory. It reports whether a
-// running gateway has applied the file. The client may be nil.
-func SavePeer(ctx context.Context, cfg *Config, c *Client, p *Peer) (applied bool, err error) {
+// SavePeer writes a peer's file from outside the gateway's process, and reports whether a running gateway has applied
+// the file. The client may be nil.
+func SavePeer(ctx context.Context, cfg *config.Config, c *control.Client, p *config.Peer) (applied bool, err error) {
 	if err := cmp.Or(checkPeersDir(cfg), tabledir.CheckName(p.Name)); err != nil {
 		return false, err
 	}
@@ -71,7 +49,7 @@ func SavePeer(ctx context.Context, cfg *Config, c *Client, p *Peer) (applied boo
 		return applied, err
 	}
 
-	dir, err := inspectPeerDir(cfg)
+	dir, err := peerdir.Inspect(cfg)
 	if err == nil {
 		err = dir.Create(p, apply)
 	}
@@ -80,8 +58,8 @@ func SavePeer(ctx context.Context, cfg *Config, c *Client, p *Peer) (applied boo
 
 // ForgetPeer deletes a peer's file and its identities at the broker, and reports whether a running
 // gateway has disconnected the peer. The client may be nil.
-func ForgetPeer(ctx context.Context, cfg *Config, c *Client, name string) (applied bool, err error) {
-	if slices.ContainsFunc(cfg.Peers, func(p Peer) bool { return p.Name == name }) {
+func ForgetPeer(ctx context.Context, cfg *config.Config, c *control.Client, name string) (applied bool, err error) {
+	if slices.ContainsFunc(cfg.Peers, func(p config.Peer) bool { return p.Name == name }) {
 		return false, advice.Errorf(`%s is a [[peer]] table of the configuration: delete it there, and run "%s"`,
 			name, advice.Here("sheaf reload"))
 	}
@@ -116,13 +94,13 @@ func ForgetPeer(ctx context.Context, cfg *Config, c *Client, name string) (appli
 }
 
 // forgetIdentities deletes the identities of a removed site, and those that await its replacement.
-func forgetIdentities(cfg *Config, site siteidentity.Holder) error {
+func forgetIdentities(cfg *config.Config, site siteidentity.Holder) error {
 	store := siteidentity.StoreOf(cfg)
 	if !store.Exists() {
 		return nil
 	}
 
-	remaining, _ := InspectPeers(cfg)
+	remaining, _ := peerdir.InspectPeers(cfg)
 	err := store.Forget(site, remaining)
 	if cfg.Enrol == nil {
 		return err
@@ -137,7 +115,7 @@ func forgetIdentities(cfg *Config, site siteidentity.Holder) error {
 	return err
 }
 
-func removePeerFile(ctx context.Context, cfg *Config, c *Client, name string) (applied bool, err error) {
+func removePeerFile(ctx context.Context, cfg *config.Config, c *control.Client, name string) (applied bool, err error) {
 	switch err := configedit.RemovePeer(cfg.PeersDir, name); {
 	case errors.Is(err, fs.ErrNotExist):
 		return false, fmt.Errorf("%s has no file for a peer %q", cfg.PeersDir, name)
@@ -157,15 +135,15 @@ func removePeerFile(ctx context.Context, cfg *Config, c *Client, name string) (a
 	return running, nil
 }
 
-func checkPeersDir(cfg *Config) error {
+func checkPeersDir(cfg *config.Config) error {
 	if cfg.PeersDir == "" {
-		return ErrNoPeersDir
+		return peerdir.ErrNone
 	}
 	return nil
 }
 
-// syncPeer is like [Client.SyncPeer], but it is no error if no gateway is running.
-func syncPeer(ctx context.Context, c *Client, name string) (present, running bool, err error) {
+// syncPeer is like [control.Client.SyncPeer], but it is no error if no gateway is running.
+func syncPeer(ctx context.Context, c *control.Client, name string) (present, running bool, err error) {
 	if c == nil {
 		return false, false, nil
 	}
@@ -173,38 +151,4 @@ func syncPeer(ctx context.Context, c *Client, name string) (present, running boo
 		return false, false, nil
 	}
 	return present, true, err
-}
-
-// InspectPeers returns the peers that a gateway would start with: those of the [[peer]] tables,
-// followed by those of the peer directory. It also returns why any file would be left out.
-func InspectPeers(cfg *Config) ([]Peer, []error) {
-	if cfg.PeersDir == "" {
-		return cfg.Peers, nil
-	}
-	dir, err := inspectPeerDir(cfg)
-	if err != nil {
-		return cfg.Peers, []error{err}
-	}
-	return slices.Concat(cfg.Peers, dir.Peers()), dir.Faults()
-}
-
-// PeerFileWarnings is like [Config.Warnings] for the peer files that a gateway would apply. Each
-// warning starts with the file's path.
-//
-// Only sheaf itself needs this.
-func PeerFileWarnings(cfg *Config) []string {
-	dir, err := inspectPeerDir(cfg)
-	if err != nil {
-		return nil // InspectPeers reports this.
-	}
-	return dir.Warnings()
-}
-
-// inspectPeerDir reads the peer directory for a command, whose user may not have the gateway's key.
-func inspectPeerDir(cfg *Config) (*peerdir.Dir, error) {
-	var own tunnel.Fingerprint
-	if key, err := tunnel.LoadKey(cfg.Key); err == nil {
-		own = key.Fingerprint()
-	}
-	return routes.OpenPeerDir(config.Normalize(cfg), own)
 }

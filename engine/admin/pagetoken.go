@@ -1,4 +1,4 @@
-package engine
+package admin
 
 import (
 	"crypto/rand"
@@ -8,13 +8,14 @@ import (
 	"os"
 	"path/filepath"
 
+	"sheaf/engine/config"
 	"sheaf/internal/base/durable"
 )
 
 // pageToken returns the token that the status page requires: the one in http_token_file, or else a generated one.
 // If the gateway cannot store a generated token, the result is "". The page then admits nobody, but the gateway and its
 // health checks work.
-func pageToken(cfg *Config, log *slog.Logger) (string, error) {
+func pageToken(cfg *config.Config, log *slog.Logger) (string, error) {
 	if cfg.HTTP == "" || cfg.HTTPTokenFile != "" {
 		return cfg.PageToken()
 	}
@@ -26,12 +27,12 @@ func pageToken(cfg *Config, log *slog.Logger) (string, error) {
 }
 
 // generatedPageToken reads the gateway's own token. It writes a new one if the file is missing, damaged or exposed.
-func generatedPageToken(cfg *Config) (string, error) {
+func generatedPageToken(cfg *config.Config) (string, error) {
 	path := cfg.PageTokenPath()
 	if path == "" {
 		return "", errors.New("the gateway has no state directory")
 	}
-	stored := &Config{HTTP: cfg.HTTP, HTTPTokenFile: path}
+	stored := &config.Config{HTTP: cfg.HTTP, HTTPTokenFile: path}
 	token, err := stored.PageToken()
 	if err == nil {
 		return token, nil

@@ -1,4 +1,8 @@
-package engine
+// Package preflight tries the steps of a gateway's set-up that depend on the host, without starting the gateway. It binds
+// the configured sockets briefly, but contacts no peer and changes no route.
+//
+// [sheaf/engine.Check] states what users can rely on, and the tests of that function cover this package.
+package preflight
 
 import (
 	"context"
@@ -14,12 +18,16 @@ import (
 	"sheaf/engine/admin"
 	"sheaf/engine/config"
 	"sheaf/engine/control"
+	"sheaf/engine/fleet/peerdir"
 	"sheaf/engine/host/localnet"
 	"sheaf/engine/host/userspace"
 	"sheaf/engine/host/vm"
+	"sheaf/engine/routing/routes"
 	"sheaf/engine/routing/trial"
 	"sheaf/engine/split/hosttcp"
 	"sheaf/engine/status"
+	"sheaf/engine/tlsterm"
+	"sheaf/engine/version"
 	"sheaf/internal/base/controlpath"
 	"sheaf/internal/base/system"
 	"sheaf/netstack"
@@ -27,16 +35,9 @@ import (
 	"sheaf/tunnel"
 )
 
-// Check returns the error with which [New] would fail on this host, and warnings about settings that
-// cannot work. Call [Config.Inspect] first. Check binds the configured sockets briefly, but contacts
-// no peer and changes no route.
-//
-// What the gateway holds while it is running counts as free. A missing permission is only a warning,
-// because the gateway may run as another user.
-//
-// If the running gateway is of another release, Check also fails if this one could not talk to one of its peers.
-// It also connects to the configured servers on loopback, and fails if one of them admits only local clients.
-func Check(ctx context.Context, cfg *Config) (warnings []string, err error) {
+// Check returns the error with which a gateway would fail to start on this host, and warnings about settings that
+// cannot work.
+func Check(ctx context.Context, cfg *config.Config) (warnings []string, err error) {
 	known := len(cfg.Warnings()) // The caller has these from reading the file.
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -67,19 +68,19 @@ func Check(ctx context.Context, cfg *Config) (warnings []string, err error) {
 
 // A rehearsal tries the steps of a gateway's set-up that depend on the host.
 type rehearsal struct {
-	cfg      *Config
-	peers    []Peer
+	cfg      *config.Config
+	peers    []config.Peer
 	warnings []string
 	socket   string // socket is the path of the control socket, or "".
 	// running is the status of the gateway that the new one would replace, or nil.
-	running *Status
+	running *status.Gateway
 	// hidden is true if a gateway may be running that cannot be asked.
 	hidden bool
 }
 
 // peerFiles fails if the directory cannot be used. A bad file in it does not stop a gateway.
 func (c *rehearsal) peerFiles() error {
-	dir, err := inspectPeerDir(c.cfg)
+	dir, err := peerdir.Inspect(c.cfg)
 	if err == nil {
 		c.peers = slices.Concat(c.cfg.Peers, dir.Peers())
 		c.warnings = append(c.warnings, dir.Warnings()...)
@@ -111,7 +112,7 @@ func (c *rehearsal) findRunning(ctx context.Context) {
 		return
 	}
 
-	s, err := NewClient(c.socket).SelectStatus(ctx, status.Selection{OmitUnusedLanes: true, OmitTopics: true})
+	s, err := control.NewClient(c.socket).SelectStatus(ctx, status.Selection{OmitUnusedLanes: true, OmitTopics: true})
 	if err == nil {
 		c.running = &s
 	}
@@ -212,13 +213,7 @@ func (c *rehearsal) backends(ctx context.Context) error {
 	return errors.New(strings.Join(failures, "; also, "))
 }
 
-// tlsStack fails if TLS is to be terminated in a build without a TCP/IP stack.
-func (c *rehearsal) tlsStack() error {
-	if netstack.HasStack {
-		return nil
-	}
-	return refuseTLSServers(c.cfg)
-}
+func (c *rehearsal) tlsStack() error { return tlsterm.CheckBuild(c.cfg) }
 
 func (c *rehearsal) redirect() error {
 	if c.cfg.Split == nil || c.cfg.Split.Redirect == 0 {
@@ -262,9 +257,17 @@ func (c *rehearsal) tun() error {
 		plan.Routes = append(plan.Routes, config.GuestNetworks(v)...)
 	}
 
-	warnings, err := tun.Check(tunConfig(c.cfg.TUN, tunnel.Fingerprint{}), plan)
+	warnings, err := tun.Check(routes.TUNConfig(c.cfg.TUN, tunnel.Fingerprint{}), plan)
 	for _, w := range warnings {
 		c.warnings = append(c.warnings, w.Error())
+	}
+	return err
+}
+
+func (c *rehearsal) releases() error {
+	warning, err := version.CheckPeers(c.running)
+	if warning != "" {
+		c.warnings = append(c.warnings, warning)
 	}
 	return err
 }
