@@ -74,16 +74,16 @@ func TestThinAndTunnelAgree(t *testing.T) {
 	}
 }
 
-// A question, its answer, and the report of that: what each end sends of datagrams, and of
-// writes to the stream.
+// A question and its answer: what each end sends of datagrams, and of writes to the stream. Only an answer
+// on the stream is reported.
 func TestWhichWayFramesGo(t *testing.T) {
 	for name, test := range map[string]struct {
 		second func(*Lane)
 		lossy  bool
 		want   [4]int64
 	}{
-		"sparse":                 {func(*Lane) {}, false, [4]int64{2, 0, 1, 0}},
-		"padded":                 {func(l *Lane) { l.Codec.Pad = 64 }, false, [4]int64{2, 0, 1, 0}},
+		"sparse":                 {func(*Lane) {}, false, [4]int64{1, 0, 1, 0}},
+		"padded":                 {func(l *Lane) { l.Codec.Pad = 64 }, false, [4]int64{1, 0, 1, 0}},
 		"a peer that sends none": {func(l *Lane) { l.StreamOnly = true }, false, [4]int64{2, 0, 0, 2}},
 		"a path that takes none": {func(*Lane) {}, true, [4]int64{1, 2, 1, 2}},
 	} {
