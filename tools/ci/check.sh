@@ -11,9 +11,6 @@ go=${GO:-go}
 # The steps skip go test's own vet pass, which would repeat the work of lint.
 # The tag and the linker's flag let tests with gVisor run in virtual time, as internal/testbed/bubble explains.
 test_flags='-vet=off -tags=bubble -ldflags=-checklinkname=0'
-# To save CPU time, each compiler and linker uses one CPU, and collects garbage only near a memory limit.
-# Go still runs one of them per CPU. The tests inherit neither setting.
-toolexec='-toolexec=env GOMAXPROCS=1 GOGC=off GOMEMLIMIT=2GiB'
 
 # `make check` runs these end-to-end and package tests. `make check-all` runs the other end-to-end tests, and all package tests.
 core_e2e='^Test(Isolation|Exact|MosquittoClients|Restart|RestartKeepsConnections|KillBoth|SlowLossyLink|Split|NothingLeftBehind|Commands|ReadOnlyCommands|TUNIsRepaired|Fallback|Twins|TLSExact|TLSClientOutlivesGateways|TLSTermination|ClientCertificates|BrokerSeesEachDevice|GuestsHost|BrokerRecipe|BridgeBesideTheTunnel|OrdinarySetups|ContainersAreAdoptedLikeTheHostsPrograms|SiteNetworks|RootlessPage|RootlessFiles|SeveralGateways|Purge|DDS|DemoTUN|DemoAfterGoInstall|PageInBrowser)$'
@@ -26,11 +23,11 @@ gotestsum() {
 		--post-run-command "$go run ./tools/ci/skips" "$@"
 }
 
-go_test() { gotestsum --format standard-quiet -- "$toolexec" $test_flags "$@"; }
+go_test() { gotestsum --format standard-quiet -- $test_flags "$@"; }
 
 lab_test() {
 	export E2E=1
-	gotestsum --format standard-verbose -- "$toolexec" $test_flags -count=1 "$@"
+	gotestsum --format standard-verbose -- $test_flags -count=1 "$@"
 }
 
 # The packages run one at a time, because each can fill the CPUs.
@@ -42,7 +39,7 @@ page_tests() {
 	echo "$listed" | sed -n "s|^$1[^ ]* -run=||p" | paste -s -d '|' -
 }
 
-# Fewer garbage collections save the compiler, the linters and the tests about a third of their CPU time.
+# Fewer garbage collections save the linters and the tests about a third of their CPU time.
 collect_less_often() { export GOGC="${GOGC-400}"; }
 
 # The packages are the same whether make or a packager runs their script. Only test-packages-core builds them with
@@ -102,7 +99,7 @@ test-long) ## Run the long cases that make test leaves out, except the simulator
 	"$go" run ./tools/ci/longtests >bin/check/long-tests
 	grep -v '^./tools/simulate ' bin/check/long-tests |
 		gotestsum --format standard-quiet --raw-command -- \
-			xargs -L 1 -P "$(getconf _NPROCESSORS_ONLN)" "$go" test -json "$toolexec" $test_flags -timeout 20m
+			xargs -L 1 -P "$(getconf _NPROCESSORS_ONLN)" "$go" test -json $test_flags -timeout 20m
 	;;
 race) ## Test the concurrent packages with the race detector
 	# The race detector runs on everything below these folders except the codec and the cores, which have no goroutines.
@@ -188,7 +185,7 @@ test-packages) ## Build the packages, and install and run them, with qemu-user f
 ##@ Steps that run only on request
 flakes) ## Repeat make test RUNS times (5) with busy CPUs and random freezes, and list the tests that fail; PACKAGES and RUN select
 	collect_less_often
-	tools/ci/flakes/flakes.sh "${RUNS-5}" "$toolexec" $test_flags -short -timeout 30m ${RUN:+-run "$RUN"} $packages
+	tools/ci/flakes/flakes.sh "${RUNS-5}" $test_flags -short -timeout 30m ${RUN:+-run "$RUN"} $packages
 	;;
 frames) ## Check that the working tree encodes the same frames as the commit BEFORE (3 minutes)
 	tools/ci/frames.sh "${BEFORE:-HEAD}"
