@@ -11,6 +11,8 @@ go=${GO:-go}
 # The steps skip go test's own vet pass, which would repeat the work of lint.
 # The tag and the linker's flag let tests with gVisor run in virtual time, as internal/testbed/bubble explains.
 test_flags='-vet=off -tags=bubble -ldflags=-checklinkname=0'
+# The tag short leaves out the code that needs nats-server or go-redis, which are slow to compile. test-long runs its tests.
+short_flags='-short -tags=bubble,short'
 
 # `make check` runs these end-to-end and package tests. `make check-all` runs the other end-to-end tests, and all package tests.
 core_e2e='^Test(Isolation|Exact|MosquittoClients|Restart|RestartKeepsConnections|KillBoth|SlowLossyLink|Split|NothingLeftBehind|Commands|ReadOnlyCommands|TUNIsRepaired|Fallback|Twins|TLSExact|TLSClientOutlivesGateways|TLSTermination|ClientCertificates|BrokerSeesEachDevice|GuestsHost|BrokerRecipe|BridgeBesideTheTunnel|OrdinarySetups|ContainersAreAdoptedLikeTheHostsPrograms|SiteNetworks|RootlessPage|RootlessFiles|SeveralGateways|Purge|DDS|DemoTUN|DemoAfterGoInstall|PageInBrowser)$'
@@ -57,7 +59,7 @@ help)
 # These are the recipes of the Makefile's targets that are no step of a check.
 test)
 	collect_less_often
-	go_test -short $packages
+	go_test $short_flags $packages
 	;;
 test-full)
 	collect_less_often
@@ -185,7 +187,7 @@ test-packages) ## Build the packages, and install and run them, with qemu-user f
 ##@ Steps that run only on request
 flakes) ## Repeat make test RUNS times (5) with busy CPUs and random freezes, and list the tests that fail; PACKAGES and RUN select
 	collect_less_often
-	tools/ci/flakes/flakes.sh "${RUNS-5}" $test_flags -short -timeout 30m ${RUN:+-run "$RUN"} $packages
+	tools/ci/flakes/flakes.sh "${RUNS-5}" $test_flags $short_flags -timeout 30m ${RUN:+-run "$RUN"} $packages
 	;;
 frames) ## Check that the working tree encodes the same frames as the commit BEFORE (3 minutes)
 	tools/ci/frames.sh "${BEFORE:-HEAD}"

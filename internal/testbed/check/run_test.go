@@ -12,22 +12,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/alicebob/miniredis/v2"
 	mqtt "github.com/mochi-mqtt/server/v2"
 	"github.com/mochi-mqtt/server/v2/hooks/auth"
 	"github.com/mochi-mqtt/server/v2/listeners"
-	nats "github.com/nats-io/nats-server/v2/server"
 
 	"sheaf/internal/testbed/pubsub"
 	_ "sheaf/internal/testbed/testenv"
 )
 
-// brokers holds functions that start an in-process broker and return its
-// address. AMQP is tested against RabbitMQ in e2e.
-var brokers = map[string]func(*testing.T) string{
-	"mqtt0": startMQTT, "mqtt1": startMQTT, "mqtt2": startMQTT, "nats": startNATS, "jetstream": startNATS,
-	"redis": func(t *testing.T) string { return miniredis.RunT(t).Addr() },
-}
+// brokers holds, by protocol, functions that start an in-process broker and return its address.
+type brokers map[string]func(*testing.T) string
 
 func startMQTT(t *testing.T) string {
 	s := mqtt.New(&mqtt.Options{Logger: slog.New(slog.DiscardHandler)})
@@ -37,19 +31,6 @@ func startMQTT(t *testing.T) string {
 	}
 	t.Cleanup(func() { l.Close(func(string) {}) })
 	return l.Address()
-}
-
-func startNATS(t *testing.T) string {
-	s, err := nats.NewServer(&nats.Options{Host: "127.0.0.1", Port: nats.RANDOM_PORT, NoSigs: true, NoLog: true, JetStream: true, StoreDir: t.TempDir()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Start()
-	t.Cleanup(s.Shutdown)
-	if !s.ReadyForConnections(time.Minute) {
-		t.Fatal("nats-server does not start")
-	}
-	return s.Addr().String()
 }
 
 // A tampered connection calls tamper on the first message that it reads.
@@ -69,11 +50,16 @@ func (c tampered) Read(b []byte) (int, error) {
 	return n, err
 }
 
+// AMQP is tested against RabbitMQ in e2e.
+func TestRunDetectsPathFaultsOfMQTT(t *testing.T) {
+	checkPathFaults(t, brokers{"mqtt0": startMQTT, "mqtt1": startMQTT, "mqtt2": startMQTT})
+}
+
 // One of three subscribers receives a flipped bit, and another loses its
 // connection during a delivery. The latter gets the message after reconnecting
 // if the broker stores messages.
-func TestRunDetectsPathFaults(t *testing.T) {
-	for name, start := range brokers {
+func checkPathFaults(t *testing.T, all brokers) {
+	for name, start := range all {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			at := netip.MustParseAddrPort(start(t))

@@ -20,6 +20,11 @@ var manual = symbol{name: "the manual"}
 
 var manualText = regexp.MustCompile(`\bdocs\b|share/doc|\.md\b|README|make install`)
 
+// shortTag stands for the build tag of `make test`. Every test of a file that the tag leaves out refers to it.
+var shortTag = symbol{name: "the tag short"}
+
+var leftOutByShort = regexp.MustCompile(`(?m)^//go:build .*!short\b`)
+
 // A graph holds the references within a module, by their targets.
 type graph struct {
 	referrers map[symbol][]symbol
@@ -50,12 +55,16 @@ func parseModule(root fs.FS) (graph, error) {
 		if err != nil {
 			return err
 		}
-		g.addFile(path.Join(module, path.Dir(name)), file)
+		tests := g.addFile(path.Join(module, path.Dir(name)), file)
+		if leftOutByShort.Match(text) {
+			g.referrers[shortTag] = append(g.referrers[shortTag], tests...)
+		}
 		return nil
 	})
 }
 
-func (g graph) addFile(pkg string, file *ast.File) {
+// addFile records the references of a file, and returns its tests.
+func (g graph) addFile(pkg string, file *ast.File) (tests []symbol) {
 	imports := map[string]string{}
 	for _, spec := range file.Imports {
 		imported := strings.Trim(spec.Path.Value, `"`)
@@ -74,6 +83,9 @@ func (g graph) addFile(pkg string, file *ast.File) {
 				name = "." + name
 			}
 			g.addReferences(symbol{pkg, name}, decl, imports)
+			if testName.MatchString(name) {
+				tests = append(tests, symbol{pkg, name})
+			}
 		case *ast.ValueSpec:
 			for _, name := range decl.Names {
 				g.addReferences(symbol{pkg, name.Name}, decl, imports)
@@ -83,6 +95,7 @@ func (g graph) addFile(pkg string, file *ast.File) {
 		}
 		return false
 	})
+	return tests
 }
 
 // addReferences records everything that a declaration may refer to. imports has the file's import paths by name.

@@ -5,7 +5,7 @@
 //
 // A test is listed if it refers to [testing.Short] or to a property check, which draws fewer cases with -short,
 // either itself or through other declarations of the module. References are resolved by name, without types.
-// A namesake can therefore add a test to the list.
+// A namesake can therefore add a test to the list. The tests in files that the build tag short leaves out are listed too.
 //
 // With -pages, it lists the tests that may read the manual instead, so that `make check-all` repeats only those after a
 // change to a page. Such a test reaches a string that names a page or its folder, or that installs the pages.
@@ -25,8 +25,8 @@ import (
 
 const module = "sheaf"
 
-// shortReaders lists the functions outside the module that read the flag -short.
-var shortReaders = []symbol{{"testing", "Short"}, {"pgregory.net/rapid", "Check"}, {"pgregory.net/rapid", "MakeCheck"}}
+// shortReaders lists the build tag short, and the functions outside the module that read the flag -short.
+var shortReaders = []symbol{shortTag, {"testing", "Short"}, {"pgregory.net/rapid", "Check"}, {"pgregory.net/rapid", "MakeCheck"}}
 
 var testName = regexp.MustCompile(`^(Test|Fuzz|Example)($|[^a-z])`)
 

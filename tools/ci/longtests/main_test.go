@@ -29,8 +29,10 @@ func BenchmarkDirect() { testing.Short() }`)},
 		"b/b_test.go":               {Data: []byte(`package b; import "sheaf/a"; func TestDirect() { sample(); a.New().Verify() }`)},
 		"b/testdata/broken_test.go": {Data: []byte(`no Go`)},
 		"c/c_test.go":               {Data: []byte(`package c; import "testing"; func TestMain() { testing.Short() }`)},
+		"d/left_test.go":            {Data: []byte("//go:build !slim && !short\n\npackage d; func TestLeftOut() {}")},
+		"d/kept_test.go":            {Data: []byte("//go:build !shorter\n\npackage d; func TestKept() {}")},
 	}
-	const want = "./a -run=^(FuzzImported|TestDirect|TestMethod|TestProperty|TestVariable)$\n./c -run=^(.*)$\n"
+	const want = "./a -run=^(FuzzImported|TestDirect|TestMethod|TestProperty|TestVariable)$\n./c -run=^(.*)$\n./d -run=^(TestLeftOut)$\n"
 	var out strings.Builder
 	if err := run(&out, root, shortReaders); err != nil || out.String() != want {
 		t.Errorf("the run ends with %v and prints\n%s\nwant\n%s", err, &out, want)

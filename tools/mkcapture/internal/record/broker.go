@@ -5,13 +5,10 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"time"
 
-	"github.com/alicebob/miniredis/v2"
 	mqtt "github.com/mochi-mqtt/server/v2"
 	"github.com/mochi-mqtt/server/v2/hooks/auth"
 	"github.com/mochi-mqtt/server/v2/listeners"
-	nats "github.com/nats-io/nats-server/v2/server"
 )
 
 // ErrNoBroker means that a workload's broker is neither embedded nor given by its address, or that mosquitto or
@@ -62,32 +59,4 @@ func startMQTT() (*broker, error) {
 		return nil, err
 	}
 	return &broker{address: l.Addr().String(), end: func() { s.Close() }}, s.Serve()
-}
-
-func startNATS() (*broker, error) { return startNATSWith(&nats.Options{}) }
-
-// startNATSWith starts nats-server with the given options, on a free loopback port.
-func startNATSWith(o *nats.Options) (*broker, error) {
-	o.Host = "127.0.0.1"
-	o.Port = nats.RANDOM_PORT
-	o.NoSigs = true
-	o.NoLog = true
-	s, err := nats.NewServer(o)
-	if err != nil {
-		return nil, err
-	}
-	s.Start()
-	if !s.ReadyForConnections(10 * time.Second) {
-		s.Shutdown()
-		return nil, errors.New("not ready after 10 s")
-	}
-	return &broker{address: s.Addr().String(), end: func() { s.Shutdown(); s.WaitForShutdown() }}, nil
-}
-
-func startRedis() (*broker, error) {
-	s := miniredis.NewMiniRedis()
-	if err := s.StartAddr("127.0.0.1:0"); err != nil {
-		return nil, err
-	}
-	return &broker{address: s.Addr(), end: s.Close}, nil
 }

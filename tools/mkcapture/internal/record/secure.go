@@ -3,8 +3,6 @@ package record
 import (
 	"crypto/tls"
 	"net/netip"
-
-	nats "github.com/nats-io/nats-server/v2/server"
 )
 
 // mqttsPort is the standard port for MQTT over TLS.
@@ -59,24 +57,6 @@ func (s *stage) secure() error {
 		s.tls = append(s.tls, c)
 	}
 	return nil
-}
-
-// startSecureNATS starts a nats-server that requires a TLS handshake after its INFO message.
-func startSecureNATS(a *authority) (*broker, error) {
-	cert, err := a.issue(brokerName)
-	if err != nil {
-		return nil, err
-	}
-	b, err := startNATSWith(&nats.Options{
-		TLS:        true,
-		TLSTimeout: timeout.Seconds(),
-		TLSConfig:  &tls.Config{Certificates: []tls.Certificate{cert}},
-	})
-	if err != nil {
-		return nil, err
-	}
-	b.secure = b.address
-	return b, nil
 }
 
 // forward relays a port of the broker's host to the real broker.
