@@ -1,4 +1,4 @@
-//go:build !slim
+//go:build !slim && !demo
 
 package admin
 
@@ -20,7 +20,7 @@ import (
 	"sheaf/tunnel"
 )
 
-// slim is true in the slim build, which has neither metrics nor the page.
+// slim is true in the slim build and in that of `make demo`, which have neither metrics nor the page.
 const slim = false
 
 func metricsHandler(g Reporter, summary bool) http.Handler {

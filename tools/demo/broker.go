@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	mqtt "github.com/mochi-mqtt/server/v2"
-	"github.com/mochi-mqtt/server/v2/hooks/auth"
+	"github.com/mochi-mqtt/server/v2/packets"
 )
 
 // A broker is an MQTT server. It accepts connections itself, because the library's
@@ -17,9 +17,20 @@ type broker struct {
 	running  sync.WaitGroup
 }
 
+// allowAll admits every client to every topic. The library's own hook would bring a YAML parser into the first build.
+type allowAll struct{ mqtt.HookBase }
+
+func (*allowAll) Provides(event byte) bool {
+	return event == mqtt.OnConnectAuthenticate || event == mqtt.OnACLCheck
+}
+
+func (*allowAll) OnConnectAuthenticate(*mqtt.Client, packets.Packet) bool { return true }
+
+func (*allowAll) OnACLCheck(*mqtt.Client, string, bool) bool { return true }
+
 func startBroker(address string) (b *broker, err error) {
 	b = &broker{server: mqtt.New(&mqtt.Options{Logger: slog.New(slog.DiscardHandler)})}
-	if err := b.server.AddHook(new(auth.AllowHook), nil); err != nil {
+	if err := b.server.AddHook(new(allowAll), nil); err != nil {
 		return nil, err
 	}
 	if b.listener, err = net.Listen("tcp", address); err != nil {
