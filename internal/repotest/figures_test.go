@@ -16,6 +16,8 @@ var writeFigures = flag.Bool("figures", false, "copy the figures in docs/data in
 
 // TestDocsFigures checks that the tables which quote a data file show its figures.
 func TestDocsFigures(t *testing.T) {
+	checkHeadlines(t)
+
 	for _, path := range pages(t) {
 		filled, err := results.Fill(path)
 		if err == nil && *writeFigures {
