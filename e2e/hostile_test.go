@@ -22,7 +22,7 @@ import (
 	"sheaf/engine/aggregate/codec"
 	"sheaf/engine/aggregate/forge"
 	"sheaf/engine/aggregate/seal"
-	"sheaf/engine/limit"
+	"sheaf/engine/limit/tablesize"
 	"sheaf/engine/status"
 	format "sheaf/engine/wire"
 	"sheaf/tunnel"
@@ -130,7 +130,7 @@ func runHostilePeer(a hostile) (any, error) {
 
 // epoch returns the bytes that the attack sends in one epoch of a lane.
 func (a *attack) epoch(class tunnel.Class) []byte {
-	h := format.Hello{Min: format.Version, Max: format.Version, Limits: limit.Limits(0, class), Ends: true, Seals: a.seals}
+	h := format.Hello{Min: format.Version, Max: format.Version, Limits: tablesize.Limits(0, class), Ends: true, Seals: a.seals}
 	var sealer codec.Sealer
 	if a.seals {
 		sealer = seal.NewTable(seal.Config{}, 0)

@@ -11,6 +11,7 @@ import (
 	"sheaf/engine/host/vm"
 	"sheaf/engine/lane"
 	"sheaf/engine/limit"
+	"sheaf/engine/limit/tablesize"
 	"sheaf/engine/preflight"
 	"sheaf/engine/routing/routes"
 	"sheaf/engine/status"
@@ -125,7 +126,7 @@ func CauseOf(err error) status.Cause { return lane.CauseOf(err) }
 
 // Limits returns the table sizes that a gateway proposes for a lane, given the peer's
 // memory budget in bytes or 0 for the default.
-func Limits(budget int64, class tunnel.Class) wire.Limits { return limit.Limits(budget, class) }
+func Limits(budget int64, class tunnel.Class) wire.Limits { return tablesize.Limits(budget, class) }
 
 // Client talks to a running gateway through its control socket. For its methods, see
 // [control.Client] or run "go doc sheaf/engine/control Client".

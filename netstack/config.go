@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"sheaf/internal/base/connmem"
+	"sheaf/netstack/stats"
 )
 
 // This file holds the settings and counters of a Stack. The slim build has them too.
@@ -29,39 +30,17 @@ type StackConfig struct {
 	Pool *connmem.Pool
 }
 
-// StackStats holds the counters of a [Stack].
-type StackStats struct {
-	// Stray counts incoming packets that were not for the stack, and ICMP errors that overflowed its queue.
-	Stray uint64 `json:"stray"`
-	// Dropped counts segments and datagrams that exceeded their flow's share of memory, resets and ICMP messages
-	// that did not fit into the output queue, and packets that were unsent at Close.
-	Dropped  uint64      `json:"dropped"`
-	Forward  EndStats    `json:"forward"`   // Forward counts the connections of Forwarders.
-	Terminal EndStats    `json:"terminate"` // Terminal counts the connections of Terminators.
-	Memory   MemoryStats `json:"memory"`
-	// ForwardFault says why Forwarders cannot listen although their servers have answered, or is empty.
-	ForwardFault string `json:"forward_fault,omitempty"`
-}
+// StackStats holds the counters of a [Stack]. See [stats.Stack].
+type StackStats = stats.Stack
 
 // DefaultMemory is the default for StackConfig.Memory, in bytes.
 const DefaultMemory = 512 << 20
 
-// MemoryStats describes the memory of a stack's connections, in bytes.
-type MemoryStats struct {
-	Limit int64 `json:"limit"`
-	Held  int64 `json:"held"`  // Held includes the minimum that is reserved for each connection.
-	Share int64 `json:"share"` // Share is how much one direction of a connection may buffer now.
-}
+// MemoryStats describes the memory of a stack's connections, in bytes. See [stats.Memory].
+type MemoryStats = stats.Memory
 
-// EndStats counts TCP connections and UDP sessions.
-type EndStats struct {
-	Active  int64  `json:"active"`  // Active is the number of open TCP connections.
-	Opened  uint64 `json:"opened"`  // Opened counts those that were connected on both sides.
-	Refused uint64 `json:"refused"` // Refused counts refusals by the server or by one of the stack's limits.
-	Failed  uint64 `json:"failed"`  // Failed counts timeouts, missing routes and failed handshakes.
-	// Evicted counts the UDP sessions that were ended early to make room.
-	Evicted uint64 `json:"evicted,omitempty"`
-}
+// EndStats counts TCP connections and UDP sessions. See [stats.End].
+type EndStats = stats.End
 
 // ErrListen is wrapped by the error of a [Forwarder] that cannot listen although its server has answered.
 var ErrListen = errors.New("cannot listen")

@@ -58,11 +58,14 @@
 // TCP urgent data is delivered as ordinary data. A TLSFront does not accept an incoming PROXY header.
 package netstack
 
-import "sheaf/netstack/internal/packet"
+import (
+	"sheaf/internal/base/linksize"
+	"sheaf/netstack/internal/packet"
+)
 
 // MaxPacket is the maximum length of an IP packet. Each buffer passed to Read must have this size.
 const MaxPacket = packet.MaxSize
 
 // DefaultMTU applies if no MTU is configured. It does not depend on the path between the gateways,
 // because the tunnel carries packets in byte streams.
-const DefaultMTU = packet.DefaultMTU
+const DefaultMTU = linksize.DefaultMTU

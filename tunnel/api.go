@@ -2,14 +2,13 @@ package tunnel
 
 import (
 	"sheaf/internal/base/netapi"
-	"sheaf/tunnel/internal/admission"
+	"sheaf/tunnel/identity"
 	"sheaf/tunnel/internal/congestion"
 	"sheaf/tunnel/internal/datagram"
-	"sheaf/tunnel/internal/identity"
 	"sheaf/tunnel/internal/socket"
 )
 
-// This file exports the names that are implemented in internal packages.
+// This file exports the names that are implemented in the packages below this one.
 
 // Key is a gateway's Ed25519 private key. The zero Key is not usable. Its methods are:
 //
@@ -122,24 +121,6 @@ type Volume = socket.Volume
 //	ReceiptInterval() time.Duration
 //	TransmitTime(bytes int) time.Duration
 type Path = congestion.Path
-
-// CallStats counts the incoming handshakes of one transport by their result. Its fields are:
-//
-//	HalfOpen   int    // in progress
-//	Accepted   uint64 // proved a peer's key
-//	Refused    uint64 // had an unknown key or protocol
-//	Evicted    uint64 // ended to make room
-//	Busy       uint64 // exceeded a limit
-//	Unfinished uint64 // timed out or were abandoned
-//	Retries    uint64 // QUIC Retry packets, not handshakes
-type CallStats = admission.CallStats
-
-// A RefusedCall is a connection from a gateway whose key is not configured. Its fields are:
-//
-//	At          time.Time
-//	From        string // the IP address, without the port
-//	Fingerprint string // The client has not proved that it owns this key.
-type RefusedCall = admission.RefusedCall
 
 // A Datagram is a thin datagram in clear text. Its fields are:
 //

@@ -3,18 +3,21 @@ package tunnel
 import (
 	"fmt"
 	"log/slog"
-	"net"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"sheaf/tunnel/internal/liveness"
 	"sheaf/tunnel/internal/socket"
+	"sheaf/tunnel/peering"
 )
 
 // DefaultKeepAlive is below the 30 s after which many NATs forget a UDP flow.
-const DefaultKeepAlive = 25 * time.Second
+const DefaultKeepAlive = peering.DefaultKeepAlive
+
+// DefaultCarriers lists the transports that are used if the configuration names
+// none.
+var DefaultCarriers = []Carrier{QUIC, TLS}
 
 // Config holds a gateway's key, listening address and peers. A zero field
 // selects the default.
@@ -91,27 +94,17 @@ type Config struct {
 	WatchInitiators bool
 }
 
-// PeerConfig describes another gateway.
-type PeerConfig struct {
-	Name         string        // Name must be unique and not empty.
-	Fingerprints []Fingerprint // A peer has one key, or two during a rotation. Peers cannot share one.
-	Endpoint     string        // Endpoint is a host:port. If it is empty, the peer must dial.
-}
-
-// maxFingerprints allows a peer's current key and its successor.
-const maxFingerprints = 2
-
-func (c PeerConfig) clone() *PeerConfig {
+func clonePeer(c PeerConfig) *PeerConfig {
 	c.Fingerprints = slices.Clone(c.Fingerprints)
 	return &c
 }
 
-func (c PeerConfig) equal(o *PeerConfig) bool {
+func equalPeers(c, o *PeerConfig) bool {
 	return c.Name == o.Name && c.Endpoint == o.Endpoint && slices.Equal(c.Fingerprints, o.Fingerprints)
 }
 
 // checkKey returns an error that matches ErrWrongKey unless a key is one of the peer's.
-func (c *PeerConfig) checkKey(got Fingerprint) error {
+func checkKey(c *PeerConfig, got Fingerprint) error {
 	var want []string
 	for _, f := range c.Fingerprints {
 		if f == got {
@@ -168,7 +161,7 @@ func (c Config) withDefaults() (Config, error) {
 	}
 
 	if c.Listen != "" {
-		if err := checkAddress(c.Listen, true); err != nil {
+		if err := peering.CheckAddress(c.Listen, true); err != nil {
 			return c, fmt.Errorf("listen: %w", err)
 		}
 	}
@@ -240,42 +233,6 @@ func (c Config) checkPeersOf(own Fingerprint) error {
 			prints[f] = p.Name
 		}
 		names[p.Name] = true
-	}
-	return nil
-}
-
-// Check returns an error if no tunnel would accept the peer. It matches [ErrConfig] or [ErrAddress].
-func (c PeerConfig) Check() error {
-	switch {
-	case c.Name == "":
-		return fmt.Errorf("%w: a peer has no name", ErrConfig)
-	case len(c.Fingerprints) == 0 || slices.Contains(c.Fingerprints, Fingerprint{}):
-		return fmt.Errorf("%w: peer %q has no fingerprint", ErrConfig, c.Name)
-	case len(c.Fingerprints) > maxFingerprints:
-		return fmt.Errorf("%w: peer %q has more than %d fingerprints", ErrConfig, c.Name, maxFingerprints)
-	case c.Endpoint != "":
-		if err := checkAddress(c.Endpoint, false); err != nil {
-			return fmt.Errorf("endpoint of peer %q: %w", c.Name, err)
-		}
-	}
-	return nil
-}
-
-// checkAddress checks the form of host:port. An empty host and port 0 make sense
-// only for listening.
-func checkAddress(s string, listen bool) error {
-	host, port, err := net.SplitHostPort(s)
-	if err != nil {
-		return fmt.Errorf("%w %q: not host:port, such as gw.example.net:4747 or [2001:db8::1]:4747", ErrAddress, s)
-	}
-
-	n, err := strconv.ParseUint(port, 10, 16)
-	if err != nil || (n == 0 && !listen) {
-		return fmt.Errorf("%w %q: port %q is not a number from 1 to 65535", ErrAddress, s, port)
-	}
-
-	if host == "" && !listen {
-		return fmt.Errorf("%w %q: no host", ErrAddress, s)
 	}
 	return nil
 }

@@ -13,9 +13,9 @@ import (
 
 	"github.com/quic-go/quic-go"
 
+	"sheaf/tunnel/identity"
 	"sheaf/tunnel/internal/addrbook"
 	"sheaf/tunnel/internal/admission"
-	"sheaf/tunnel/internal/identity"
 	"sheaf/tunnel/internal/liveness"
 	"sheaf/tunnel/internal/socket"
 )
@@ -493,7 +493,7 @@ func (d *dialer) tlsConfig(k *keys) *tls.Config {
 		if k.peer, err = identity.PeerFingerprint(cs); err != nil {
 			return err
 		}
-		return d.peer.cfg.Load().checkKey(k.peer)
+		return checkKey(d.peer.cfg.Load(), k.peer)
 	})
 
 	conf.NextProtos = append(conf.NextProtos, d.token(k.own).String())

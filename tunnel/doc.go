@@ -36,13 +36,14 @@
 // about 30 s, or a minute on a metered link. After a fallback to TLS, the gateway usually returns to QUIC within 5
 // minutes of UDP working again.
 //
-// # Internal packages
+// # Subpackages
 //
+//	peering     the types that a configuration and a status share with the tunnel
+//	identity    keys, fingerprints and the TLS configuration
 //	liveness    the connection state machine, without I/O
 //	congestion  round trip, rate and loss, without I/O
 //	quicmon     follows quic-go's events and withholds futile retransmissions
 //	socket      sockets, signals, changes of port and byte counting
-//	identity    keys, fingerprints and the TLS configuration
 //	admission   limits on unauthenticated handshakes, and load shedding
 //	datagram    encryption of the datagrams beside QUIC
 //	transfer    reliable delivery of large writes in such datagrams

@@ -10,8 +10,8 @@ import (
 
 	"github.com/quic-go/quic-go"
 
+	"sheaf/tunnel/identity"
 	"sheaf/tunnel/internal/admission"
-	"sheaf/tunnel/internal/identity"
 	"sheaf/tunnel/internal/socket"
 )
 

@@ -10,8 +10,9 @@ import (
 
 	"github.com/quic-go/quic-go"
 
-	"sheaf/tunnel/internal/identity"
+	"sheaf/tunnel/identity"
 	"sheaf/tunnel/internal/socket"
+	"sheaf/tunnel/peering"
 )
 
 // ErrNoEnrolment reports that a listener has no [EnrolHandler].
@@ -39,7 +40,7 @@ type EnrolReply struct {
 // request more than once. If all fail, the error wraps each attempt's error.
 func (e Enrolment) Exchange(ctx context.Context, request []byte) (EnrolReply, error) {
 	cfg, err := Config{Key: e.Key, Network: e.Network}.withDefaults()
-	if err = cmp.Or(err, cfg.checkPeers(), checkAddress(e.Endpoint, false)); err != nil {
+	if err = cmp.Or(err, cfg.checkPeers(), peering.CheckAddress(e.Endpoint, false)); err != nil {
 		return EnrolReply{}, err
 	}
 
@@ -49,8 +50,9 @@ func (e Enrolment) Exchange(ctx context.Context, request []byte) (EnrolReply, er
 	}
 
 	listener := PeerConfig{Fingerprints: []Fingerprint{e.Listener}}
+	checkListener := func(key Fingerprint) error { return checkKey(&listener, key) }
 	x := exchange{
-		cfg: cfg, tls: enrolTLS(id, listener.checkKey), meter: socket.NewMeter(), account: new(socket.Account),
+		cfg: cfg, tls: enrolTLS(id, checkListener), meter: socket.NewMeter(), account: new(socket.Account),
 		dialogue: enrolRequest(request),
 	}
 	return x.run(ctx, e.Endpoint)

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"sheaf/internal/testbed/memnet"
-	"sheaf/tunnel/internal/identity"
+	"sheaf/tunnel/identity"
 )
 
 func TestEnrolment(t *testing.T) {

@@ -9,10 +9,11 @@ import (
 
 	"github.com/quic-go/quic-go"
 
+	"sheaf/tunnel/identity"
 	"sheaf/tunnel/internal/admission"
 	"sheaf/tunnel/internal/datagram"
-	"sheaf/tunnel/internal/identity"
 	"sheaf/tunnel/internal/liveness"
+	"sheaf/tunnel/peering"
 )
 
 var (
@@ -24,10 +25,10 @@ var (
 
 	// ErrConfig is matched by everything that [New] finds wrong in a [Config]
 	// before it opens a socket.
-	ErrConfig = errors.New("tunnel: configuration")
+	ErrConfig = peering.ErrConfig
 	// ErrAddress reports that an address is not of the form host:port, or cannot
 	// be listened on by this machine.
-	ErrAddress = errors.New("tunnel: bad address")
+	ErrAddress = peering.ErrAddress
 	// ErrInUse reports that another program holds the listening port.
 	ErrInUse = errors.New("tunnel: port in use")
 

@@ -49,7 +49,7 @@ func newPeer(t *Tunnel, cfg PeerConfig) *Peer {
 	p.activity.init()
 	p.gate.init(p)
 	p.lanes.init(p)
-	p.cfg.Store(cfg.clone())
+	p.cfg.Store(clonePeer(cfg))
 	p.dialer.init(p)
 
 	t.keyring.Replace(nil, cfg.Fingerprints)
@@ -132,7 +132,7 @@ func (p *Peer) event(ctx context.Context, f func(now time.Time)) {
 // whose keys are no longer valid or have just been replaced, and lets the peer be dialed without delay.
 func (p *Peer) reconfigure(cfg PeerConfig, rekeyed bool) {
 	p.mu.Lock()
-	old := p.cfg.Swap(cfg.clone())
+	old := p.cfg.Swap(clonePeer(cfg))
 	p.t.keyring.Replace(old.Fingerprints, cfg.Fingerprints)
 
 	revoked := slices.DeleteFunc(p.conns.withWaiting(), func(c connection) bool {

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"sheaf/tunnel/identity"
 	"sheaf/tunnel/internal/addrbook"
 	"sheaf/tunnel/internal/admission"
-	"sheaf/tunnel/internal/identity"
 	"sheaf/tunnel/internal/socket"
 	"sheaf/tunnel/registry"
 )

@@ -7,8 +7,8 @@ import (
 
 	"github.com/quic-go/quic-go"
 
+	"sheaf/tunnel/identity"
 	"sheaf/tunnel/internal/admission"
-	"sheaf/tunnel/internal/identity"
 	"sheaf/tunnel/internal/socket"
 )
 
@@ -36,7 +36,7 @@ func (t *Tunnel) Verify(ctx context.Context, peer PeerConfig) error {
 		if err != nil {
 			return err
 		}
-		return peer.checkKey(key)
+		return checkKey(&peer, key)
 	})
 	x.tls.NextProtos = append(x.tls.NextProtos, admission.NewToken(id.Fingerprint, peer.Fingerprints[0]).String())
 

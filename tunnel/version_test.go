@@ -15,7 +15,7 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"sheaf/internal/testbed/memnet"
-	"sheaf/tunnel/internal/identity"
+	"sheaf/tunnel/identity"
 )
 
 // other is an incompatible lane version.

@@ -13,8 +13,9 @@ import (
 	"time"
 
 	"sheaf/engine/bill"
-	"sheaf/netstack"
-	"sheaf/tunnel"
+	"sheaf/internal/base/linksize"
+	"sheaf/tunnel/identity"
+	"sheaf/tunnel/peering"
 )
 
 // Config is a gateway's configuration file. The zero value of a field selects its default.
@@ -158,7 +159,7 @@ func (c *Config) checkGeneral() error {
 // anything. [Locate] adds the line number to its error.
 func (c *Config) Inspect() error {
 	c = Normalize(c)
-	key, err := tunnel.LoadKey(c.Key)
+	key, err := identity.LoadKey(c.Key)
 	if err != nil {
 		return fmt.Errorf("key: %w", err)
 	}
@@ -197,16 +198,16 @@ func splitHostPort(address string) (host string, port int, ok bool) {
 // Transports returns the configured transports in order of preference.
 //
 // Only sheaf itself needs this.
-func Transports(c *Config) ([]tunnel.Carrier, error) {
-	var out []tunnel.Carrier
+func Transports(c *Config) ([]peering.Carrier, error) {
+	var out []peering.Carrier
 	for _, name := range c.Carrier {
-		v, err := tunnel.ParseCarrier(name)
+		v, err := peering.ParseCarrier(name)
 		switch {
 		case err != nil:
 			return nil, fmt.Errorf("carrier: unknown transport %q: expected one of quic, tls, plain", name)
 		case slices.Contains(out, v):
 			return nil, fmt.Errorf("carrier: %q appears twice: write it once", name)
-		case v == tunnel.Plain && len(c.Carrier) > 1:
+		case v == peering.Plain && len(c.Carrier) > 1:
 			return nil, errors.New(`carrier: combining "plain" with other transports would let anyone impersonate a peer: remove it, or use ["plain"] alone inside another VPN`)
 		}
 		out = append(out, v)
@@ -221,11 +222,11 @@ func Transports(c *Config) ([]tunnel.Carrier, error) {
 func MTU(c *Config) int {
 	switch {
 	case c.TUN != nil:
-		return cmp.Or(c.TUN.MTU, netstack.DefaultMTU)
+		return cmp.Or(c.TUN.MTU, linksize.DefaultMTU)
 	case c.VM != nil:
-		return cmp.Or(c.VM.MTU, netstack.DefaultMTU)
+		return cmp.Or(c.VM.MTU, linksize.DefaultMTU)
 	}
-	return netstack.DefaultMTU
+	return linksize.DefaultMTU
 }
 
 // LocalPrefixes returns the prefixes that the configuration places at this end: the source

@@ -53,7 +53,7 @@ func (c *Config) migrate(doc *document) {
 		t.Map = maps.Clone(t.Map)
 		c.Terminate = t
 		for _, from := range slices.Sorted(maps.Keys(t.Map)) {
-			if a, err := netip.ParseAddrPort(from); err == nil && !t.Prefixes.contains(a.Addr()) {
+			if a, err := netip.ParseAddrPort(from); err == nil && !anyContains(t.Prefixes, a.Addr()) {
 				doc.warnf("[terminate]: map: %q has no effect: add %v to prefixes", from, a.Addr())
 				delete(t.Map, from)
 			}

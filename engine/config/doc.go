@@ -20,6 +20,7 @@
 //	setkeys      implements the keys of "sheaf set"
 //	sitekeys     lists the keys that a hub can set for its sites
 //	tabledir     lists the files of a directory of peers or VM ports
+//	tomlvalue    defines the values that also cross the control socket
 //	tomlsize     refuses a file that would take too much memory to parse
 //	binding      combines the lists of the protocols key
 //	topicfilter  parses and matches the filters of the urgent key

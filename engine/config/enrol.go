@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"sheaf/engine/config/tabledir"
-	"sheaf/tunnel"
+	"sheaf/tunnel/peering"
 )
 
 // Enrol is the [enrol] table, which lets sites join with a token.
@@ -32,7 +32,7 @@ type EnrolHub struct {
 	Endpoint    string       `toml:"endpoint" json:"endpoint"`
 }
 
-// These limits keep the hub's reply within [tunnel.MaxEnrolMessage].
+// These limits keep the hub's reply within [sheaf/tunnel.MaxEnrolMessage].
 //
 // Only sheaf itself needs them.
 const (
@@ -59,7 +59,7 @@ func (c *Config) checkEnrol() error {
 	switch {
 	case c.Listen == "" || c.PeersDir == "":
 		return errors.New("[enrol] needs listen and peers_dir: set both above the first table")
-	case slices.Contains(transports, tunnel.Plain):
+	case slices.Contains(transports, peering.Plain):
 		return errors.New(`[enrol] needs an encrypted transport: remove it, or remove carrier = ["plain"]`)
 	case len(e.Hubs) > MaxEnrolHubs:
 		return fmt.Errorf("[[enrol.hub]] %d: expected at most %d of these tables", MaxEnrolHubs+1, MaxEnrolHubs)

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"sheaf/engine/config/tomlvalue"
 )
 
 // Health is the [health] table. A hub turns its sites away while it cannot reach these servers.
@@ -18,7 +20,7 @@ type Targets []string
 
 // UnmarshalTOML accepts a string or an array of strings.
 func (t *Targets) UnmarshalTOML(b []byte) (err error) {
-	if *t, err = oneOrMore[string](b); err != nil {
+	if *t, err = tomlvalue.OneOrMore[string](b); err != nil {
 		return errors.New("expected HOST:PORT in quotes, or a list of them")
 	}
 	return nil

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"sheaf/engine/limit"
+	"sheaf/engine/limit/tablesize"
 	"sheaf/engine/wire"
 )
 
@@ -122,20 +122,20 @@ func checkSize(key string, bytes *int64) error {
 // Sizes returns the configured model and history sizes.
 //
 // Only sheaf itself needs this.
-func Sizes(c *Config) limit.Sizes {
+func Sizes(c *Config) tablesize.Sizes {
 	size := func(bytes *int64) int64 {
 		if bytes == nil {
 			return 0
 		}
 		return cmp.Or(*bytes, -1)
 	}
-	return limit.Sizes{Model: size(c.Memory.Model), History: size(c.Memory.History)}
+	return tablesize.Sizes{Model: size(c.Memory.Model), History: size(c.Memory.History)}
 }
 
 // checkReserved checks that the configured sizes leave a peer the smallest usable budget.
 func (c *Config) checkReserved(p *Peer) error {
 	need := MinMemory + Sizes(c).Reserved()
-	if budget := cmp.Or(p.Memory, c.Memory.Peer, limit.DefaultBudget); budget < need {
+	if budget := cmp.Or(p.Memory, c.Memory.Peer, tablesize.DefaultBudget); budget < need {
 		return fmt.Errorf(
 			"memory: history and model need a budget of %d bytes, but peer %q has %d: raise memory.peer or the peer's own memory key",
 			need, p.Name, budget)

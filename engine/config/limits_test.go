@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/engine/limit"
+	"sheaf/engine/limit/tablesize"
 )
 
 func TestMemoryIsChecked(t *testing.T) {
@@ -28,7 +28,7 @@ func TestTariffErrors(t *testing.T) {
 
 func TestSizes(t *testing.T) {
 	parse := func(keys string) (*Config, error) { return Parse([]byte("memory = {" + keys + "}\n" + good(t))) }
-	for keys, want := range map[string]limit.Sizes{
+	for keys, want := range map[string]tablesize.Sizes{
 		"":                                      {},
 		"history = 0, model = 16384":            {History: -1, Model: 16 << 10},
 		"history = 268435456, peer = 562036736": {History: 256 << 20},

@@ -13,13 +13,14 @@ import (
 	"sheaf/internal/base/brokeraddr"
 	"sheaf/internal/base/controlpath"
 	"sheaf/internal/base/durable"
+	"sheaf/internal/base/secretfile"
 	"sheaf/internal/base/system"
-	"sheaf/tunnel"
+	"sheaf/tunnel/identity"
 )
 
 // These paths are used unless the configuration names others. On OpenWrt, the month file is in /etc/sheaf.
 const (
-	DefaultControl   = "/run/sheaf/control"
+	DefaultControl   = controlpath.Default
 	DefaultMonthFile = systemStateDir + monthName
 	systemStateDir   = "/var/lib/sheaf"
 	monthName        = "/month"
@@ -28,7 +29,7 @@ const (
 // FallbackControl is the default control socket on a system without /run.
 //
 // Deprecated: Use [DefaultControlPath].
-const FallbackControl = "/var/run/sheaf/control"
+const FallbackControl = controlpath.Fallback
 
 // MaxSocketPath is the length of the longest Unix socket path in bytes. See sun_path in unix(7).
 const MaxSocketPath = 107
@@ -99,7 +100,7 @@ func stateDirFor(dir string) string {
 // The default name contains the gateway's own fingerprint, so that gateways can share a directory.
 //
 // Only sheaf itself needs this.
-func StatePath(c *Config, own tunnel.Fingerprint) string {
+func StatePath(c *Config, own identity.Fingerprint) string {
 	dir := c.stateDir
 	if c.MonthFile != "" {
 		dir = filepath.Dir(c.MonthFile)
@@ -120,7 +121,7 @@ func StatePath(c *Config, own tunnel.Fingerprint) string {
 //
 // Only sheaf itself needs this.
 func BillsPath(c *Config) string {
-	beside := cmp.Or(StatePath(c, tunnel.Fingerprint{}), c.MonthPath())
+	beside := cmp.Or(StatePath(c, identity.Fingerprint{}), c.MonthPath())
 	// A site has nobody to bill unless it is told to, and its storage may be flash memory.
 	wanted := c.Listen != "" || c.PeersDir != "" || c.PeerBudget != (bill.Budget{}) ||
 		slices.ContainsFunc(c.Peers, func(p Peer) bool { return !bill.NewTariff(p.Price, p.Budget).IsZero() })
@@ -146,7 +147,7 @@ func ControlPath(c *Config) string {
 		return cmp.Or(c.Control, DefaultControlPath())
 	}
 	fingerprint := func() (string, error) {
-		key, err := tunnel.LoadKey(c.Key)
+		key, err := identity.LoadKey(c.Key)
 		if err != nil {
 			return "", err
 		}
@@ -198,7 +199,7 @@ func isDenied(file string) bool {
 // one. Only root can read the original, so this lets the service and root's commands share one
 // configuration.
 func (c *Config) useCredential(dir string) {
-	credentials := tunnel.CredentialsDirectory()
+	credentials := secretfile.CredentialsDirectory()
 	if credentials == "" || filepath.Dir(c.Key) != dir {
 		return
 	}

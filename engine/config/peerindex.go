@@ -6,7 +6,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"sheaf/tunnel"
+	"sheaf/tunnel/identity"
+	"sheaf/tunnel/peering"
 )
 
 // PeerIndex is a set of valid peers that do not conflict with each other or with the rest of a
@@ -16,10 +17,10 @@ import (
 type PeerIndex struct {
 	cfg *Config
 	// own is the gateway's fingerprint. While it is nil, fingerprints are not compared.
-	own *tunnel.Fingerprint
+	own *identity.Fingerprint
 
 	byName   map[string]*Peer
-	byKey    map[tunnel.Fingerprint]*Peer
+	byKey    map[identity.Fingerprint]*Peer
 	byPrefix map[netip.Prefix][]*Peer
 }
 
@@ -27,12 +28,14 @@ type PeerIndex struct {
 // zero if it is unknown.
 //
 // Only sheaf itself needs this.
-func NewPeerIndex(c *Config, own tunnel.Fingerprint) (*PeerIndex, error) { return indexTables(c, &own) }
+func NewPeerIndex(c *Config, own identity.Fingerprint) (*PeerIndex, error) {
+	return indexTables(c, &own)
+}
 
-func indexTables(c *Config, own *tunnel.Fingerprint) (*PeerIndex, error) {
+func indexTables(c *Config, own *identity.Fingerprint) (*PeerIndex, error) {
 	x := &PeerIndex{
 		cfg: c, own: own,
-		byName: map[string]*Peer{}, byKey: map[tunnel.Fingerprint]*Peer{}, byPrefix: map[netip.Prefix][]*Peer{},
+		byName: map[string]*Peer{}, byKey: map[identity.Fingerprint]*Peer{}, byPrefix: map[netip.Prefix][]*Peer{},
 	}
 	for i := range c.Peers {
 		p := &c.Peers[i]
@@ -108,7 +111,7 @@ func (x *PeerIndex) conflict(p *Peer) error {
 }
 
 // checkLink returns an error if the tunnel would refuse a peer.
-func (x *PeerIndex) checkLink(link tunnel.PeerConfig) error {
+func (x *PeerIndex) checkLink(link peering.PeerConfig) error {
 	if x.own == nil {
 		return nil
 	}

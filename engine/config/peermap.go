@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"sheaf/engine/config/tomlvalue"
 	"sheaf/engine/packet/prefixmap"
 	"sheaf/internal/base/cidr"
 )
@@ -28,8 +29,8 @@ func PeerMap(p *Peer) (*prefixmap.Map, error) {
 }
 
 func (p *Peer) addMapping(m *prefixmap.Map, key string) error {
-	remote, remoteErr := parsePrefix(key)
-	local, localErr := parsePrefix(p.Map[key])
+	remote, remoteErr := tomlvalue.ParsePrefix(key)
+	local, localErr := tomlvalue.ParsePrefix(p.Map[key])
 	if err := cmp.Or(remoteErr, localErr); err != nil {
 		return err
 	}

@@ -37,8 +37,8 @@ func LoadPort(path string) (p VMPort, err error) {
 			o.locate(fmt.Errorf("name = %q: remove the key, or rename the file to %s", p.Name, p.Name+tabledir.Suffix)))
 	}
 	p.Name = name
-	p.resolve(filepath.Dir(path))
-	if err := p.check(); err != nil {
+	resolvePort(&p, filepath.Dir(path))
+	if err := checkPort(&p); err != nil {
 		return p, fmt.Errorf("%s: %w", path, o.locate(err))
 	}
 	return p, nil

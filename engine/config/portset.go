@@ -43,7 +43,7 @@ func NewPortSet(c *Config) *PortSet {
 
 // Add adds a port, unless it is invalid or conflicts with another.
 func (t *PortSet) Add(p *VMPort) error {
-	if err := p.check(); err != nil {
+	if err := checkPort(p); err != nil {
 		return err
 	}
 	if !t.stack && p.Kind() == KindVsock {

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"sheaf/engine/aggregate"
-	"sheaf/tunnel"
+	"sheaf/tunnel/peering"
 )
 
 // Profile selects defaults for the keys that trade latency for bandwidth.
@@ -39,7 +39,7 @@ func (p Profile) times() Times {
 			Window:    20 * time.Millisecond,
 			AckWait:   100 * time.Millisecond,
 			PingWait:  time.Second,
-			Keepalive: tunnel.DefaultKeepAlive,
+			Keepalive: peering.DefaultKeepAlive,
 		}
 	}
 	lane := aggregate.Defaults()
@@ -47,7 +47,7 @@ func (p Profile) times() Times {
 		Window:    lane.Window,
 		AckWait:   lane.AckWait,
 		PingWait:  lane.PingWait,
-		Keepalive: tunnel.DefaultKeepAlive,
+		Keepalive: peering.DefaultKeepAlive,
 	}
 }
 

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"sheaf/netstack/tun"
+	"sheaf/internal/base/cidr"
 )
 
 // RoutingWarnings describes the valid settings that cannot carry traffic as they suggest.
@@ -19,7 +19,7 @@ func RoutingWarnings(c *Config, peers []Peer) (warnings []string) {
 	for i := range peers {
 		for _, allowed := range peers[i].Allowed {
 			for _, a := range own {
-				if allowed.Contains(a.Addr()) && !tun.IsCatchAll(allowed.Prefix) {
+				if allowed.Contains(a.Addr()) && !cidr.IsCatchAll(allowed.Prefix) {
 					warnings = append(warnings, fmt.Sprintf("[[peer]] %q: allowed %v contains this gateway's "+
 						"own tunnel address %v, which the peer cannot use: list the peer's tunnel address instead",
 						peers[i].Name, allowed.Prefix, a.Addr()))

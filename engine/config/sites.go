@@ -9,8 +9,10 @@ import (
 	"strings"
 
 	"sheaf/engine/config/binding"
+	"sheaf/engine/config/tomlvalue"
 	"sheaf/internal/base/brokeraddr"
-	"sheaf/tunnel"
+	"sheaf/tunnel/identity"
+	"sheaf/tunnel/peering"
 )
 
 // Sites is the [sites] table of a hub, or the site table of one peer, which overrides it key by key.
@@ -122,7 +124,7 @@ func (s *Sites) checkReach() error {
 		return fmt.Errorf("reach: expected at most %d entries", MaxEnrolPrefixes)
 	}
 	for _, entry := range s.Reach {
-		route, err := parsePrefix(entry)
+		route, err := tomlvalue.ParsePrefix(entry)
 		if server, _ := netip.ParseAddrPort(entry); server.Port() != 0 && server.Addr().Zone() == "" {
 			route = netip.PrefixFrom(server.Addr(), server.Addr().BitLen())
 		} else if err != nil {
@@ -153,7 +155,7 @@ func (s *Sites) checkHub(i int) error {
 	if err := hub.Check(); err != nil {
 		return err
 	}
-	if a, err := netip.ParseAddrPort(hub.Endpoint); err == nil && s.Routes.contains(a.Addr().Unmap()) {
+	if a, err := netip.ParseAddrPort(hub.Endpoint); err == nil && anyContains(s.Routes, a.Addr().Unmap()) {
 		return fmt.Errorf(
 			"endpoint = %q is inside routes, which would make a routing loop: use another endpoint or narrower routes",
 			hub.Endpoint)
@@ -163,7 +165,7 @@ func (s *Sites) checkHub(i int) error {
 		switch taken, _ := other.Fingerprint.Parse(); {
 		case other.Name == hub.Name:
 			return fmt.Errorf("name %q appears twice: give each hub its own name", hub.Name)
-		case slices.ContainsFunc(keys, func(k tunnel.Fingerprint) bool { return slices.Contains(taken, k) }):
+		case slices.ContainsFunc(keys, func(k identity.Fingerprint) bool { return slices.Contains(taken, k) }):
 			return fmt.Errorf("fingerprint is already used by %q: give each hub its own key", other.Name)
 		}
 	}
@@ -189,7 +191,7 @@ func (c *Config) checkConsent() error {
 		return fmt.Errorf("settings_from = %q: expected the name or group of a [[peer]] table that has an endpoint", from)
 	case c.StateFile == off:
 		return errors.New(`settings_from needs storage for the hub's settings: remove state_file = "off"`)
-	case slices.Contains(c.Carrier, tunnel.Plain.String()):
+	case slices.Contains(c.Carrier, peering.Plain.String()):
 		return errors.New(`settings_from needs an authenticated hub: remove it, or remove carrier = ["plain"]`)
 	}
 	return nil

@@ -38,7 +38,7 @@ func (c *Config) behindPeer(a netip.Addr) bool { return c.peerPrefixBits(a) >= 0
 // It returns a negative number if there is none, or if the address is the gateway's own.
 func (c *Config) peerPrefixBits(a netip.Addr) int {
 	bits := -1
-	if a.IsLoopback() || (c.Terminate != nil && c.Terminate.Prefixes.contains(a)) ||
+	if a.IsLoopback() || (c.Terminate != nil && anyContains(c.Terminate.Prefixes, a)) ||
 		(c.TUN != nil && slices.ContainsFunc(c.TUN.Address, func(p Prefix) bool { return p.Addr() == a })) {
 		return bits
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"sheaf/engine/config/splittimes"
+	"sheaf/engine/config/tomlvalue"
 	"sheaf/engine/config/topicfilter"
 )
 
@@ -40,7 +41,7 @@ type Strings []string
 
 // UnmarshalTOML accepts a string or an array of strings.
 func (s *Strings) UnmarshalTOML(b []byte) (err error) {
-	if *s, err = oneOrMore[string](b); err != nil {
+	if *s, err = tomlvalue.OneOrMore[string](b); err != nil {
 		return errors.New("expected a text in quotes, or a list of them")
 	}
 	return nil

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"sheaf/engine/credentials"
-	"sheaf/tunnel"
+	"sheaf/tunnel/peering"
 )
 
 // TLS is a [[tls]] table. It names servers whose TLS records are decrypted, merged and re-
@@ -51,8 +51,8 @@ func (c *Config) checkTLS() error {
 		return nil
 	}
 	isPlain := func(name string) bool {
-		v, err := tunnel.ParseCarrier(name)
-		return err == nil && v == tunnel.Plain
+		v, err := peering.ParseCarrier(name)
+		return err == nil && v == peering.Plain
 	}
 	if slices.ContainsFunc(c.Carrier, isPlain) {
 		// An eavesdropper would learn the session keys, and peers would not be authenticated.
@@ -169,7 +169,7 @@ func (c *Config) checkTerminationRoute(servers []netip.AddrPort) error {
 				"server %v is not covered by [terminate]: add it to prefixes, or add [split] to terminate TLS for a server behind a peer",
 				s)
 		}
-		if c.Terminate == nil || !c.Terminate.Prefixes.contains(s.Addr()) {
+		if c.Terminate == nil || !anyContains(c.Terminate.Prefixes, s.Addr()) {
 			return fmt.Errorf("server %v is not covered by [terminate]: add it to prefixes, or use [tun]", s)
 		}
 		mapped, _, err := TerminateTargets(c.Terminate)

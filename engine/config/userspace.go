@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"sheaf/netstack/vsock"
+	"sheaf/netstack/vsock/vsockaddr"
 )
 
 // Forward is a [[forward]] table: a local listener whose connections go through the tunnel. It
@@ -103,16 +103,16 @@ func (c *Config) checkForward(i int) error {
 // reached over vsock.
 //
 // Only sheaf itself needs this.
-func TerminateTargets(t *Terminate) (map[netip.AddrPort]netip.AddrPort, map[netip.AddrPort]vsock.Addr, error) {
+func TerminateTargets(t *Terminate) (map[netip.AddrPort]netip.AddrPort, map[netip.AddrPort]vsockaddr.Addr, error) {
 	m := make(map[netip.AddrPort]netip.AddrPort)
-	sockets := make(map[netip.AddrPort]vsock.Addr)
+	sockets := make(map[netip.AddrPort]vsockaddr.Addr)
 	for from, to := range t.Map {
 		f, err := netip.ParseAddrPort(from)
 		if err != nil {
 			return nil, nil, fmt.Errorf("[terminate]: map: %q: expected ADDR:PORT", from)
 		}
 		if strings.HasPrefix(to, vsockScheme) {
-			if sockets[f], err = vsock.ParseAddr(to); err != nil {
+			if sockets[f], err = vsockaddr.Parse(to); err != nil {
 				return nil, nil, fmt.Errorf("[terminate]: map: %q = %w", from, err)
 			}
 			if a := sockets[f]; a.Guest == "" && a.CID == 0 && a.Path == "" {
@@ -131,11 +131,11 @@ func TerminateTargets(t *Terminate) (map[netip.AddrPort]netip.AddrPort, map[neti
 // VsockFrom returns the vsock address that f listens on. If f does not use vsock, ok is false.
 //
 // Only sheaf itself needs this.
-func VsockFrom(f *Forward) (a vsock.Addr, ok bool, err error) {
+func VsockFrom(f *Forward) (a vsockaddr.Addr, ok bool, err error) {
 	if !strings.HasPrefix(f.From, vsockScheme) {
 		return a, false, nil
 	}
-	if a, err = vsock.ParseAddr(f.From); err == nil && (a.Guest != "" || a.CID != 0) {
+	if a, err = vsockaddr.Parse(f.From); err == nil && (a.Guest != "" || a.CID != 0) {
 		err = fmt.Errorf("%q names a guest: expected vsock:PORT, which guests connect to, or vsock:/PATH:PORT", f.From)
 	}
 	return a, true, err

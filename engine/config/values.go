@@ -1,7 +1,6 @@
 package config
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"net/netip"
@@ -9,8 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pelletier/go-toml/v2"
-
+	"sheaf/engine/config/tomlvalue"
 	"sheaf/internal/base/quantity"
 )
 
@@ -62,35 +60,14 @@ func (d Duration) orOff() time.Duration {
 // orOff turns zero into the negative value that means off.
 func orOff(d time.Duration) time.Duration { return cmp.Or(d, -1) }
 
-// Prefix is written like 10.2.0.0/24. A bare address is a host prefix.
-type Prefix struct{ netip.Prefix }
+// Prefix is written like 10.2.0.0/24. A bare address is a host prefix. It embeds a netip.Prefix; see
+// [tomlvalue.Prefix].
+type Prefix = tomlvalue.Prefix
 
-// UnmarshalText parses a prefix or an address.
-func (p *Prefix) UnmarshalText(b []byte) (err error) {
-	p.Prefix, err = parsePrefix(strings.TrimSpace(string(b)))
-	return err
-}
+// Prefixes is written as one prefix or a list. See [tomlvalue.Prefixes].
+type Prefixes = tomlvalue.Prefixes
 
-func parsePrefix(s string) (netip.Prefix, error) {
-	if p, err := netip.ParsePrefix(s); err == nil {
-		return p, nil
-	}
-	if a, err := netip.ParseAddr(s); err == nil && a.Zone() == "" {
-		return netip.PrefixFrom(a, a.BitLen()), nil
-	}
-	return netip.Prefix{}, fmt.Errorf("%q is not a prefix like 10.2.0.0/24", s)
-}
-
-// Prefixes is written as one prefix or a list.
-type Prefixes []Prefix
-
-// UnmarshalTOML accepts a string or an array of strings.
-func (p *Prefixes) UnmarshalTOML(b []byte) (err error) {
-	*p, err = oneOrMore[Prefix](b)
-	return err
-}
-
-func (p Prefixes) contains(a netip.Addr) bool {
+func anyContains(p Prefixes, a netip.Addr) bool {
 	return slices.ContainsFunc(p, func(p Prefix) bool { return p.Contains(a) })
 }
 
@@ -114,18 +91,4 @@ func JoinPrefixes(all []netip.Prefix, separator string) string {
 		text = append(text, p.String())
 	}
 	return strings.Join(text, separator)
-}
-
-// oneOrMore parses a TOML value that is a T or an array of T.
-func oneOrMore[T any](b []byte) ([]T, error) {
-	doc := append([]byte("v = "), b...)
-	b = bytes.TrimSpace(b)
-	if len(b) > 0 && b[0] == '[' {
-		var list struct{ V []T }
-		err := toml.Unmarshal(doc, &list)
-		return list.V, withoutPosition(err)
-	}
-	var one struct{ V T }
-	err := toml.Unmarshal(doc, &one)
-	return []T{one.V}, withoutPosition(err)
 }

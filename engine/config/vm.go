@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"net/netip"
 	"path/filepath"
+
+	"sheaf/engine/config/tomlvalue"
 )
 
 // VM is the [vm] table, for virtual machines on this host whose NICs or vsock devices connect to
@@ -34,7 +36,7 @@ func (v *VM) resolve(dir string) {
 		v.Directory = filepath.Join(dir, v.Directory)
 	}
 	for i := range v.Ports {
-		v.Ports[i].resolve(dir)
+		resolvePort(&v.Ports[i], dir)
 	}
 }
 
@@ -167,7 +169,7 @@ func GuestNetworks(v *VM) []netip.Prefix {
 //
 // Only sheaf itself needs this.
 func IsGuestAddr(v *VM, a netip.Addr) bool {
-	return v.Address.contains(a)
+	return anyContains(v.Address, a)
 }
 
 // CheckOutsideGuests returns an error if p is inside a guest network. A prefix that encloses one
@@ -190,7 +192,7 @@ const portDNS = 53
 
 // UnmarshalTOML accepts a string or an array of strings, each ADDR or ADDR:PORT.
 func (r *Resolvers) UnmarshalTOML(b []byte) error {
-	list, err := oneOrMore[string](b)
+	list, err := tomlvalue.OneOrMore[string](b)
 	if err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 	"sheaf/engine/lane/fairqueue"
 	"sheaf/engine/lane/lanecore"
 	"sheaf/engine/limit"
+	"sheaf/engine/limit/tablesize"
 	"sheaf/engine/wire"
 	"sheaf/parsers/ip"
 	"sheaf/tunnel"
@@ -310,7 +311,7 @@ func (l *Lane) negotiate(s Stream) (*epoch, error) {
 	if theirs.Seals && l.TLS != nil {
 		cfg.TLS = l.TLS
 	}
-	cfg.SendHistory = limit.SendHistory(cfg.Limits)
+	cfg.SendHistory = tablesize.SendHistory(cfg.Limits)
 
 	e, err := newEpoch(l, s, datagrams, cfg)
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/lane/topics"
 	"sheaf/engine/limit"
+	"sheaf/engine/limit/tablesize"
 	"sheaf/engine/wire"
 	"sheaf/tunnel"
 )
@@ -20,11 +21,11 @@ import (
 // The most that frames within the limits can make a gateway hold is within the budget that the
 // limits are of, whichever that is: so no peer that keeps them has an epoch ended for it.
 func TestLimitsFitTheBudget(t *testing.T) {
-	budgets := []int64{limit.DefaultBudget, math.MaxInt64}
+	budgets := []int64{tablesize.DefaultBudget, math.MaxInt64}
 	for b := int64(config.MinMemory); b < 1<<34; b += b / 16 {
 		budgets = append(budgets, b)
 	}
-	for _, sizes := range []limit.Sizes{{}, {Model: wire.MinSize}, {History: wire.MaxSize}, {Model: wire.MaxSize}} {
+	for _, sizes := range []tablesize.Sizes{{}, {Model: wire.MinSize}, {History: wire.MaxSize}, {Model: wire.MaxSize}} {
 		for _, budget := range budgets {
 			budget += min(sizes.Reserved(), math.MaxInt64-budget)
 			most := int64(aggregate.MostSealed(sizes.Limits(budget, tunnel.ClassMessages)))
@@ -37,7 +38,7 @@ func TestLimitsFitTheBudget(t *testing.T) {
 			}
 			if most > budget {
 				t.Errorf("%d bytes under a budget of %d", most, budget)
-			} else if budget == limit.DefaultBudget {
+			} else if budget == tablesize.DefaultBudget {
 				t.Logf("%.1f MiB at most by default", float64(most)/(1<<20))
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"sheaf/engine/aggregate"
+	"sheaf/engine/limit/tablesize"
 	"sheaf/tunnel"
 )
 
@@ -59,7 +60,7 @@ func TestSheddingConverges(t *testing.T) {
 		b.Hold(0, aggregate.Memory{Sent: int(limits.Model + limits.History + limits.Bodies)})
 	}
 	l.SetLimit(1 << 30)
-	if sites[0].Limits(tunnel.ClassMessages) != Limits(0, tunnel.ClassMessages) {
+	if sites[0].Limits(tunnel.ClassMessages) != tablesize.Limits(0, tunnel.ClassMessages) {
 		t.Error("the tables stay small although there is room")
 	}
 }

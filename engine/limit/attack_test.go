@@ -6,6 +6,7 @@ import (
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/aggregate/forge"
+	"sheaf/engine/limit/tablesize"
 	"sheaf/engine/wire"
 	"sheaf/parsers/builtin"
 	"sheaf/tunnel"
@@ -22,11 +23,11 @@ func TestProvokedRepliesFitTheDefaultBudget(t *testing.T) {
 	const reserve = 9 << 20
 	total := reserve
 	for class := range tunnel.NumClasses {
-		total += peakWithReplies(t, Limits(0, class))
+		total += peakWithReplies(t, tablesize.Limits(0, class))
 	}
 	t.Logf("%.1f MiB", float64(total)/(1<<20))
-	if total > DefaultBudget {
-		t.Errorf("%d bytes exceed the budget of %d", total, DefaultBudget)
+	if total > tablesize.DefaultBudget {
+		t.Errorf("%d bytes exceed the budget of %d", total, tablesize.DefaultBudget)
 	}
 }
 

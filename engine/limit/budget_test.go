@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"sheaf/engine/aggregate"
+	"sheaf/engine/limit/tablesize"
 	"sheaf/tunnel"
 )
 
@@ -18,7 +19,7 @@ func runningPeer(l *ProcessBudget) (*Budget, *[tunnel.NumClasses]error) {
 
 func TestBudgetIsOfBothLanes(t *testing.T) {
 	b, why := runningPeer(&ProcessBudget{})
-	b.Hold(0, aggregate.Memory{Received: DefaultBudget - 1, Sent: 99})
+	b.Hold(0, aggregate.Memory{Received: tablesize.DefaultBudget - 1, Sent: 99})
 	b.Hold(1, aggregate.Memory{Received: 1})
 	if why[0] != nil || why[1] != nil {
 		t.Errorf("at the budget: %v", why)
@@ -31,7 +32,7 @@ func TestBudgetIsOfBothLanes(t *testing.T) {
 
 func TestAnotherBudgetBeginsNewEpochs(t *testing.T) {
 	b, why := runningPeer(&ProcessBudget{})
-	b.SetSize(DefaultBudget, Sizes{})
+	b.SetSize(tablesize.DefaultBudget, Sizes{})
 	if why[0] != nil {
 		t.Errorf("the same: %v", why)
 	}
@@ -72,7 +73,7 @@ func TestLargestPeerEndsFirst(t *testing.T) {
 func TestSizesComeOutOfTheBudget(t *testing.T) {
 	b, why := runningPeer(&ProcessBudget{})
 	b.SetSize(0, Sizes{Model: -1, History: 16 << 20})
-	want := Limits(DefaultBudget-32<<20, tunnel.ClassBulk)
+	want := tablesize.Limits(tablesize.DefaultBudget-32<<20, tunnel.ClassBulk)
 	want.Model, want.History = 0, 16<<20
 	if got := b.Limits(tunnel.ClassBulk); why[0] != errNewBudget || got != want {
 		t.Errorf("got %+v after %v, want %+v", got, why, want)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"sheaf/engine/aggregate"
+	"sheaf/engine/limit/tablesize"
 	"sheaf/tunnel"
 )
 
@@ -29,7 +30,7 @@ type testSite struct {
 	next        func()
 }
 
-const fullTables = defaultModel + defaultHistory
+const fullTables = tablesize.DefaultModel + tablesize.DefaultHistory
 
 func newTestHub(limit int64, sites int) *testHub {
 	h := new(testHub)

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"sheaf/engine/limit/tablesize"
 	"sheaf/engine/status"
 	"sheaf/internal/base/connmem"
 )
@@ -37,7 +38,9 @@ type ProcessBudget struct {
 }
 
 // NewBudget returns a budget of the default size for one peer. It needs no release.
-func (l *ProcessBudget) NewBudget() *Budget { return &Budget{process: l, size: DefaultBudget} }
+func (l *ProcessBudget) NewBudget() *Budget {
+	return &Budget{process: l, size: tablesize.DefaultBudget}
+}
 
 // SetLimit sets the memory limit of the process in bytes. Zero means no limit.
 func (l *ProcessBudget) SetLimit(bytes int64) {

@@ -1,6 +1,10 @@
 package limit
 
-import "cmp"
+import (
+	"cmp"
+
+	"sheaf/engine/limit/tablesize"
+)
 
 const (
 	// At most 1/poolShare of the limit is lent to body models that are larger than their traffic justifies. Idle peers
@@ -9,7 +13,7 @@ const (
 	// nominalLimit sizes the pool of a process without a limit.
 	nominalLimit = 1 << 30
 	// maxLoan is the most that one peer takes from the pool, whatever it holds.
-	maxLoan = 2 * defaultModel
+	maxLoan = 2 * tablesize.DefaultModel
 )
 
 // loan returns how much of the pool a peer uses, which is what it holds beyond a reservation.

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"sheaf/engine/aggregate"
+	"sheaf/engine/limit/tablesize"
 )
 
 // connect admits a site that holds some bytes beyond a light one. It returns nil if there is no room.
@@ -73,8 +74,8 @@ func TestLoansLeaveRoomForAddedPeers(t *testing.T) {
 		}
 	}
 	first := connectWith(l, greedy, ended)
-	if got := first.Spare(); got != defaultModel {
-		t.Errorf("a lone site may have %d bytes, want %d", got, defaultModel)
+	if got := first.Spare(); got != tablesize.DefaultModel {
+		t.Errorf("a lone site may have %d bytes, want %d", got, tablesize.DefaultModel)
 	}
 	for peers := 2; connectWith(l, greedy, ended) != nil; peers++ {
 		if l.lent > l.limit/poolShare {
@@ -90,8 +91,8 @@ func TestLoansLeaveRoomForAddedPeers(t *testing.T) {
 func TestOnePeerCannotEmptyThePool(t *testing.T) {
 	l := &ProcessBudget{limit: 1 << 30}
 	light := connect(t, l, func(*Budget) int { return 0 })
-	heavy := connect(t, l, func(*Budget) int { return 2 * DefaultBudget })
-	if light.Spare() != defaultModel || heavy.Spare() != defaultModel {
+	heavy := connect(t, l, func(*Budget) int { return 2 * tablesize.DefaultBudget })
+	if light.Spare() != tablesize.DefaultModel || heavy.Spare() != tablesize.DefaultModel {
 		t.Errorf("the light peer may have %d bytes and the heavy one %d", light.Spare(), heavy.Spare())
 	}
 	l.SetLimit(2*l.committed - 2)

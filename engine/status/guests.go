@@ -3,9 +3,7 @@ package status
 import (
 	"net/netip"
 
-	"sheaf/netstack/firsthop"
-	"sheaf/netstack/link"
-	"sheaf/netstack/vsock"
+	"sheaf/netstack/stats"
 )
 
 // Guests describes the virtual machines of the [vm] table.
@@ -32,16 +30,16 @@ type Port struct {
 	// MAC is empty until the address is known.
 	MAC string `json:"mac,omitempty"`
 	// Addresses lists the source addresses that the guest may use.
-	Addresses []netip.Addr      `json:"addresses,omitempty"`
-	CID       uint32            `json:"cid,omitempty"`
-	Link      link.Status       `json:"link"`
-	Counters  firsthop.Counters `json:"counters"`
+	Addresses []netip.Addr   `json:"addresses,omitempty"`
+	CID       uint32         `json:"cid,omitempty"`
+	Link      stats.Link     `json:"link"`
+	Counters  stats.FirstHop `json:"counters"`
 	// RecentLosses lists the labels of [Port.Losses] whose count has grown within [Recent].
 	RecentLosses []string `json:"recent_losses,omitempty"`
 	// Refusal says which address the guest was last denied, and why. It is empty once that no longer matters.
 	Refusal string `json:"refusal,omitempty"`
 	// Vsock is nil unless this is a vsock port.
-	Vsock *vsock.StreamStatus `json:"vsock,omitempty"`
+	Vsock *stats.Vsock `json:"vsock,omitempty"`
 }
 
 // Names returns the names of guests by their addresses.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"sheaf/internal/base/usertext"
-	"sheaf/tunnel"
+	"sheaf/tunnel/peering"
 )
 
 // maxSearch limits the length of a search in bytes, and with it the work for each peer.
@@ -19,14 +19,14 @@ const maxSearch = 512
 
 // PeerStates lists the values of [PeerSummary.State], with those that need attention first.
 var PeerStates = []string{
-	ConditionFault, string(tunnel.StateRefused), string(tunnel.StateSilent), string(tunnel.StateDown),
-	string(tunnel.StateConnecting), string(tunnel.StateStandby), ConditionUp,
+	ConditionFault, string(peering.StateRefused), string(peering.StateSilent), string(peering.StateDown),
+	string(peering.StateConnecting), string(peering.StateStandby), ConditionUp,
 }
 
 // PeerHealths lists the results of [PeerSummary.Health], with those that need attention first.
 var PeerHealths = []string{
-	HealthFailing, ConditionFault, string(tunnel.StateRefused), string(tunnel.StateSilent), string(tunnel.StateDown),
-	string(tunnel.StateConnecting), HealthWarning, string(tunnel.StateStandby), ConditionUp,
+	HealthFailing, ConditionFault, string(peering.StateRefused), string(peering.StateSilent), string(peering.StateDown),
+	string(peering.StateConnecting), HealthWarning, string(peering.StateStandby), ConditionUp,
 }
 
 // PeerSortKeys lists the values of [PeerQuery.Sort].

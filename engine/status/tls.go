@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"time"
 
-	"sheaf/netstack/tlsproxy"
+	"sheaf/netstack/stats"
 )
 
 // TLS counts the TLS records that a lane sent.
@@ -56,8 +56,8 @@ type TLSServer struct {
 	// Fault explains why changed certificate files could not be loaded.
 	Fault string `json:"fault,omitempty"`
 	// Failed counts failed handshakes by reason.
-	Failed map[string]uint64    `json:"failed"`
-	Stats  tlsproxy.ServerStats `json:"connections"`
+	Failed map[string]uint64 `json:"failed"`
+	Stats  stats.TLSServer   `json:"connections"`
 	// Failure is the last failed handshake, if it is [Recent] or if none has succeeded since.
 	// A client that only opens and closes a connection does not count.
 	Failure HandshakeFailure `json:"failure,omitzero"`

@@ -1,40 +1,16 @@
 package firsthop
 
-import "sync/atomic"
+import (
+	"sync/atomic"
 
-// Counters record what happened to the traffic from and to a port's guest. They are stored by port name, so they
-// survive unplugging and plugging in again.
-type Counters struct {
-	Received uint64 `json:"received"` // frames from the guest
-	Passed   uint64 `json:"passed"`   // packets from the guest that were forwarded to Read or to another guest
-	Answered uint64 `json:"answered"` // frames that the router itself generated for the guest
-	Sent     uint64 `json:"sent"`     // forwarded packets that were queued for the guest
-	Dropped  uint64 `json:"dropped"`  // packets and replies for the guest that were dropped because its queue was full
+	"sheaf/netstack/stats"
+)
 
-	Spoofed   Spoofed `json:"spoofed"`   // frames with a source address that the guest does not own
-	Malformed uint64  `json:"malformed"` // invalid or truncated frames, packets and messages
-	VLAN      uint64  `json:"vlan"`      // frames with a VLAN tag
-	// Foreign counts frames for a MAC address other than the router's, or with an unknown EtherType.
-	Foreign uint64 `json:"foreign"`
-	// Group counts broadcasts and multicasts that the router does not handle, such as mDNS, MLD and IGMP.
-	Group      uint64 `json:"group"`
-	Local      uint64 `json:"local"`      // packets from or to link-local and other unroutable addresses
-	Isolated   uint64 `json:"isolated"`   // packets to another guest while Config.Between is off
-	TooBig     uint64 `json:"too_big"`    // packets from or to the guest that exceed the MTU
-	Unserved   uint64 `json:"unserved"`   // requests to the router for a service that it lacks or that is at its limit
-	Unresolved uint64 `json:"unresolved"` // packets for the guest that were dropped because its MAC address was unknown
-	Queries    uint64 `json:"queries"`    // DNS queries relayed over UDP
-}
+// Counters record what happened to the traffic from and to a port's guest. See [stats.FirstHop].
+type Counters = stats.FirstHop
 
-// Spoofed counts frames with an address that the guest does not own, by the field that held the address.
-type Spoofed struct {
-	MAC  uint64 `json:"mac"`  // the Ethernet source address
-	IPv4 uint64 `json:"ipv4"` // the IP source address
-	IPv6 uint64 `json:"ipv6"`
-	ARP  uint64 `json:"arp"`  // the sender's MAC or IP address
-	NDP  uint64 `json:"ndp"`  // an address in the message, or a message that only routers may send
-	DHCP uint64 `json:"dhcp"` // the client hardware address or the relay agent address
-}
+// Spoofed counts frames with an address that the guest does not own, by the field that held the address. See [stats.Spoofed].
+type Spoofed = stats.Spoofed
 
 // counters is the live form of Counters, which several goroutines update.
 type counters struct {

@@ -2,7 +2,7 @@
 // with a hypervisor directly, without a network interface on the host.
 package link
 
-import "time"
+import "sheaf/netstack/stats"
 
 // These are the sizes in bytes of an Ethernet frame without preamble and frame check sequence (IEEE 802.3-2022
 // clause 3.1). Guests are not offered segmentation offload, so a valid frame never exceeds the MTU plus the
@@ -54,17 +54,5 @@ type Link interface {
 	Close() error
 }
 
-// A Status describes a Link. Its counters are totals over all guests since the link was opened.
-type Status struct {
-	Up bool `json:"up"` // whether a guest is connected and its NIC is ready
-	// Idle is set if a hypervisor is connected, but has not started or has stopped the device.
-	Idle  bool      `json:"idle,omitempty"`
-	Since time.Time `json:"since,omitzero"` // when Up last changed
-	// Fault says why the last guest was disconnected or is unreachable. It is cleared when the link comes up.
-	Fault    string `json:"fault,omitempty"`
-	Connects uint64 `json:"connects"` // how often Up became true
-	Received uint64 `json:"received"` // frames from the guest
-	Sent     uint64 `json:"sent"`     // frames to the guest
-	Dropped  uint64 `json:"dropped"`  // frames to the guest that had an invalid size or found no guest
-	Invalid  uint64 `json:"invalid"`  // input from the guest that was not a valid frame
-}
+// A Status describes a Link. See [stats.Link].
+type Status = stats.Link

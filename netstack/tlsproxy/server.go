@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"sheaf/netstack/internal/relay"
+	"sheaf/netstack/stats"
 )
 
 // ErrHandshakeAbandoned reports that a client hung up after the server had answered its ClientHello.
@@ -38,13 +39,8 @@ type ServerConfig struct {
 	Failed func(client netip.AddrPort, err error)
 }
 
-// ServerStats holds the counters of a TLS server.
-type ServerStats struct {
-	Active  int64  `json:"active"`  // Active is the number of open connections.
-	Opened  uint64 `json:"opened"`  // Opened counts completed handshakes.
-	Resumed uint64 `json:"resumed"` // Resumed counts those that resumed a session.
-	Failed  uint64 `json:"failed"`  // Failed counts failed handshakes.
-}
+// ServerStats holds the counters of a TLS server. See [stats.TLSServer].
+type ServerStats = stats.TLSServer
 
 // A Server terminates TLS for an unencrypted backend. It may serve several addresses.
 //

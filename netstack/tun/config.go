@@ -101,9 +101,3 @@ type Plan struct {
 	Optional []netip.Prefix // A failure of one of these routes is only a warning.
 	Replaces string         // Replaces names an interface that will be gone by then, if any.
 }
-
-// IsCatchAll reports whether p is as large as a whole block of private addresses. Such a prefix
-// means "everything else", so the host is expected to have networks inside it.
-func IsCatchAll(p netip.Prefix) bool {
-	return p.Bits() <= 12 || p == netip.PrefixFrom(netip.AddrFrom4([4]byte{192, 168}), 16)
-}

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"sheaf/internal/base/cidr"
 	"sheaf/internal/base/prefixtable"
 )
 
@@ -119,7 +120,7 @@ func (h *hostRoutes) isSupernet(p netip.Prefix) bool {
 			return true
 		}
 	}
-	return IsCatchAll(p)
+	return cidr.IsCatchAll(p)
 }
 
 // diversion returns a more specific route that takes some of the packets for p. Such routes are

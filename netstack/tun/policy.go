@@ -12,6 +12,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"sheaf/internal/base/cidr"
 	"sheaf/internal/base/prefixtable"
 )
 
@@ -213,7 +214,7 @@ func (p *policy) targets(prefix netip.Prefix) (targets []netip.Addr) {
 	for _, part := range KernelPrefixes(prefix) {
 		targets = append(targets, samples(part)...)
 	}
-	if !IsCatchAll(prefix) { // Other programs are expected to have networks inside a catch-all.
+	if !cidr.IsCatchAll(prefix) { // Other programs are expected to have networks inside a catch-all.
 		for inner := range p.narrow.Subnets(prefix) {
 			targets = append(targets, samples(inner)[0])
 		}
@@ -273,7 +274,7 @@ func (p *policy) fix(prefix netip.Prefix) string {
 	}
 
 	add := fmt.Sprintf("%s rule add pref %d to %v", ip, max(first, 1)-1, prefix)
-	if p.hasBypass || IsCatchAll(prefix) {
+	if p.hasBypass || cidr.IsCatchAll(prefix) {
 		// The tunnel's own packets must still meet the bypass rules. The kernel skips a goto
 		// while its target does not exist.
 		return fmt.Sprintf("%s goto %d && %[1]s lookup main", add, bypassPriority)

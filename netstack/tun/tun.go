@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 	wgtun "golang.zx2c4.com/wireguard/tun"
 
+	"sheaf/internal/base/linksize"
 	"sheaf/internal/base/prefixtable"
 	"sheaf/netstack/internal/packet"
 )
@@ -157,7 +158,7 @@ func (cfg *Config) check() error {
 	}
 
 	if cfg.MTU == 0 {
-		cfg.MTU = packet.DefaultMTU
+		cfg.MTU = linksize.DefaultMTU
 	}
 
 	least := minMTU

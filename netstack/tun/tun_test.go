@@ -15,8 +15,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"sheaf/internal/base/linksize"
 	"sheaf/netstack/internal/nettest"
-	"sheaf/netstack/internal/packet"
 )
 
 func openTestTUN(t *testing.T, cfg Config) *Interface {
@@ -85,7 +85,7 @@ func TestOpenTUN(t *testing.T) {
 		t.Errorf("the kernel's routes: %s", got)
 	}
 	second := openTestTUN(t, Config{})
-	if second.Name() != "sheaf1" || second.BatchSize() != tunBatch || second.mtu != packet.DefaultMTU {
+	if second.Name() != "sheaf1" || second.BatchSize() != tunBatch || second.mtu != linksize.DefaultMTU {
 		t.Errorf("second device: %s, batches of %d, MTU %d", second.Name(), second.BatchSize(), second.mtu)
 	}
 	for _, d := range []*Interface{d, second} {

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"sheaf/netstack/vsock/vsockaddr"
 )
 
 // maxWrite is the most bytes of a Write that are handed to a stream at once, because a stream's counters have 32
@@ -35,7 +37,7 @@ func newConn(s *session, st *stream) *conn {
 	st.changed.L = &s.port.mu
 	return &conn{
 		session: s, stream: st,
-		local:  Addr{CID: hostCID, Port: st.local},
+		local:  Addr{CID: vsockaddr.HostCID, Port: st.local},
 		remote: Addr{Guest: s.port.name, CID: s.port.cid, Port: st.peer},
 	}
 }

@@ -21,6 +21,7 @@ import (
 	"sheaf/netstack/vhostuser/vhosttest"
 	"sheaf/netstack/virtio"
 	"sheaf/netstack/virtio/virtiotest"
+	"sheaf/netstack/vsock/vsockaddr"
 )
 
 // testTimeout limits operations that normally take milliseconds. It is generous, to allow for a busy machine.
@@ -292,7 +293,7 @@ const guestAlloc = 8192
 
 func (c *guestConn) header(op uint16) header {
 	return header{
-		srcCID: c.g.cid, dstCID: hostCID, srcPort: c.key.local, dstPort: c.key.peer, kind: typeStream, op: op,
+		srcCID: c.g.cid, dstCID: vsockaddr.HostCID, srcPort: c.key.local, dstPort: c.key.peer, kind: typeStream, op: op,
 		alloc: guestAlloc, forwarded: c.forwarded,
 	}
 }
@@ -321,7 +322,7 @@ func (g *testGuest) handle(h header, payload []byte) (answers []header) {
 	defer g.changed.Broadcast()
 	k := key{h.dstPort, h.srcPort}
 	c := g.conns[k]
-	if h.srcCID != hostCID || h.dstCID != g.cid || h.kind != typeStream {
+	if h.srcCID != vsockaddr.HostCID || h.dstCID != g.cid || h.kind != typeStream {
 		g.t.Errorf("a packet with header %+v", h)
 		return nil
 	}
@@ -470,7 +471,7 @@ func plugged(t testing.TB) (*Host, net.Listener, *testGuest) {
 
 func listenAt(t testing.TB, h *Host, address string) net.Listener {
 	t.Helper()
-	a, err := ParseAddr(address)
+	a, err := vsockaddr.Parse(address)
 	if err != nil {
 		t.Fatal(err)
 	}

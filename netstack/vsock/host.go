@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"sheaf/netstack/vhostuser"
+	"sheaf/netstack/vsock/vsockaddr"
 )
 
 // ErrInUse is wrapped by errors about a host port, a name or a CID that is already taken.
@@ -59,12 +60,12 @@ type port struct {
 	session *session // nil while there is no guest
 }
 
-// Plug adds a port. name identifies its guest in Addr.Guest and in the status. The error wraps ErrAddress,
+// Plug adds a port. name identifies its guest in Addr.Guest and in the status. The error wraps vsockaddr.ErrAddress,
 // ErrInUse, os.ErrClosed or an error from vhostuser.Open.
 func (h *Host) Plug(name string, c PortConfig) error {
-	if c.CID < firstCID || c.CID == anyCID {
+	if c.CID < vsockaddr.FirstCID || c.CID == vsockaddr.AnyCID {
 		return fmt.Errorf("vsock port %s: %w: CID %d: a guest CID must be %d to %d",
-			name, ErrAddress, c.CID, firstCID, uint32(anyCID-1))
+			name, vsockaddr.ErrAddress, c.CID, vsockaddr.FirstCID, uint32(vsockaddr.AnyCID-1))
 	}
 	p := &port{host: h, name: name, cid: c.CID}
 	// A device that offers no feature bits supports only stream sockets (virtio 1.2 section 5.10.3).
@@ -162,13 +163,13 @@ func (p *port) status() PortStatus {
 // Listen accepts connections from guests. On vsock:PORT, it serves all vhost-user ports, and vhost-vsock guests if
 // the kernel supports them. On vsock:/PATH:PORT, it serves the guest whose hypervisor has its socket at PATH.
 // Remote addresses have type Addr. Closing the listener resets unaccepted connections, and later ones are refused.
-// The error wraps ErrAddress or ErrInUse where one applies.
+// The error wraps vsockaddr.ErrAddress or ErrInUse where one applies.
 func (h *Host) Listen(ctx context.Context, a Addr) (net.Listener, error) {
 	switch {
 	case a.Path != "":
 		return listenUnix(a)
-	case !a.isHost():
-		return nil, fmt.Errorf("%s: %w: to listen for guests, use vsock:PORT or vsock:/PATH:PORT", a, ErrAddress)
+	case !isHost(a):
+		return nil, fmt.Errorf("%s: %w: to listen for guests, use vsock:PORT or vsock:/PATH:PORT", a, vsockaddr.ErrAddress)
 	}
 	l := newListener(h, a.Port)
 	h.mu.Lock()
@@ -211,10 +212,10 @@ func (h *Host) admit(s *session, st *stream) bool {
 
 // Dial connects to a port of a guest. a identifies a vhost-user guest by name or CID, a vhost-vsock guest by CID,
 // or a hypervisor's socket by Path. The error wraps unix.ECONNREFUSED if the guest refuses, unix.EHOSTUNREACH if
-// the guest is absent, and ErrAddress if a is a host address.
+// the guest is absent, and vsockaddr.ErrAddress if a is a host address.
 func (h *Host) Dial(ctx context.Context, a Addr) (net.Conn, error) {
-	if a.isHost() || a.Port == 0 {
-		return nil, fmt.Errorf("%s: %w: expected a guest, as in vsock:GUEST:PORT", a, ErrAddress)
+	if isHost(a) || a.Port == 0 {
+		return nil, fmt.Errorf("%s: %w: expected a guest, as in vsock:GUEST:PORT", a, vsockaddr.ErrAddress)
 	}
 	c, err := h.dial(ctx, a)
 	if err != nil {

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"sheaf/netstack/vsock/vsockaddr"
 )
 
 // both opens a stream from the guest and returns its two ends.
@@ -47,7 +49,7 @@ func TestGuestConnects(t *testing.T) {
 	if a := c.RemoteAddr().(Addr); a != (Addr{Guest: "meter", CID: testCID, Port: gc.key.local}) {
 		t.Errorf("called from %+v", a)
 	}
-	if a := c.LocalAddr().(Addr); a.Port != 1883 || a.CID != hostCID {
+	if a := c.LocalAddr().(Addr); a.Port != 1883 || a.CID != vsockaddr.HostCID {
 		t.Errorf("called at %+v", a)
 	}
 	exchange(t, c, gc)
@@ -124,7 +126,7 @@ func TestHostConnects(t *testing.T) {
 	if _, err := h.Dial(t.Context(), Addr{Guest: "other", Port: 1}); !errors.Is(err, unix.EHOSTUNREACH) {
 		t.Errorf("without a port: %v", err)
 	}
-	if _, err := h.Dial(t.Context(), Addr{Port: 1}); !errors.Is(err, ErrAddress) {
+	if _, err := h.Dial(t.Context(), Addr{Port: 1}); !errors.Is(err, vsockaddr.ErrAddress) {
 		t.Errorf("to the host: %v", err)
 	}
 	g.kill()
@@ -176,7 +178,7 @@ func TestListener(t *testing.T) {
 	if _, err := h.Listen(t.Context(), Addr{Port: 1883}); !errors.Is(err, ErrInUse) {
 		t.Errorf("twice: %v", err)
 	}
-	if _, err := h.Listen(t.Context(), Addr{Guest: "meter", Port: 1883}); !errors.Is(err, ErrAddress) {
+	if _, err := h.Listen(t.Context(), Addr{Guest: "meter", Port: 1883}); !errors.Is(err, vsockaddr.ErrAddress) {
 		t.Errorf("of a guest: %v", err)
 	}
 	waits, err := g.dial(1883)
@@ -294,8 +296,8 @@ func TestPlug(t *testing.T) {
 		path string
 		want error
 	}{
-		"the host's CID": {"b", 2, "b", ErrAddress},
-		"any CID":        {"b", anyCID, "b", ErrAddress},
+		"the host's CID": {"b", 2, "b", vsockaddr.ErrAddress},
+		"any CID":        {"b", vsockaddr.AnyCID, "b", vsockaddr.ErrAddress},
 		"same name":      {"a", 4, "b", ErrInUse},
 		"same CID":       {"b", 3, "b", ErrInUse},
 	} {

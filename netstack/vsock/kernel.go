@@ -11,6 +11,8 @@ import (
 
 	"github.com/mdlayher/vsock"
 	"golang.org/x/sys/unix"
+
+	"sheaf/netstack/vsock/vsockaddr"
 )
 
 // hostWait is the interval between attempts to listen while the kernel is not yet a vsock host. It becomes one
@@ -29,7 +31,7 @@ var linuxKernel = kernel{
 	// Bind to the host's CID, which works only on a vsock host. A gateway that runs inside a guest then does not
 	// accept connections from its own host.
 	listenAt: func(port uint32) (net.Listener, error) {
-		l, err := vsock.ListenContextID(hostCID, port, nil)
+		l, err := vsock.ListenContextID(vsockaddr.HostCID, port, nil)
 		if err != nil {
 			return nil, err
 		}

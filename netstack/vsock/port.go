@@ -1,6 +1,9 @@
 package vsock
 
-import "sheaf/netstack/link"
+import (
+	"sheaf/netstack/link"
+	"sheaf/netstack/stats"
+)
 
 // A PortConfig configures the vhost-user socket device of one guest.
 type PortConfig struct {
@@ -20,14 +23,5 @@ type PortStatus struct {
 	StreamStatus
 }
 
-// A StreamStatus holds the statistics of a guest's vsock streams.
-type StreamStatus struct {
-	Streams    int    `json:"streams"`    // current streams, including those that are opening or closing
-	Calls      uint64 `json:"calls"`      // streams that the guest opened
-	Dials      uint64 `json:"dials"`      // streams that the host opened
-	Refused    uint64 `json:"refused"`    // requests from the guest that found no listener or hit a limit
-	Violations uint64 `json:"violations"` // streams reset because of a protocol error by the guest
-	Overdue    uint64 `json:"overdue"`    // streams reset because the guest did not confirm their shutdown in time
-	BytesFrom  uint64 `json:"bytes_from"` // payload bytes from the guest
-	BytesTo    uint64 `json:"bytes_to"`   // payload bytes to the guest
-}
+// A StreamStatus holds the statistics of a guest's vsock streams. See [stats.Vsock].
+type StreamStatus = stats.Vsock

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"sheaf/netstack/vsock/vsockaddr"
 )
 
 // These limits apply to each guest.
@@ -77,7 +79,7 @@ func (t *table) receive(h *header, payload []byte) (s *stream) {
 	}
 	s = t.streams[key{h.dstPort, h.srcPort}]
 	switch {
-	case h.kind != typeStream || h.dstCID != hostCID || (s == nil && h.op != opRequest):
+	case h.kind != typeStream || h.dstCID != vsockaddr.HostCID || (s == nil && h.op != opRequest):
 		t.queueReset(h)
 		return nil
 	case s == nil:
@@ -153,7 +155,7 @@ func (t *table) admit(s *stream) {
 func (t *table) refuse(s *stream) {
 	t.remove(s)
 	t.queueReset(&header{
-		srcCID: t.cid, dstCID: hostCID, srcPort: s.peer, dstPort: s.local, kind: typeStream, op: opRequest,
+		srcCID: t.cid, dstCID: vsockaddr.HostCID, srcPort: s.peer, dstPort: s.local, kind: typeStream, op: opRequest,
 	})
 }
 
@@ -162,7 +164,7 @@ func (t *table) refuse(s *stream) {
 func (t *table) dial(port uint32) (*stream, error) {
 	for range len(t.streams) + 1 { // That many candidates must include a free source port.
 		t.port++
-		if t.port > maxPort {
+		if t.port > vsockaddr.MaxPort {
 			t.port = firstPort
 		}
 		k := key{t.port, port}
@@ -327,7 +329,7 @@ func (t *table) next(room int, h *header) (payload []byte, s *stream, ok bool) {
 	}
 	s = t.first
 	t.unready(s)
-	*h = header{srcCID: hostCID, dstCID: t.cid, srcPort: s.local, dstPort: s.peer, kind: typeStream}
+	*h = header{srcCID: vsockaddr.HostCID, dstCID: t.cid, srcPort: s.local, dstPort: s.peer, kind: typeStream}
 	payload = s.pick(h, room)
 	t.count.bytesTo += uint64(len(payload))
 	if h.op == opReset {

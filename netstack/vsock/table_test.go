@@ -14,6 +14,8 @@ import (
 
 	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
+
+	"sheaf/netstack/vsock/vsockaddr"
 )
 
 const testCID = 7
@@ -22,7 +24,7 @@ var start = time.Unix(1000, 0)
 
 // packetFrom returns the header of a packet from the guest.
 func packetFrom(op uint16, guest, host uint32) header {
-	return header{srcCID: testCID, dstCID: hostCID, srcPort: guest, dstPort: host, kind: typeStream, op: op, alloc: 1 << 16}
+	return header{srcCID: testCID, dstCID: vsockaddr.HostCID, srcPort: guest, dstPort: host, kind: typeStream, op: op, alloc: 1 << 16}
 }
 
 // drainPackets returns the headers of all packets that the table has to send.
@@ -83,7 +85,7 @@ func TestAnswers(t *testing.T) {
 		"reset":           {func(h *header) { h.op = opReset }, 0},
 		"another type":    {func(h *header) { h.kind = 2 }, 1},
 		"to another CID":  {func(h *header) { h.dstCID = 9 }, 1},
-		"to a large CID":  {func(h *header) { h.dstCID = 1<<32 | hostCID }, 1},
+		"to a large CID":  {func(h *header) { h.dstCID = 1<<32 | vsockaddr.HostCID }, 1},
 		"from another":    {func(h *header) { h.srcCID = 9 }, 0},
 		"a reset of type": {func(h *header) { h.kind, h.op = 3, opReset }, 0},
 	} {
@@ -186,7 +188,7 @@ func TestDialed(t *testing.T) {
 // A source port need only be unique per guest port, and source ports wrap around.
 func TestDialPorts(t *testing.T) {
 	tb := newTable(testCID, new(counters))
-	tb.port = maxPort - 1
+	tb.port = vsockaddr.MaxPort - 1
 	var got []uint32
 	for range 3 {
 		s, err := tb.dial(1)
@@ -195,13 +197,13 @@ func TestDialPorts(t *testing.T) {
 		}
 		got = append(got, s.local)
 	}
-	tb.port = maxPort - 1
+	tb.port = vsockaddr.MaxPort - 1
 	s, err := tb.dial(1)
 	if err != nil {
 		t.Fatal(err)
 	}
 	got = append(got, s.local)
-	if !slices.Equal(got, []uint32{maxPort, firstPort, firstPort + 1, firstPort + 2}) {
+	if !slices.Equal(got, []uint32{vsockaddr.MaxPort, firstPort, firstPort + 1, firstPort + 2}) {
 		t.Errorf("called from %d", got)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"sheaf/netstack/link"
+	"sheaf/netstack/vsock/vsockaddr"
 )
 
 // Firecracker (see its vsock.md) and Cloud Hypervisor map vsock to Unix sockets. When the guest connects to CID 2,
@@ -51,7 +52,7 @@ func listenUnix(a Addr) (net.Listener, error) {
 	case errors.Is(err, link.ErrInUse), errors.Is(err, link.ErrOccupied):
 		err = fmt.Errorf("%w: %w", ErrInUse, err)
 	case errors.Is(err, link.ErrPath):
-		err = fmt.Errorf("%w: %w", ErrAddress, err)
+		err = fmt.Errorf("%w: %w", vsockaddr.ErrAddress, err)
 	}
 	return nil, fmt.Errorf("%s: %w", a, err)
 }

@@ -19,6 +19,7 @@ import (
 	"sheaf/engine/health"
 	"sheaf/engine/lane"
 	"sheaf/engine/limit"
+	"sheaf/engine/limit/tablesize"
 	"sheaf/engine/observe"
 	"sheaf/engine/observe/logins"
 	"sheaf/engine/packet/prefixmap"
@@ -143,7 +144,7 @@ func (p *Peer) Configure(cfg *config.Config, table *config.Peer) error {
 	if p.Split == nil {
 		return nil
 	}
-	p.Split.SetMemory(cmp.Or(table.Memory, cfg.Memory.Peer, limit.DefaultBudget))
+	p.Split.SetMemory(cmp.Or(table.Memory, cfg.Memory.Peer, tablesize.DefaultBudget))
 	return p.configureSplit(cfg, table)
 }
 

@@ -1,6 +1,9 @@
 package cidr
 
-import "net/netip"
+import (
+	"net/netip"
+	"strings"
+)
 
 // shared is the address space of carrier-grade NAT (RFC 6598).
 var shared = netip.MustParsePrefix("100.64.0.0/10")
@@ -24,4 +27,16 @@ func MapRange(subnet netip.Prefix) netip.Prefix {
 		return netip.MustParsePrefix("10.77.0.0/16")
 	}
 	return netip.MustParsePrefix("fd73:6865::/32")
+}
+
+// IsCatchAll reports whether p is as large as a whole block of private addresses. Such a prefix
+// means "everything else", so the host is expected to have networks inside it.
+func IsCatchAll(p netip.Prefix) bool {
+	return p.Bits() <= 12 || p == netip.PrefixFrom(netip.AddrFrom4([4]byte{192, 168}), 16)
+}
+
+// IsLoopbackHost reports whether a host is this one, whatever the DNS says.
+func IsLoopbackHost(host string) bool {
+	a, _ := netip.ParseAddr(host)
+	return a.IsLoopback() || strings.EqualFold(host, "localhost")
 }

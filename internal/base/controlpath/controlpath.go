@@ -17,6 +17,12 @@ import (
 // ErrControl reports that the control socket cannot be opened or trusted.
 var ErrControl = errors.New("control socket")
 
+// These are the paths of the host's shared socket.
+const (
+	Default  = "/run/sheaf/control"
+	Fallback = "/var/run/sheaf/control" // Fallback is for a system without /run.
+)
+
 // ServiceFile is the configuration file of the packaged service.
 const ServiceFile = "/etc/sheaf/sheaf.toml"
 

@@ -3,6 +3,9 @@
 package linksize
 
 const (
+	// DefaultMTU limits the hosts' packets that enter the tunnel, unless an MTU is configured.
+	DefaultMTU = 1500
+
 	// UDPPayload is the largest UDP payload that the tunnel sends: the smallest limit that QUIC allows
 	// (RFC 9000 section 14). It passes through IPv6 tunnels and other VPNs.
 	UDPPayload = 1200

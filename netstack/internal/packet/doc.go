@@ -6,8 +6,6 @@ package packet
 const (
 	// MaxSize is the maximum length of an IP packet.
 	MaxSize = 65535
-	// DefaultMTU applies if no MTU is configured.
-	DefaultMTU = 1500
 	// MinMTU6 is the smallest MTU that IPv6 allows (RFC 8200 section 5).
 	MinMTU6 = 1280
 )

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"sheaf/tunnel/internal/identity"
+	"sheaf/tunnel/identity"
 )
 
 // searchRate is how many keys per second may be tried for tokens without a hint, which takes a few

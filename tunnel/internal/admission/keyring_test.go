@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sheaf/tunnel/internal/identity"
+	"sheaf/tunnel/identity"
 )
 
 func TestOnlyTokensWithoutHintAreSearchedFor(t *testing.T) {

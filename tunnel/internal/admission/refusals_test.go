@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sheaf/tunnel/internal/identity"
+	"sheaf/tunnel/identity"
 )
 
 func TestRefusalLogIsRateLimited(t *testing.T) {

@@ -28,7 +28,8 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"sheaf/tunnel/internal/identity"
+	"sheaf/tunnel/identity"
+	"sheaf/tunnel/peering"
 )
 
 type pool uint8
@@ -83,17 +84,6 @@ const (
 // ErrBusy reports that a listener has no room or CPU time for a handshake.
 var ErrBusy = errors.New("too many handshakes")
 
-// CallStats counts the incoming handshakes of one transport by their result.
-type CallStats struct {
-	HalfOpen   int    `json:"half_open"`  // These are in progress.
-	Accepted   uint64 `json:"accepted"`   // These proved a peer's key.
-	Refused    uint64 `json:"refused"`    // These had an unknown key or protocol.
-	Evicted    uint64 `json:"evicted"`    // These were ended to make room.
-	Busy       uint64 `json:"busy"`       // These exceeded a limit.
-	Unfinished uint64 `json:"unfinished"` // These timed out or were abandoned.
-	Retries    uint64 `json:"retries"`    // This counts QUIC Retry packets, not handshakes.
-}
-
 // A Table holds the unfinished handshakes of one transport.
 type Table struct {
 	limits Limits
@@ -102,7 +92,7 @@ type Table struct {
 
 	mu    sync.Mutex
 	pools [numPools][]*Entry
-	stats CallStats
+	stats peering.CallStats
 }
 
 // A source is the party that a handshake counts against: a network or a peer.
@@ -297,7 +287,7 @@ func (t *Table) Leave(e *Entry, err error) bool {
 }
 
 // Stats returns the counters.
-func (t *Table) Stats() CallStats {
+func (t *Table) Stats() peering.CallStats {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	s := t.stats

@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	_ "sheaf/internal/testbed/rapidseed"
-	"sheaf/tunnel/internal/identity"
+	"sheaf/tunnel/identity"
 )
 
 // entryFrom returns an evictable handshake from the nth network.

@@ -11,7 +11,7 @@ import (
 	"github.com/quic-go/quic-go"
 	"golang.org/x/sys/unix"
 
-	"sheaf/tunnel/internal/identity"
+	"sheaf/tunnel/identity"
 )
 
 // A markWatcher counts the writes from which the socket cuts one control message, and those that lose more.

@@ -11,7 +11,7 @@ import (
 	"github.com/quic-go/quic-go"
 	"github.com/quic-go/quic-go/qlog"
 
-	"sheaf/tunnel/internal/identity"
+	"sheaf/tunnel/identity"
 )
 
 // A recordingConn sends each written packet to a channel.

@@ -12,7 +12,7 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/config"
 	"sheaf/internal/base/system"
-	"sheaf/netstack/vsock"
+	"sheaf/netstack/vsock/vsockaddr"
 )
 
 // CapNetAdmin is CAP_NET_ADMIN of capabilities(7).
@@ -36,7 +36,7 @@ func Drop(cfg *engine.Config, path string, log *slog.Logger) error {
 		log.Warn("a file is not accessible", "why", Describe(n), "mend", Fix)
 	}
 	for _, f := range cfg.Forward { // A vsock listener is bound again whenever its server returns.
-		if a, err := vsock.ParseAddr(f.From); err == nil && a.Path == "" && a.Port < 1024 {
+		if a, err := vsockaddr.Parse(f.From); err == nil && a.Path == "" && a.Port < 1024 {
 			log.Warn("a forward cannot listen on a privileged kernel vsock port: use port 1024 or higher",
 				"from", f.From)
 		}

@@ -9,9 +9,9 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config/setkeys"
-	"sheaf/engine/page"
 	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
+	"sheaf/internal/base/cidr"
 	"sheaf/tools/sheaf/internal/base/display"
 )
 
@@ -56,7 +56,7 @@ func (c *command) writePage() {
 		fmt.Fprintf(c.out, "To show the token once the gateway runs, run: %s\n",
 			advice.Shell{Sudo: c.shell.Sudo}.Here("sudo cat", display.Escape(file)))
 	}
-	if host, port, _ := net.SplitHostPort(address); page.Loopback(host) { // The configuration has been validated.
+	if host, port, _ := net.SplitHostPort(address); cidr.IsLoopbackHost(host) { // The configuration has been validated.
 		fmt.Fprintf(c.out, "To open the page from another host, run there: ssh -L %s THIS-HOST\n",
 			display.ShellQuote(port+":"+address))
 	}

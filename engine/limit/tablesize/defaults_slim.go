@@ -1,11 +1,11 @@
 //go:build slim
 
-package limit
+package tablesize
 
 // The slim build runs on routers, where the whole process has about 32 MB.
 const (
-	defaultModel   = 256 << 10
-	defaultHistory = 1 << 20
+	DefaultModel   = 256 << 10
+	DefaultHistory = 1 << 20
 	// Devices download the same file far more often than they upload it.
 	defaultSendHistory = 64 << 10
 )

@@ -1,4 +1,4 @@
-package tunnel
+package peering
 
 import (
 	"fmt"
@@ -13,10 +13,6 @@ const (
 	TLS                      // TLS 1.3 over TCP
 	Plain                    // TCP with neither encryption nor authentication
 )
-
-// DefaultCarriers lists the transports that are used if the configuration names
-// none.
-var DefaultCarriers = []Carrier{QUIC, TLS}
 
 // String returns "quic", "tls" or "plain".
 func (c Carrier) String() string {
@@ -40,6 +36,29 @@ func ParseCarrier(s string) (Carrier, error) {
 	}
 	return 0, fmt.Errorf("%w: unknown transport %q; expected quic, tls or plain", ErrConfig, s)
 }
+
+// Overhead returns the approximate bytes that the transport adds to each packet over IPv4, including the IP header
+// and piggybacked acknowledgements.
+func (c Carrier) Overhead() int {
+	switch c {
+	case TLS:
+		return overheadTLS
+	case Plain:
+		return overheadPlain
+	}
+	return overheadQUIC
+}
+
+// These are the overheads of a packet with one small frame over IPv4, in bytes.
+// For QUIC, TestOverhead measures 59.9 to 60.6. A separate ACK of about 50
+// bytes follows unless a reply carries it within 25 ms. TCP needs 20 bytes for
+// IP and 32 for its header with timestamps, so a pure ACK takes 52. TLS adds 5
+// for the record header, 1 for the content type and 16 for the tag.
+const (
+	overheadQUIC  = 60
+	overheadPlain = 52
+	overheadTLS   = overheadPlain + 22
+)
 
 // Class is the kind of traffic on a lane. Classes do not wait for one another.
 type Class uint8
