@@ -39,7 +39,7 @@ func (g *Gateway) trialParts() trial.Gateway {
 		Peers:    g.path.peers,
 		Prober:   &local.prober,
 		Hosts:    g.termination.hosts,
-		Adopted:  g.path.hubFor,
+		Adopted:  g.path.steering.HubFor,
 		Stack:    local.stack,
 		HasTUN:   local.tun != nil,
 		Bindings: *g.live.bindings.Load(),

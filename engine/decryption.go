@@ -7,7 +7,7 @@ import (
 	"sheaf/engine/aggregate/seal"
 	"sheaf/engine/config"
 	"sheaf/engine/keylog"
-	"sheaf/engine/routing/legs"
+	"sheaf/engine/routing/adopted"
 	"sheaf/engine/routing/peers"
 	"sheaf/engine/routing/routes"
 )
@@ -17,7 +17,7 @@ type decryption struct {
 	keys   *keylog.Keys
 	router *routes.Router
 	// hubs has the peers that may send the keys of adopted servers. A site keeps it up to date.
-	hubs legs.Hubs
+	hubs adopted.Hubs
 }
 
 func newDecryption(e *env) (*decryption, error) {

@@ -3,6 +3,7 @@ package engine
 import (
 	"time"
 
+	"sheaf/engine/routing/adopted"
 	"sheaf/engine/routing/peers"
 	"sheaf/engine/split/reflector"
 	"sheaf/parsers/ip"
@@ -30,11 +31,11 @@ const (
 )
 
 // newDetour returns the detour of a gateway. The steering may be nil.
-func newDetour(t *termination, steering *steering) detour {
+func newDetour(t *termination, steering *adopted.Steering) detour {
 	r := &reflecting{detour: noDetour{}}
 	if steering != nil {
-		r.detour = steering
-		r.dialing = steering.dialing
+		r.detour = steered{steering}
+		r.dialing = steering.Dialing
 	}
 	if t.reflection == nil {
 		return r.detour
@@ -56,6 +57,35 @@ func (noDetour) nextHop(_ time.Duration, _ origin, _ ip.Header, route *peers.Rou
 func (noDetour) maySend(_ *peers.Peer, _ ip.Header, isAllowed bool) bool { return isAllowed }
 
 func (noDetour) divert(_ time.Duration, _ *peers.Peer, packets [][]byte) [][]byte { return packets }
+
+// steered is the detour of a site. A packet without a route may be for an adopted server.
+type steered struct{ steering *adopted.Steering }
+
+func (s steered) nextHop(now time.Duration, from origin, h ip.Header, route *peers.Route) (*peers.Peer, turn) {
+	if from == fromDetour { // An outage causes no ICMP error, because the client's connection is another one.
+		if hub := s.steering.HubInUse(); hub != nil {
+			return hub, asOwn
+		}
+		return nil, consumed
+	}
+	if route != nil {
+		return route.NextHop, onward
+	}
+
+	hub, isConsumed := s.steering.NextHop(now, &h)
+	if isConsumed {
+		return nil, consumed
+	}
+	return hub, onward
+}
+
+func (s steered) maySend(p *peers.Peer, h ip.Header, isAllowed bool) bool {
+	return isAllowed || s.steering.IsHubsReply(p, &h)
+}
+
+func (s steered) divert(now time.Duration, from *peers.Peer, packets [][]byte) [][]byte {
+	return s.steering.Divert(now, from, packets)
+}
 
 // reflecting is the detour of the slim build, in which the kernel ends the connections of split mode. It gives the
 // kernel's packets to the reflector, and leaves the rest to another detour.

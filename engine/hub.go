@@ -7,8 +7,10 @@ import (
 	"sheaf/engine/fleet/enrol"
 	"sheaf/engine/fleet/replica"
 	"sheaf/engine/fleet/siteidentity"
+	"sheaf/engine/routing/adopted"
 	"sheaf/engine/routing/peers"
 	"sheaf/engine/routing/routes"
+	"sheaf/engine/split/conntrack"
 	"sheaf/internal/base/lifecycle"
 	"sheaf/tunnel"
 )
@@ -16,7 +18,10 @@ import (
 // hubRole is what only a hub does: it enrols sites, keeps their identities, and sends them to other hubs while it is
 // drained or unhealthy. It holds no resource once Run has returned.
 type hubRole struct {
-	path       *packetPath
+	*env
+	peers *peers.Set
+	local *localSide
+
 	drainer    *routes.Drainer
 	enrolment  *enrol.Server
 	identities *siteidentity.Sweeper
@@ -25,17 +30,29 @@ type hubRole struct {
 	desertions *deserted.Watcher
 }
 
-func newHubRole(path *packetPath, roster *routes.Roster) *hubRole {
+// A hubConfig has the parts that a hub's role needs.
+type hubConfig struct {
+	roster *routes.Roster
+	peers  *peers.Set
+	local  *localSide
+	// reset resets a host's connection at both its ends.
+	reset func(conntrack.Conn)
+	// fingerprint returns that of the gateway's present key. It is not called before the tunnel is open.
+	fingerprint func() string
+}
+
+func newHubRole(e *env, cfg hubConfig) *hubRole {
 	h := &hubRole{
-		path:       path,
-		drainer:    routes.NewDrainer(path.cfg.Health, path.network.tunnel, path.peers, path.log),
-		enrolment:  enrol.NewServer(roster, path.log),
-		identities: siteidentity.NewSweeper(siteidentity.StoreOf(path.cfg), roster, path.log),
-		replicas:   replica.NewMember(replica.DirOf(path.cfg), path.log),
-		desertions: newDesertionWatcher(path),
+		env:        e,
+		peers:      cfg.peers,
+		local:      cfg.local,
+		drainer:    routes.NewDrainer(e.cfg.Health, e.network.tunnel, cfg.peers, e.log),
+		enrolment:  enrol.NewServer(cfg.roster, e.log),
+		identities: siteidentity.NewSweeper(siteidentity.StoreOf(e.cfg), cfg.roster, e.log),
+		replicas:   replica.NewMember(replica.DirOf(e.cfg), e.log),
+		desertions: adopted.NewDesertionWatcher(cfg.peers, e.router, cfg.reset, e.log),
 	}
-	h.handover = replica.NewHandover(h.replicas, func() string { return path.tunnel.Fingerprint().String() }, h.release)
-	path.factory.claim = h.claim
+	h.handover = replica.NewHandover(h.replicas, cfg.fingerprint, h.release)
 	return h
 }
 
@@ -50,22 +67,14 @@ func (h *hubRole) poll() {
 	if h == nil {
 		return
 	}
-	if h.path.network.isHost() && h.path.hasSilentSite() {
+	if h.network.isHost() && adopted.HasSilentSite(h.peers) {
 		h.desertions.Wake()
 	}
 
 	hasReplicas := h.replicas.Others() > 0
-	for _, p := range h.path.peers.All() {
+	for _, p := range h.peers.All() {
 		p.Settings.ReportReplicas(hasReplicas)
 	}
-}
-
-// admit decides whether a peer may connect now. It returns nil to accept the peer.
-func (h *hubRole) admit(link *tunnel.Peer) *tunnel.Deferral {
-	if d := h.drainer.Admit(link); d != nil {
-		return d
-	}
-	return h.path.reserveMemory(link)
 }
 
 // claim waits until no other replica has connections of a site that has just connected.
@@ -78,23 +87,23 @@ func (h *hubRole) claim(p *peers.Peer) {
 // release disconnects a site that has moved to another replica, and resets its connections that end in this gateway.
 func (h *hubRole) release(siteKey string) {
 	key, _ := tunnel.ParseFingerprint(siteKey) // No peer has an invalid key.
-	p := h.path.peers.ByKey(key)
+	p := h.peers.ByKey(key)
 	if p == nil {
 		return
 	}
 
 	if p.Tunnel.Status().Remote != nil {
-		h.path.log.Info("the site has moved to another replica", "peer", p.Name)
+		h.log.Info("the site has moved to another replica", "peer", p.Name)
 		p.Tunnel.Reconnect()
 	}
 
 	p.Split.Abort(tunnel.ReasonSuperseded)
-	h.path.local.resetTerminated(p.PacketMode.TakeAll())
+	h.local.resetTerminated(p.PacketMode.TakeAll())
 }
 
 // enrolHandler returns nil if the tunnel should not offer enrolment.
 func (h *hubRole) enrolHandler() tunnel.EnrolHandler {
-	if h.path.cfg.Enrol == nil {
+	if h.cfg.Enrol == nil {
 		return nil
 	}
 	return h.enrolment.Handle

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -11,6 +12,8 @@ import (
 	"sheaf/engine/adoption/adoptrelay"
 	"sheaf/engine/config/binding"
 	"sheaf/engine/fleet/settings"
+	"sheaf/engine/routing/adopted"
+	"sheaf/engine/routing/peers"
 	"sheaf/engine/routing/routes"
 	"sheaf/engine/split"
 	"sheaf/tunnel"
@@ -52,13 +55,17 @@ func (c *currentConfig) inEffect() *Config {
 // liveConfig applies the current configuration to the parts that packets pass through. A reload, a hub's settings and
 // a new address of an adopted server all take effect through it.
 type liveConfig struct {
+	*env
 	*currentConfig
 	roster      *routes.Roster
 	decryption  *decryption
 	relay       *adoptrelay.Hub
 	termination *termination
-	path        *packetPath
-	bindings    atomic.Pointer[[]string] // bindings is the protocols key in effect.
+	peers       *peers.Set
+	outbound    *outbound
+	// setDelays applies the profile and the batching delays to the lanes and the tunnel.
+	setDelays func(*Config)
+	bindings  atomic.Pointer[[]string] // bindings is the protocols key in effect.
 }
 
 // reloadPeers gives the roster a new configuration of the gateway's own. The caller holds mu.
@@ -83,7 +90,7 @@ func (l *liveConfig) reloadPeers(cfg *Config, key tunnel.Key) (applied bool, err
 
 // configureDelays applies the profile, the batching delays, the protocols and split mode. The caller holds mu.
 func (l *liveConfig) configureDelays(cfg *Config) error {
-	l.path.configureDelays(cfg)
+	l.setDelays(cfg)
 	return l.configureBrokers(cfg)
 }
 
@@ -91,15 +98,15 @@ func (l *liveConfig) configureDelays(cfg *Config) error {
 // and split mode.
 func (l *liveConfig) configureBrokers(cfg *Config) error {
 	bindings := cfg.Bindings()
-	byHub, decryptedByHub := adoptedAtHub(cfg)
+	byHub, decryptedByHub := adopted.AtHub(cfg)
 	here := l.relay.Servers()
-	if err := binding.Apply(l.path.protocols, append(binding.Auto(portsOf(byHub, here)), bindings...)); err != nil {
+	if err := binding.Apply(l.protocols, append(binding.Auto(portsOf(byHub, here)), bindings...)); err != nil {
 		return err
 	}
 	l.bindings.Store(&bindings)
 
-	l.path.peers.FollowOwnSettings(cfg)
-	l.decryption.setAdopted(decryptedByHub, l.path.peers)
+	l.peers.FollowOwnSettings(cfg)
+	l.decryption.setAdopted(decryptedByHub, l.peers)
 
 	decrypted := l.decryption.keys.ServerPorts()
 	addedTo := func(base []string) []uint16 {
@@ -115,7 +122,7 @@ func (l *liveConfig) configureBrokers(cfg *Config) error {
 		AdoptedHere:  here,
 	}
 
-	l.path.outbound.setBrokerPorts(slices.Concat(ports.All, portsOf(byHub, here)))
+	l.outbound.setBrokerPorts(slices.Concat(ports.All, portsOf(byHub, here)))
 	return l.termination.configure(cfg, ports)
 }
 
@@ -131,7 +138,14 @@ func (l *liveConfig) reassignAdopted() {
 	defer l.mu.Unlock()
 	for _, err := range []error{l.configureBrokers(l.inEffect()), l.roster.Reassign()} {
 		if err != nil {
-			l.path.log.Warn("cannot apply the addresses of the adopted servers", "err", err)
+			l.log.Warn("cannot apply the addresses of the adopted servers", "err", err)
 		}
 	}
+}
+
+func portsOf(servers ...[]netip.AddrPort) (ports []uint16) {
+	for _, server := range slices.Concat(servers...) {
+		ports = append(ports, server.Port())
+	}
+	return ports
 }

@@ -14,6 +14,7 @@ import (
 	"sheaf/engine/adoption/steer"
 	"sheaf/engine/config"
 	"sheaf/engine/packet/packettest"
+	"sheaf/engine/routing/adopted"
 	"sheaf/engine/routing/peers"
 	"sheaf/engine/status"
 	"sheaf/netstack"
@@ -121,9 +122,9 @@ func TestTunnelAddressesWithoutLocalRoutes(t *testing.T) {
 	}
 
 	must(t, p.Configure(&Config{}, &Peer{Reach: []string{"10.2.0.0/24"}}))
-	s := &steering{path: g.path}
+	s := adopted.NewSteering(adopted.SteeringConfig{Start: g.cfg, Router: g.router, Hosts: g.termination.hosts})
 	for subnet, server := range map[string]string{"10.98.0.2/32": "192.0.2.9:1883", "fd00:99::2/128": "[2001:db8::2]:1883"} {
-		err := s.blocksSubnet(new(steer.Survey), []*peers.Peer{p}, netip.MustParsePrefix(subnet), netip.MustParseAddrPort(server))
+		err := s.BlocksSubnet(new(steer.Survey), []*peers.Peer{p}, netip.MustParsePrefix(subnet), netip.MustParseAddrPort(server))
 		if err != nil {
 			t.Errorf("with only the LAN in reach, %s cannot use an adopted server: %v", subnet, err)
 		}

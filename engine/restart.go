@@ -34,7 +34,7 @@ func (g *Gateway) restartParts() *restart.Gateway {
 		Log:      g.log,
 	}
 	if g.site != nil {
-		parts.Site = &restart.Site{Packets: g.site.steering.packets, Resume: g.site.steering.resume}
+		parts.Site = &restart.Site{Packets: g.site.steering.Packets, Resume: g.site.steering.ResumeRelay}
 	}
 	return parts
 }
@@ -67,7 +67,7 @@ func (g *Gateway) resume() {
 	defer g.handover.Close()
 
 	if g.site != nil {
-		g.site.steering.restore(state)
+		g.site.steering.Restore(state.Site, time.Since(state.SavedAt))
 	}
 	restart.Resume(g.restartParts(), state)
 }
@@ -162,7 +162,7 @@ func (g *Gateway) handOver(d *restart.Departure, next *carryover.Restart) {
 		state.Instance = g.path.factory.instance
 	}
 	if g.site != nil {
-		g.site.steering.save(state)
+		state.Site = g.site.steering.Save() // The stop now leaves the host's rules and the connections alone.
 	}
 	file, err := g.path.local.detach()
 	if err != nil {

@@ -5,8 +5,12 @@ import (
 	"time"
 
 	"sheaf/engine/admin"
+	"sheaf/engine/bridge"
 	"sheaf/engine/config"
+	"sheaf/engine/health"
+	"sheaf/engine/host/localnet"
 	"sheaf/engine/limit"
+	"sheaf/engine/routing/adopted"
 	"sheaf/engine/routing/peers"
 	"sheaf/engine/routing/routes"
 	"sheaf/parsers"
@@ -77,36 +81,58 @@ func (g *Gateway) setUp(cfg *Config, log *slog.Logger, port Port, network networ
 	if err := g.buildPath(current, roster, port); err != nil {
 		return err
 	}
+	path := g.path
 
-	gate := tunnel.Config{Peers: config.TunnelPeers(roster.All()), Admit: g.path.reserveMemory}
+	gate := tunnel.Config{Peers: config.TunnelPeers(roster.All()), Admit: g.admit}
 	if g.cfg.Listen != "" || g.cfg.PeersDir != "" {
-		g.hub = newHubRole(g.path, roster)
-		gate.Admit = g.hub.admit
+		g.hub = newHubRole(g.env, hubConfig{
+			roster:      roster,
+			peers:       path.peers,
+			local:       path.local,
+			reset:       path.resetConnection,
+			fingerprint: func() string { return path.tunnel.Fingerprint().String() },
+		})
+		path.factory.claim = g.hub.claim
 		gate.Enrol = g.hub.enrolHandler()
 	}
 
-	defer g.path.allowDials()
-	if err := g.path.listen(gate); err != nil {
+	defer path.allowDials()
+	if err := path.listen(gate); err != nil {
 		return err
 	}
-	g.closers.Push(g.path.Close)
+	g.closers.Push(path.Close)
 
-	g.account = newAccount(g.path)
+	g.account = peers.NewAccount(g.cfg, path.peers, path.tunnel, g.clock)
 	g.closers.Push(g.account.Close)
-	if err := g.account.configure(g.cfg); err != nil {
+	if err := g.account.Configure(g.cfg); err != nil {
 		return err
 	}
 
 	// 4. The host gets the ports and the routes.
-	if err := g.path.open(); err != nil {
+	if err := path.open(); err != nil {
 		return err
 	}
 	if current.fromHub != nil {
-		g.site = newSiteRole(g.live)
+		g.site = &siteRole{
+			settings: current.fromHub,
+			steering: path.steering,
+			live:     g.live,
+			peers:    path.peers,
+			tunnel:   path.tunnel,
+		}
 		g.closers.Push(g.site.Close)
 	}
 
-	if g.routing, err = newRouting(g.path, roster, g.site, &g.firewall, g.previous); err != nil {
+	g.routing, err = newRouting(g.env, routingParts{
+		roster:   roster,
+		peers:    path.peers,
+		changes:  path.changes,
+		tunnel:   path.tunnel,
+		tun:      path.local.tun,
+		site:     g.site,
+		firewall: &g.firewall,
+	}, g.previous)
+	if err != nil {
 		return err
 	}
 	g.closers.Push(g.routing.Close)
@@ -120,11 +146,17 @@ func (g *Gateway) setUp(cfg *Config, log *slog.Logger, port Port, network networ
 	}
 
 	// 5. The parts that no packet passes through come last.
-	g.bridge = newBridgeRelay(g.path, current.own)
+	own := current.own
+	g.bridge = bridge.Open(own.BridgePath(), bridge.RetainedPath(own), localnet.On(network.tunnel), log)
 	g.closers.Push(g.bridge.Close)
-	g.names = newNameWatcher(g.path)
-	g.reporter = newReporter(g.parts)
-	g.reconnector = newReconnector(g.path, g.site)
+	g.buildNameWatcher()
+	g.buildReporter()
+
+	var steering peers.Steering
+	if g.site != nil {
+		steering = g.site.steering
+	}
+	g.reconnector = peers.NewReconnector(path.peers, steering, path.resetConnection)
 	return nil
 }
 
@@ -136,7 +168,14 @@ func (g *Gateway) buildPath(current *currentConfig, roster *routes.Roster, port 
 	}
 	g.closers.Push(decryption.keys.Close)
 
-	g.adoption = newRelay(g.env, decryption.keys)
+	g.adoption = adopted.NewRelay(adopted.RelayConfig{
+		Start:   g.cfg,
+		Router:  g.router,
+		Network: g.network.tunnel,
+		Keys:    decryption.keys,
+		Pool:    g.memory.Connections(),
+		Log:     g.log,
+	})
 	g.closers.Push(g.adoption.Close)
 
 	g.path, err = newPacketPath(g.env, pathConfig{
@@ -155,12 +194,57 @@ func (g *Gateway) buildPath(current *currentConfig, roster *routes.Roster, port 
 	g.closers.Push(g.termination.Close)
 
 	g.live = &liveConfig{
+		env:           g.env,
 		currentConfig: current,
 		roster:        roster,
 		decryption:    decryption,
 		relay:         g.adoption,
 		termination:   g.termination,
-		path:          g.path,
+		peers:         g.path.peers,
+		outbound:      g.path.outbound,
+		setDelays:     g.path.configureDelays,
 	}
 	return g.live.configureBrokers(g.cfg)
+}
+
+// buildNameWatcher watches the names of the peers' endpoints, if the network has a resolver. It needs the open tunnel.
+func (g *Gateway) buildNameWatcher() {
+	resolver := g.network.resolver
+	if g.path.underlay != nil {
+		resolver = g.path.underlay
+	}
+	if resolver == nil {
+		return
+	}
+
+	g.names = health.NewNameWatcher(health.NameWatcherConfig{
+		Look: func() (map[string]string, health.TunnelAddresses) {
+			return routes.EndpointNames(g.cfg, g.router, g.path.peers)
+		},
+		Lookup: resolver.LookupNetIP,
+		Report: g.path.peers.SetEndpointFault,
+		Log:    g.log,
+	})
+}
+
+// buildReporter needs all parts that have a status.
+func (g *Gateway) buildReporter() {
+	g.reporter = &reporter{
+		env:         g.env,
+		peers:       g.path.peers,
+		tunnel:      g.path.tunnel,
+		local:       g.path.local,
+		outbound:    g.path.outbound,
+		termination: g.termination,
+		adoption:    g.adoption,
+		live:        g.live,
+		account:     g.account,
+		routing:     g.routing,
+		hub:         g.hub,
+		site:        g.site,
+		bridge:      g.bridge,
+	}
+	if g.network.isHost() && !g.path.local.isGiven {
+		g.reporter.bypass = new(health.ScanPacer)
+	}
 }

@@ -13,5 +13,5 @@
 //	deserted    ends the connections of devices that have fallen back
 //
 // Both ends also use two other folders: tlsterm terminates a broker's TLS, and ways keeps each device on the cheapest
-// way that works for it.
+// way that works for it. These packages know no peers, and routing/adopted connects them to the gateway's.
 package adoption

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sheaf/engine/host/hostconns"
+	"sheaf/tunnel"
 )
 
 const (
@@ -211,4 +212,13 @@ func (w *Watcher) judge(ctx context.Context, g *group, now time.Time) {
 			}
 		})
 	}
+}
+
+// LastSignOfLife returns when a site was last heard. The return of its tunnel counts too, although no frame may have
+// followed, because the site then takes its outage for a gap and keeps its connections.
+func LastSignOfLife(t *tunnel.PeerStatus, lastFrame time.Time) time.Time {
+	if t.Connected && t.Since.After(lastFrame) {
+		return t.Since
+	}
+	return lastFrame
 }

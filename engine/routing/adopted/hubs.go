@@ -1,4 +1,4 @@
-package legs
+package adopted
 
 import (
 	"context"

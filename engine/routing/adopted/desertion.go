@@ -1,7 +1,8 @@
-package engine
+package adopted
 
 import (
 	"context"
+	"log/slog"
 	"net/netip"
 	"slices"
 	"time"
@@ -10,25 +11,30 @@ import (
 	"sheaf/engine/adoption/pathrace"
 	"sheaf/engine/host/hostconns"
 	"sheaf/engine/routing/peers"
+	"sheaf/engine/routing/routes"
+	"sheaf/engine/split/conntrack"
 	"sheaf/tunnel"
 )
 
-// newDesertionWatcher returns the part of a hub that ends the connections of devices that have fallen back.
-func newDesertionWatcher(path *packetPath) *deserted.Watcher {
+// NewDesertionWatcher returns the part of a hub that ends the connections of devices that have fallen back. It calls
+// reset for those in packet mode.
+func NewDesertionWatcher(
+	set *peers.Set, router *routes.Router, reset func(conntrack.Conn), log *slog.Logger,
+) *deserted.Watcher {
 	sites := func() (all []deserted.Site) {
-		for _, p := range path.peers.Active() {
+		for _, p := range set.Active() {
 			if p.Adopted.HasAny() {
-				all = append(all, adoptingSite{p, path})
+				all = append(all, adoptingSite{peer: p, router: router, reset: reset})
 			}
 		}
 		return all
 	}
-	return deserted.New(deserted.Config{Sites: sites, Accepted: hostconns.Accepted, Log: path.log})
+	return deserted.New(deserted.Config{Sites: sites, Accepted: hostconns.Accepted, Log: log})
 }
 
-// hasSilentSite reports whether a site with adopted servers may owe an answer.
-func (p *packetPath) hasSilentSite() bool {
-	for _, site := range p.peers.Active() {
+// HasSilentSite reports whether a site with adopted servers may owe an answer.
+func HasSilentSite(set *peers.Set) bool {
+	for _, site := range set.Active() {
 		if !site.Adopted.HasAny() {
 			continue
 		}
@@ -41,8 +47,9 @@ func (p *packetPath) hasSilentSite() bool {
 
 // An adoptingSite is a [deserted.Site].
 type adoptingSite struct {
-	peer *peers.Peer
-	path *packetPath
+	peer   *peers.Peer
+	router *routes.Router
+	reset  func(conntrack.Conn)
 }
 
 func (s adoptingSite) Name() string { return s.peer.Name }
@@ -52,7 +59,7 @@ func (s adoptingSite) Link() deserted.Link {
 	messages := s.peer.Lanes[tunnel.ClassMessages]
 	lastFrame := time.Now().Add(messages.LastHeard() - s.peer.Clock.Now())
 	link := deserted.Link{
-		Heard:  lastSignOfLife(&t, lastFrame),
+		Heard:  deserted.LastSignOfLife(&t, lastFrame),
 		MinRTT: messages.MinRTT(),
 		RTT:    pathrace.PlausibleRTT(t.RTT, messages.MinRTT()),
 	}
@@ -68,20 +75,11 @@ func (s adoptingSite) Link() deserted.Link {
 	return link
 }
 
-// lastSignOfLife returns when a site was last heard. The return of its tunnel counts too, although no frame may have
-// followed, because the site then takes its outage for a gap and keeps its connections.
-func lastSignOfLife(t *tunnel.PeerStatus, lastFrame time.Time) time.Time {
-	if t.Connected && t.Since.After(lastFrame) {
-		return t.Since
-	}
-	return lastFrame
-}
-
 func (s adoptingSite) Listeners() (all []netip.AddrPort) {
 	p := s.peer
 	for _, server := range p.Adopted.Servers() {
 		listener, _ := p.Adopted.Backend(server)
-		if s.path.router.IsOwn(listener.Addr()) && (p.Split.HasClients(server) || p.PacketMode.HasClients(server)) {
+		if s.router.IsOwn(listener.Addr()) && (p.Split.HasClients(server) || p.PacketMode.HasClients(server)) {
 			all = append(all, listener)
 		}
 	}
@@ -102,7 +100,7 @@ func (s adoptingSite) Reset(listener netip.AddrPort) (n int) {
 		}
 		n += p.Split.ResetClients(server)
 		for _, c := range p.PacketMode.TakeClients(p.Clock.Now(), server) {
-			s.path.resetConnection(c)
+			s.reset(c)
 			n++
 		}
 	}
