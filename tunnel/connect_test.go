@@ -43,7 +43,7 @@ func TestRestartGivesNewLane(t *testing.T) {
 
 // crash stops a gateway without notifying its peers.
 func crash(tun *Tunnel) {
-	tun.udp.socket.Close()
+	tun.udp.(*udpListener).socket.Close()
 	tun.Close()
 }
 

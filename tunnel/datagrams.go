@@ -16,7 +16,7 @@ import (
 // congestion control are the caller's job. They follow the connection's address and never
 // change it.
 type Datagrams struct {
-	conn     *quicConn
+	conn     datagramConn
 	channel  *datagram.Channel
 	source   []byte // The control message that selects the source address.
 	received chan Datagram
@@ -26,10 +26,12 @@ type Datagrams struct {
 // Only a lane over QUIC has them. For other lanes it returns nil.
 func (l *Lane) Datagrams() *Datagrams {
 	if d := l.datagrams; d != nil && l.ended.Load() == nil {
-		d.conn.datagrams[l.class].Store(d)
+		d.conn.acceptDatagrams(l.class, d)
 	}
 	return l.datagrams
 }
+
+func (c *quicConn) acceptDatagrams(class Class, d *Datagrams) { c.datagrams[class].Store(d) }
 
 // session returns what the keys of a lane's datagrams are derived from.
 func (c *quicConn) session(stream quic.StreamID) datagram.Session {
@@ -85,12 +87,17 @@ func (c *quicConn) receiveDatagram(packet []byte) {
 func (d *Datagrams) Send(g Datagram) error {
 	packet, err := d.channel.Seal(g)
 	if err == nil {
-		to := d.conn.RemoteAddr().(*net.UDPAddr)
-		d.conn.monitor.SentUntracked(time.Now(), socket.UDPHeaders(socket.IP(to))+len(packet))
-		// A datagram that the host does not accept is lost like any other.
-		_ = d.conn.socket.Send(socket.Packet{Payload: packet, OOB: d.source, To: to})
+		d.conn.sendDatagram(packet, d.source)
 	}
 	return err
+}
+
+// sendDatagram sends an encrypted packet with a control message. Both are borrowed until it returns.
+func (c *quicConn) sendDatagram(packet, source []byte) {
+	to := c.RemoteAddr().(*net.UDPAddr)
+	c.monitor.SentUntracked(time.Now(), socket.UDPHeaders(socket.IP(to))+len(packet))
+	// A datagram that the host does not accept is lost like any other.
+	_ = c.socket.Send(socket.Packet{Payload: packet, OOB: source, To: to})
 }
 
 // Received delivers the peer's datagrams, whose payloads the receiver owns. While

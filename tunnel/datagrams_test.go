@@ -51,7 +51,7 @@ func TestDatagrams(t *testing.T) {
 		}
 		p.a.Close()
 		eventually(t, "the connection is forgotten", func() bool {
-			s := p.b.udp
+			s := p.b.udp.(*udpListener)
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			return len(s.byAddr)+len(s.byToken) == 0

@@ -42,7 +42,7 @@ type dialer struct {
 	// lastSocket is the socket of the last QUIC connection. It stays open, and
 	// its NAT binding alive, because a restarted listener sends its notification
 	// there.
-	lastSocket *quicSocket
+	lastSocket keptSocket
 
 	lastTransport Carrier     // The transport of the last connection.
 	source        netip.Addr  // The host's source address towards the peer.
@@ -75,9 +75,9 @@ func (d *dialer) setEndpoint(hostPort string) {
 	}
 }
 
-func (d *dialer) setLastSocket(s *quicSocket) {
+func (d *dialer) setLastSocket(s keptSocket) {
 	if d.lastSocket != nil {
-		d.lastSocket.release()
+		d.lastSocket.letClose()
 	}
 	d.lastSocket = s
 }
@@ -302,7 +302,7 @@ func (d *dialer) probe(a liveness.Action, to netip.AddrPort) {
 
 // signal sends a signal from a new port and waits for the listener's notification.
 func (d *dialer) signal(ctx context.Context, to netip.AddrPort, op liveness.Op) error {
-	udp, err := d.openUDP(to, nil)
+	udp, err := openUDP(d.peer, to, nil)
 	if err != nil {
 		return err
 	}

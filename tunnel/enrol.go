@@ -62,7 +62,7 @@ func (in *incoming) answerEnrolment() *tls.Config {
 	return enrolTLS(in.identity, func(Fingerprint) error { return nil })
 }
 
-func (in *incoming) serveEnrolmentQUIC(conn *quic.Conn, key Fingerprint) {
+func serveEnrolmentQUIC(in *incoming, conn *quic.Conn, key Fingerprint) {
 	defer in.admitEnrolment(func() { conn.CloseWithError(quic.ApplicationErrorCode(ReasonLimit), "") })()
 	if s, err := conn.AcceptStream(conn.Context()); err == nil {
 		in.serveEnrolment(s, key)

@@ -74,7 +74,7 @@ func TestOneEchoIsPendingPerConnection(t *testing.T) {
 	inMemory(t, func(t *testing.T, n *memnet.Network) {
 		p := newPair(t, n, []Carrier{QUIC}, nil)
 		_, lane := p.lanes(t, ClassMessages)
-		l, echo := p.b.udp, socket.Echo{Token: lane.conn.(*quicConn).echoToken, Delay: time.Hour}
+		l, echo := p.b.udp.(*udpListener), socket.Echo{Token: lane.conn.(*quicConn).echoToken, Delay: time.Hour}
 		var timers []*time.Timer
 		for range 2 {
 			l.scheduleEcho(signal{}, echo)

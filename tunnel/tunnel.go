@@ -31,7 +31,7 @@ type Tunnel struct {
 	dialable, connected subset
 	isRestarting        atomic.Bool
 
-	udp        *udpListener // It is nil unless the tunnel listens for QUIC.
+	udp        quicListener // It is nil unless the tunnel listens for QUIC.
 	tcp        TCPListener  // It is nil unless the tunnel listens on TCP.
 	handshakes map[Carrier]*admission.Table
 	shedder    *admission.Shedder
@@ -138,7 +138,7 @@ func (t *Tunnel) isStarted() bool {
 func (t *Tunnel) Addr() net.Addr {
 	switch {
 	case t.udp != nil:
-		return t.udp.socket.LocalAddr()
+		return t.udp.addr()
 	case t.tcp != nil:
 		return t.tcp.Addr()
 	}
@@ -175,8 +175,7 @@ func (t *Tunnel) Close() error {
 	t.spawning.Unlock()
 
 	if t.udp != nil {
-		t.udp.stop()
-		t.udp.socket.Close()
+		t.udp.close()
 	}
 	return nil
 }

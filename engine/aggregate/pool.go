@@ -14,9 +14,20 @@ type Pool struct {
 	size int
 
 	// Encoders are indexed by level. Those for residue also entropy-code blocks without matches.
-	encoders, residueEncoders [zstd.SpeedBestCompression + 1]freeList[zstd.Encoder]
-	decoders                  freeList[decompressor]
+	encoders, residueEncoders [zstd.SpeedBestCompression + 1]freeList[literalsEncoder]
+	decoders                  freeList[*decompressor]
 }
+
+// These interfaces hide zstd's coders from the packages that can reach a Pool, each of which would compile the coders'
+// generic code again.
+type (
+	literalsEncoder interface {
+		EncodeAll(src, dst []byte) []byte
+	}
+	literalsDecoder interface {
+		DecodeAll(src, dst []byte) ([]byte, error)
+	}
+)
 
 // A Locker is a mutex. This package leaves concurrency to its caller.
 type Locker interface {
@@ -28,7 +39,7 @@ type Locker interface {
 func NewPool(mu Locker, size int) *Pool { return &Pool{mu: mu, size: size} }
 
 // encoder lends an encoder, which the caller returns to home.
-func (p *Pool) encoder(level int, residue bool) (e *zstd.Encoder, home *freeList[zstd.Encoder]) {
+func (p *Pool) encoder(level int, residue bool) (e literalsEncoder, home *freeList[literalsEncoder]) {
 	speed := min(zstd.EncoderLevelFromZstd(level), zstd.SpeedBestCompression) // A higher one would stall the lane.
 	home = &p.encoders[speed]
 	if residue {
@@ -65,10 +76,10 @@ func (p *Pool) held() Memory {
 
 // A freeList holds the idle coders of one kind. A sync.Pool would drop them between the frames
 // of a quiet lane, and each frame would then allocate a new one.
-type freeList[T zstd.Encoder | decompressor] []*T
+type freeList[T any] []T
 
 // get removes a coder from a list of p. It returns nil if there is none.
-func (l *freeList[T]) get(p *Pool) (v *T) {
+func (l *freeList[T]) get(p *Pool) (v T) {
 	if p.mu != nil {
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -81,7 +92,7 @@ func (l *freeList[T]) get(p *Pool) (v *T) {
 }
 
 // put returns a coder to a list of p, or drops it if the list is full.
-func (l *freeList[T]) put(p *Pool, v *T) {
+func (l *freeList[T]) put(p *Pool, v T) {
 	if p.mu != nil {
 		p.mu.Lock()
 		defer p.mu.Unlock()

@@ -21,14 +21,15 @@ func PeerMap(p *Peer) (*prefixmap.Map, error) {
 	}
 	m := new(prefixmap.Map)
 	for _, remote := range slices.Sorted(maps.Keys(p.Map)) {
-		if err := p.addMapping(m, remote); err != nil {
+		if err := addMapping(m, p, remote); err != nil {
 			return nil, fmt.Errorf("map: %q = %q: %w", remote, p.Map[remote], err)
 		}
 	}
 	return m, nil
 }
 
-func (p *Peer) addMapping(m *prefixmap.Map, key string) error {
+// addMapping is no method, because every package that uses a Peer would then compile the map's generic code.
+func addMapping(m *prefixmap.Map, p *Peer, key string) error {
 	remote, remoteErr := tomlvalue.ParsePrefix(key)
 	local, localErr := tomlvalue.ParsePrefix(p.Map[key])
 	if err := cmp.Or(remoteErr, localErr); err != nil {
