@@ -99,13 +99,19 @@ test-long) ## Run the long cases that make test leaves out, except the simulator
 	collect_less_often
 	mkdir -p bin/check
 	"$go" run ./tools/ci/longtests >bin/check/long-tests
-	grep -v '^./tools/simulate ' bin/check/long-tests |
+	# The slowest packages start first, or they would end alone beside idle CPUs.
+	slowest='tools/sheaf/internal/cmd/replay|tools/bench'
+	{
+		grep -E "^./($slowest) " bin/check/long-tests
+		grep -Ev "^./($slowest|tools/simulate) " bin/check/long-tests
+	} |
 		gotestsum --format standard-quiet --raw-command -- \
 			xargs -L 1 -P "$(getconf _NPROCESSORS_ONLN)" "$go" test -json $test_flags -timeout 20m
 	;;
 race) ## Test the concurrent packages with the race detector
 	# The race detector runs on everything below these folders except the codec and the cores, which have no goroutines.
-	listed=$("$go" list ./engine/... ./netstack/... ./tunnel/... ./tools/checker ./tools/demo ./internal/testbed/bubble ./internal/testbed/check)
+	# The two slowest packages start first, or one would end alone beside idle CPUs.
+	listed=$("$go" list ./engine ./netstack ./engine/... ./netstack/... ./tunnel/... ./tools/checker ./tools/demo ./internal/testbed/bubble ./internal/testbed/check)
 	cores='lane/(lanecore|thin)|split/(beat|conncore|estimate|hold|keepalive|oneway|retained|stream)'
 	concurrent=$(echo "$listed" | grep -Ev "/engine/(aggregate|wire|$cores)(/|\$)")
 	export CGO_ENABLED=1
