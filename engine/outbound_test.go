@@ -115,7 +115,7 @@ func TestConcurrentInputs(t *testing.T) {
 	var pumps sync.WaitGroup
 	for range 2 {
 		port := &source{left: 2000, packet: packettest.TCP(netip.MustParseAddrPort("10.2.0.10:8883"), netip.MustParseAddrPort("10.1.0.7:40001"))}
-		pumps.Go(func() { _ = g.path.outbound.run(input{port, fromHost}) })
+		pumps.Go(func() { _ = g.path.outbound.run(input{port: port, from: fromHost}) })
 	}
 	pumps.Wait()
 	if got := len(l.Queue.Take(nil, 0, math.MaxInt, false)); got != 4000 {

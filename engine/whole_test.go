@@ -101,7 +101,7 @@ func TestSuperSegmentForAGuestIsSplit(t *testing.T) {
 	g.path.local.hasOffloads = true
 	for to, want := range map[string]bool{"10.1.0.11:22": false, "192.0.2.1:22": true} {
 		whole := packettest.Transfer(netip.MustParseAddrPort("10.2.0.1:40000"), netip.MustParseAddrPort(to), 0, 2)
-		if got := g.path.local.takesWhole(packettest.Header(whole.Bytes())); got != want {
+		if got := g.path.local.takesWhole(whole); got != want {
 			t.Errorf("a super-segment for %s stays whole: %v, want %v", to, got, want)
 		}
 	}
@@ -125,7 +125,7 @@ func TestRouteWhole(t *testing.T) {
 		}
 	}
 
-	o.routeWhole(transfer("10.1.0.7:22"))
+	o.routeWhole(fromHost, transfer("10.1.0.7:22"))
 	taken := queue.Take(nil, 0, 1<<20, false)
 	if len(taken) != 1 || !bytes.Equal(taken[0].Data, transfer("192.168.1.7:22").Bytes()) {
 		t.Fatalf("the queue has %d packets, want the translated super-segment", len(taken))
@@ -135,7 +135,7 @@ func TestRouteWhole(t *testing.T) {
 		t.Errorf("the clients are %+v, want one with 40 packets of 1040 bytes", got)
 	}
 
-	o.routeWhole(transfer("10.9.0.7:22")) // Its route has gone since the forecast.
+	o.routeWhole(fromHost, transfer("10.9.0.7:22")) // Its route has gone since the forecast.
 	if got := o.unroutable.Load(); got != 40 || len(out.packets) != 1 {
 		t.Errorf("%d packets are unroutable and %d errors were sent, want 40 and 1", got, len(out.packets))
 	}

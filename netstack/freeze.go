@@ -51,7 +51,7 @@ func (s *Stack) Freeze() { s.ip.Freeze() }
 // HasQueued reports whether Read has packets to return.
 //
 // Only sheaf itself needs this.
-func (s *Stack) HasQueued() bool { return s.ip.Stats().Queued > 0 }
+func (s *Stack) HasQueued() bool { return s.ip.Stats().HasQueued }
 
 // Thaw undoes Freeze.
 //

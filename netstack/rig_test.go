@@ -86,7 +86,7 @@ func (r *rig) send(packets ...[]byte) {
 	r.Input(packets)
 	r.sleep(0)
 	r.sleep(0) // This processes segments that arrived while their connection was locked.
-	for size := []int{0}; r.ip.Stats().Queued > 0; {
+	for size := []int{0}; r.ip.Stats().HasQueued; {
 		r.Read([][]byte{r.out}, size)
 		var h ip.Header
 		if h.Parse(r.out[:size[0]]) != nil || h.Proto != ip.TCP || h.Fragment.Part() {

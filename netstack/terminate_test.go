@@ -52,7 +52,7 @@ func TestSYN(t *testing.T) {
 					t.Errorf("dialed %s", got)
 				}
 				time.Sleep(20 * time.Millisecond)
-				if len(asked) != 0 || s.ip.Stats().Queued != 0 {
+				if len(asked) != 0 || s.HasQueued() {
 					t.Error("answered or dialed again while the server was being dialed")
 				}
 				answer <- tt.err
@@ -284,7 +284,7 @@ func TestNewSYNEndsTheDialForTheOldOne(t *testing.T) {
 		t.Error("a repeated SYN has ended the dial")
 	}
 	sendSYN(2)
-	if second := <-dials; first.Err() == nil || second.Err() != nil || s.ip.Stats().Queued != 0 {
-		t.Errorf("the dials have ended with %v and %v, and the client is sent %d packets", first.Err(), second.Err(), s.ip.Stats().Queued)
+	if second := <-dials; first.Err() == nil || second.Err() != nil || s.HasQueued() {
+		t.Errorf("the dials have ended with %v and %v, and the client is sent packets: %v", first.Err(), second.Err(), s.HasQueued())
 	}
 }

@@ -41,7 +41,7 @@ func newObserver(t *testing.T, client netip.Addr) observer {
 func (o observer) notify(t *testing.T, payload []byte) (packets [][]byte) {
 	o.server.Write(payload)
 	o.sleep(0)
-	for o.ip.Stats().Queued > 0 {
+	for o.ip.Stats().HasQueued {
 		packets = append(packets, readOne(t, o.Stack))
 	}
 	return packets

@@ -170,6 +170,17 @@ func (a *account) arrive(n int64) bool {
 	return true
 }
 
+// hasRoomFor reports whether the free part of the receive buffer holds n bytes.
+func (a *account) hasRoomFor(n int64) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.ep == nil || a.closed {
+		return n <= budget.MinReceive
+	}
+	size, used := a.limitBuffer()
+	return used+n <= size
+}
+
 // limitBuffer resizes the receive buffer to the current share, and returns its size and how much of it is used.
 // The caller holds mu.
 func (a *account) limitBuffer() (size, used int64) {

@@ -5,6 +5,9 @@
 // to any address, and [Stack.Dial] connects from any address. Both produce a relay.Stream, so no
 // gVisor type leaves this package.
 //
+// TCP sends a transfer in super-segments. Read splits them, and [Stack.ReadWhole] can leave them whole. Input takes a
+// super-segment with valid checksums as one large segment.
+//
 // gVisor has no memory limit across connections. Each connection therefore has an account, which
 // charges its buffers to a shared budget and resizes them to fit.
 package stack

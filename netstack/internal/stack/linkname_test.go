@@ -18,7 +18,8 @@ var linkedMethod = regexp.MustCompile(`^//go:linkname \w+ (\S+)\.\((\*\w+)\)\.(\
 // gVisor's source. A call with the wrong signature would pass garbage as an argument.
 func TestLinkedFunctionsHaveGVisorsSignatures(t *testing.T) {
 	checked := 0
-	for _, local := range parseFunctions(t, "retransmit.go") {
+	standIns := strings.NewReplacer("*senderTimer", "*timer", "*queuedSegment", "*segment")
+	for _, local := range append(parseFunctions(t, "retransmit.go"), parseFunctions(t, "recovery.go")...) {
 		if local.Body != nil {
 			continue
 		}
@@ -28,14 +29,14 @@ func TestLinkedFunctionsHaveGVisorsSignatures(t *testing.T) {
 		}
 
 		method := findMethod(t, target[1], target[2], target[3])
-		got := strings.ReplaceAll(signatureOf(local), "*senderTimer", "*timer")
+		got := standIns.Replace(signatureOf(local))
 		if want := signatureOf(method); got != want {
 			t.Errorf("%s is declared as %s, but gVisor's method %s is %s", local.Name, got, method.Name, want)
 		}
 		checked++
 	}
-	if checked != 2 {
-		t.Errorf("retransmit.go has %d linked functions, want 2", checked)
+	if checked != 3 {
+		t.Errorf("the package has %d linked functions, want 3", checked)
 	}
 }
 

@@ -35,7 +35,10 @@ type nic struct {
 	dispatcher stack.NetworkDispatcher
 }
 
-var _ stack.LinkEndpoint = (*nic)(nil)
+var (
+	_ stack.LinkEndpoint = (*nic)(nil)
+	_ stack.GSOEndpoint  = (*nic)(nil)
+)
 
 // address returns a as an address on this NIC.
 func (n *nic) address(a netip.AddrPort) tcpip.FullAddress {

@@ -72,8 +72,6 @@ func (s *Stack) renumber(ep *tcp.Endpoint, saved *carryover.TCP) {
 func (c *conn) resend(saved *carryover.TCP) error {
 	ep := c.account.ep
 	ep.LockUser()
-	maxPayload := endpointRepair.maxPayload.of(ep)
-	*maxPayload = min(*maxPayload, saved.MaxPayload)
 	congestion := endpointRepair.congestion.of(ep)
 	firstWindow := *congestion
 	*congestion = math.MaxInt32
@@ -98,7 +96,7 @@ func (c *conn) resend(saved *carryover.TCP) error {
 // acceptance returns the SYN-ACK that gives a connection the saved options.
 func acceptance(saved *carryover.TCP) []byte {
 	options := make([]byte, header.TCPOptionsMaximumSize)
-	n := header.EncodeMSSOption(math.MaxUint16, options)
+	n := header.EncodeMSSOption(min(uint32(saved.MaxPayload)+optionRoom(saved), math.MaxUint16), options)
 	if saved.SendScale != 0 || saved.ReceiveScale != 0 {
 		n += header.EncodeWSOption(int(saved.SendScale), options[n:])
 	}
@@ -107,6 +105,18 @@ func acceptance(saved *carryover.TCP) []byte {
 	}
 	fields := header.TCPFields{SeqNum: saved.ReceiveNext - 1, Flags: header.TCPFlagSyn | header.TCPFlagAck}
 	return fromHost(saved, fields, options[:n])
+}
+
+// optionRoom returns how many bytes of the MSS gVisor keeps free for the longest options of a connection.
+func optionRoom(saved *carryover.TCP) (bytes uint32) {
+	const timestamps, sackBlocks = 12, 4 + 8*header.TCPMaxSACKBlocks // Both include their padding.
+	if saved.HasTimestamps {
+		bytes += timestamps
+	}
+	if saved.HasSACK {
+		bytes += sackBlocks
+	}
+	return min(bytes, header.TCPOptionsMaximumSize)
 }
 
 // lastSegment repeats the host's window, and its FIN if that has arrived.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"net/netip"
 	"slices"
 
@@ -52,13 +53,25 @@ func resolveRepairFields() (f repairFields, err error) {
 	return f, err
 }
 
+// segments yields the segments that the host has not acknowledged, each with its payload. The caller holds the
+// endpoint's lock, and may insert segments behind the current one.
+func (f *repairFields) segments(ep *tcp.Endpoint) iter.Seq2[*queuedSegment, *stack.PacketBuffer] {
+	return func(yield func(*queuedSegment, *stack.PacketBuffer) bool) {
+		depth := len(f.firstQueued.index)
+		for segment := f.firstQueued.value(ep); !segment.IsNil(); {
+			packet := segment.Elem().FieldByIndex(f.queuedPacket.index[depth:])
+			if !yield((*queuedSegment)(segment.UnsafePointer()), (*stack.PacketBuffer)(packet.UnsafePointer())) {
+				return
+			}
+			segment = segment.Elem().FieldByIndex(f.nextQueued.index[depth:])
+		}
+	}
+}
+
 // queued returns a copy of the bytes that the host has not acknowledged. The caller holds the endpoint's lock.
 func (f *repairFields) queued(ep *tcp.Endpoint) (bytes []byte) {
-	depth := len(f.firstQueued.index)
-	for segment := f.firstQueued.value(ep); !segment.IsNil(); {
-		packet := segment.Elem().FieldByIndex(f.queuedPacket.index[depth:])
-		bytes = append(bytes, (*stack.PacketBuffer)(packet.UnsafePointer()).Data().AsRange().ToSlice()...)
-		segment = segment.Elem().FieldByIndex(f.nextQueued.index[depth:])
+	for _, packet := range f.segments(ep) {
+		bytes = append(bytes, packet.Data().AsRange().ToSlice()...)
 	}
 	return bytes
 }
