@@ -2,8 +2,9 @@
 // clients, whether they reach their servers, signs of misconfiguration, and when a peer was last heard.
 // Package health draws the conclusions.
 //
-// Nothing here affects how packets are carried. Every type is bounded in size, usable at its zero
-// value and safe for concurrent use. Times of type time.Duration count from the gateway's start.
+// Nothing here changes or drops a packet, but package steer reads [Attempts] to learn that an adopted server has failed.
+// Every type is bounded in size, usable at its zero value and safe for concurrent use.
+// Times of type time.Duration count from the gateway's start.
 //
 // The subfolders follow single connections:
 //

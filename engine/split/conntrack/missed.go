@@ -35,33 +35,47 @@ func (t *Table) noteData(key parsers.FlowKey, e *entry) {
 	}
 }
 
-// Missed returns the open connections by their clients' end. Those without data, such as probes, do
-// not count. Brief connections are seldom open, so the last one stands for them unless split mode has
-// taken another after it, at lastSplit.
+// Missed returns the open connections that have begun in packet mode although split mode covers them. It counts a
+// connection as "here" if its client is at this end, and as "there" if its client is behind the peer. A connection
+// without data, such as a probe, does not count. lastSplit is the time at which split mode last took a connection.
 func (t *Table) Missed(now, lastSplit time.Duration, covered Filter) (here, there Missed) {
 	add := func(key parsers.FlowKey, e entry) {
-		client, server := endpoints(key)
-		if e.state != statePassed || !e.hasData || e.expired(now) || !covered(client, server) {
+		local, remote := endpoints(key)
+		isMissed := e.state == statePassed && e.hasData && !e.expired(now) && covered(local, remote)
+		if !isMissed {
 			return
 		}
-		m := &here
-		if !e.clientIsLocal {
-			m = &there
-			client, server = server, client
-		}
-		m.Count++
-		m.Began = max(m.Began, time.Duration(e.beganSecond)*time.Second)
-		if m.Count == 1 || client.Compare(m.Client) < 0 {
-			m.Client, m.Server = client, server
+
+		began := time.Duration(e.beganSecond) * time.Second
+		if e.clientIsLocal {
+			here.add(local, remote, began)
+		} else {
+			there.add(remote, local, began)
 		}
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for key, e := range t.conns {
 		add(key, e)
 	}
-	if last := t.lastMiss; here.Count+there.Count == 0 && last.entry.seen > max(lastSplit, now-missTime) {
+
+	// A client that connects only briefly is seldom connected at this moment, so the last connection with data counts
+	// in its place. If split mode has taken a connection since then, the cause has gone.
+	last := t.lastMiss
+	isRecent := last.entry.seen > now-missTime
+	if here.Count+there.Count == 0 && isRecent && last.entry.seen > lastSplit {
 		add(last.key, last.entry)
 	}
 	return here, there
+}
+
+// add counts a connection. It names the lowest client, so that the result does not depend on the order of a map.
+func (m *Missed) add(client, server netip.AddrPort, began time.Duration) {
+	m.Count++
+	m.Began = max(m.Began, began)
+	if m.Count == 1 || client.Compare(m.Client) < 0 {
+		m.Client = client
+		m.Server = server
+	}
 }
