@@ -50,6 +50,7 @@
 //	bridge               a site's own broker
 //	observe, health      evidence about the traffic, and the verdicts on it
 //	bill                 the account of the month, and its tariffs and file
+//	report               the status of each peer
 //	status, logs         what the gateway reports
 //	admin, control       the control socket and the metrics, and their client
 //	page                 the status page

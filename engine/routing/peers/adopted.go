@@ -61,8 +61,8 @@ func (p *Peer) Paths() *status.Paths {
 	return p.Settings.Paths()
 }
 
-// isAdoptingSite reports whether the peer has taken, or may yet take, adopted servers from this hub.
-func (p *Peer) isAdoptingSite() bool {
+// IsAdoptingSite reports whether the peer has taken, or may yet take, adopted servers from this hub.
+func (p *Peer) IsAdoptingSite() bool {
 	if len(p.Adopted.Servers()) == 0 {
 		return false
 	}
@@ -73,7 +73,7 @@ func (p *Peer) isAdoptingSite() bool {
 // It ignores a peer without adopted servers.
 func (p *Peer) RequestReconnect(r *status.DirectReturn) {
 	switch paths := p.Paths(); {
-	case !p.isAdoptingSite():
+	case !p.IsAdoptingSite():
 	case p.Fault() != nil, paths == nil:
 		r.Offline++
 	case p.Settings.RequestReconnect():

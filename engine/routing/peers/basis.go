@@ -7,6 +7,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/config/sitekeys"
+	"sheaf/engine/fleet/settings"
 	"sheaf/tunnel"
 )
 
@@ -79,6 +80,18 @@ func (b *basis) decrypts(server netip.AddrPort) bool {
 	return b != nil && slices.Contains(b.adopted, config.AdoptedServer{Server: server, TLS: true})
 }
 
+// Decrypts reports whether this gateway or the peer has adopted a server with a certificate.
+func (s *Set) Decrypts(p *Peer, server netip.AddrPort) bool {
+	return s.ownBasis.Load().decrypts(server) || p.siteBasis.Load().decrypts(server)
+}
+
+// LacksConfirmWindow reports whether the peer is a site for which this hub sets no confirm_window. An operator who has
+// chosen one knows the devices better than the hub does.
+func (p *Peer) LacksConfirmWindow() bool {
+	b := p.siteBasis.Load()
+	return p.Settings.Role() == settings.RoleSite && b != nil && !b.batching.confirmWindow.Set
+}
+
 // FollowOwnSettings takes this gateway's configuration in effect. If that changes what the links save, their savings
 // are judged again from now on.
 func (s *Set) FollowOwnSettings(cfg *config.Config) {
@@ -105,6 +118,6 @@ func (p *Peer) followSiteSettings(next *basis) {
 
 // forgetTraffic restarts the evidence for the advice and for the verdict on savings.
 func (p *Peer) forgetTraffic() {
-	p.usage.Restart(p.reading())
+	p.Usage.Restart(p.Reading())
 	p.Lanes[tunnel.ClassMessages].Advisor.Restart()
 }

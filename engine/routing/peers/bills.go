@@ -7,6 +7,7 @@ import (
 	"sheaf/engine/bill"
 	"sheaf/engine/bill/ledger"
 	"sheaf/engine/config"
+	"sheaf/engine/status"
 )
 
 // keyIDSize is how many bytes of a fingerprint identify a renamed peer in the bills file.
@@ -26,9 +27,12 @@ func (s *Set) registerBills(cfg *config.Config, peers []config.Peer) {
 	s.Bills.Register(terms)
 }
 
+// Bills returns the peer's bills for this month and the previous one.
+func (p *Peer) Bills() (current, previous status.Bill) { return p.ledger.BillsOf(&p.billMeter) }
+
 // PollHeard brings the last-heard times of all active peers up to date.
 func (s *Set) PollHeard() {
 	for _, p := range s.Active() {
-		p.pollHeard(p.Tunnel.Status(), p.Tunnel.Usage())
+		p.PollHeard(p.Tunnel.Status(), p.Tunnel.Usage())
 	}
 }

@@ -3,7 +3,7 @@ package peers
 import "net/netip"
 
 // Endpoint returns the configured endpoint, or "". It takes no lock.
-func (p *Peer) Endpoint() string { return p.expectations().endpoint }
+func (p *Peer) Endpoint() string { return p.Expected().endpoint }
 
 // Remote returns the peer's outer address, or the zero value unless it is connected.
 func (p *Peer) Remote() netip.AddrPort {
@@ -18,6 +18,6 @@ func (p *Peer) Remote() netip.AddrPort {
 // SetEndpointFault sets or clears the problem with the name of a peer's endpoint.
 func (s *Set) SetEndpointFault(name, fault string) {
 	if p := s.ByName(name); p != nil {
-		p.endpointFault.Store(&fault)
+		p.EndpointFault.Store(&fault)
 	}
 }

@@ -1,5 +1,5 @@
-// Package peers holds what a gateway keeps for each peer, runs the peers' lanes, and reports their
-// state. A [Set] is the only list of peers: the tunnel and both packet paths look peers up in it.
+// Package peers holds what a gateway keeps for each peer, and runs the peers' lanes.
+// A [Set] is the only list of peers: the tunnel and both packet paths look peers up in it.
 package peers
 
 import (
@@ -60,30 +60,32 @@ type Peer struct {
 	// PrefixMap holds nil unless the peer's addresses are translated. The lanes carry them untranslated.
 	PrefixMap atomic.Pointer[prefixmap.Map]
 
-	// These fields feed the status report.
+	// These fields feed package report.
 	Refused       Refusals
-	carried       sharedCounter
 	Devices       observe.Devices
 	Roles         observe.Roles
 	Symptoms      observe.Symptoms
 	Attempts      observe.Attempts
 	Logins        logins.Table
-	locators      observe.Locators
-	usage         observe.Usage
-	drops         observe.Drops
-	loss          observe.Loss
-	growth        recent.Window
-	lastHeard     observe.LastHeard
-	siteBasis     atomic.Pointer[basis]
-	expected      atomic.Pointer[expectations]
-	bypass        atomic.Pointer[health.Bypass]
-	endpointFault atomic.Pointer[string]
+	Locators      observe.Locators
+	Usage         observe.Usage
+	Drops         observe.Drops
+	Loss          observe.Loss
+	Growth        recent.Window
+	EndpointFault atomic.Pointer[string]
+	// Bypass has the evidence on the connections that pass beside the tunnel. With nil, there is no verdict on them.
+	Bypass atomic.Pointer[health.Bypass]
 
-	// isBehindPeer reports whether an address is in the subnets of any peer of the set.
-	isBehindPeer func(netip.Addr) bool
+	carried   sharedCounter
+	lastHeard observe.LastHeard
+	siteBasis atomic.Pointer[basis]
+	expected  atomic.Pointer[Expectations]
 
-	// bills is the set's ledger, whose lock guards billMeter.
-	bills     *ledger.Ledger
+	// IsBehindPeer reports whether an address is in the subnets of any peer of the set.
+	IsBehindPeer func(netip.Addr) bool
+
+	// ledger is the set's. Its lock guards billMeter.
+	ledger    *ledger.Ledger
 	billMeter ledger.Meter
 }
 

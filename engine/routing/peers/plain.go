@@ -57,18 +57,18 @@ func (p *Peer) CountSent(now time.Duration, packet []byte, count supersegment.Co
 	}
 	if !client.IsUnspecified() { // A heartbeat belongs to no client.
 		p.Devices.Count(client, tunnel.Sent, count.Packets, n)
-		p.usage.Count(now, server, count.Packets)
+		p.Usage.Count(now, server, count.Packets)
 	}
 }
 
 // CountReceived counts a packet, a super-segment or a segment that is delivered, after its translation.
 func (p *Peer) CountReceived(now time.Duration, h *ip.Header, count supersegment.Count) {
 	client := p.Roles.ClientOf(h, h.Src(), h.Dst(), h.Dst())
-	p.usage.Count(now, observe.ServerOf(h, client), count.Packets)
+	p.Usage.Count(now, observe.ServerOf(h, client), count.Packets)
 	n := p.carried.add(now, tunnel.Received, h, h.Src(), count.Bytes)
 	p.Devices.Count(client, tunnel.Received, count.Packets, n)
 	if m := p.PrefixMap.Load(); m != nil && h.Proto == ip.UDP {
-		p.locators.Observe(now, h, m.Remote(h.Src()))
+		p.Locators.Observe(now, h, m.Remote(h.Src()))
 	}
 }
 
@@ -85,9 +85,12 @@ func (p *Peer) CountRefused(now time.Duration, packets ...[]byte) {
 // them from split mode itself.
 func (p *Peer) CountAvoided(client netip.Addr, v estimate.Volume) { p.Devices.AddBytes(client, v) }
 
-// plainBytes returns what the peer's traffic would have cost without sheaf. Status, the page, the metrics
+// CarriedBytes returns the part of [Peer.PlainBytes] that the lanes have carried.
+func (p *Peer) CarriedBytes() estimate.Volume { return p.carried.bytes() }
+
+// PlainBytes returns what the peer's traffic would have cost without sheaf. Status, the page, the metrics
 // and the bills all take that from here.
-func (p *Peer) plainBytes() estimate.Volume {
+func (p *Peer) PlainBytes() estimate.Volume {
 	v := p.carried.bytes()
 	split := p.Split.Counters()
 	v.Add(estimate.Volume{tunnel.Sent: split.AvoidedSent, tunnel.Received: split.AvoidedReceived})

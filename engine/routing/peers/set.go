@@ -81,8 +81,8 @@ func (s *Set) put(name string, keys []tunnel.Fingerprint, link *tunnel.Peer, new
 	p := s.ByName(name)
 	if p == nil {
 		p = newPeer(name, link)
-		p.bills = s.Bills
-		p.isBehindPeer = func(a netip.Addr) bool { return s.ByAddr(a) != nil }
+		p.ledger = s.Bills
+		p.IsBehindPeer = func(a netip.Addr) bool { return s.ByAddr(a) != nil }
 	}
 	return s.Put(name, keys, p)
 }
@@ -99,7 +99,7 @@ func (s *Set) remove(name string) {
 	s.Remove(name)
 	delete(s.active, p)
 	s.leaving = append(s.leaving, p)
-	p.addTotals(&s.removed)
+	p.AddTotals(&s.removed)
 	s.Bills.Remove(name)
 	if s.adoption != nil {
 		s.adoption.Assign(&p.Adopted, nil, 0)
@@ -163,12 +163,12 @@ func (s *Set) stopLeaving() {
 	s.mu.Unlock()
 	s.former.Add(leaving)
 	for _, p := range leaving {
-		p.addTotals(new(status.Totals)) // This bills the disconnection.
+		p.AddTotals(new(status.Totals)) // This bills the disconnection.
 	}
 }
 
 // Sum returns the counters of all present and former peers.
-func (s *Set) Sum() status.Peer {
+func (s *Set) Sum() *Sum {
 	s.sumMu.Lock()
 	defer s.sumMu.Unlock()
 	s.mu.Lock()
@@ -176,7 +176,7 @@ func (s *Set) Sum() status.Peer {
 	s.mu.Unlock()
 	sum := s.former.Counters()
 	sum.Add(peers)
-	return sum.Status()
+	return sum
 }
 
 // Start runs the lanes of all present and future peers until ctx ends. They then tell the peers that the gateway stops.
@@ -217,8 +217,8 @@ func (s *Set) runLanes(ctx context.Context, p *Peer) {
 	}
 }
 
-// isActive reports whether the peer's lanes run.
-func (s *Set) isActive(p *Peer) bool {
+// IsActive reports whether the peer's lanes run.
+func (s *Set) IsActive(p *Peer) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	_, ok := s.active[p]
@@ -281,7 +281,7 @@ func (s *Set) Totals() status.Totals {
 	defer s.mu.Unlock()
 	t := s.removed
 	for p := range s.active {
-		p.addTotals(&t)
+		p.AddTotals(&t)
 	}
 	return t
 }

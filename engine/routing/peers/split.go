@@ -73,11 +73,11 @@ func (p *Peer) TrackSent(now time.Duration, h *ip.Header, onBrokerPort bool) {
 
 // hadChance reports whether split mode could have taken a connection that is being opened in packet mode.
 func (p *Peer) hadChance(local, remote netip.AddrPort) bool {
-	return p.Split.Active() && p.covers(local, remote) && !p.Settings.Coverage().Unsettled
+	return p.Split.Active() && p.Covers(local, remote) && !p.Settings.Coverage().Unsettled
 }
 
-// covers reports whether split mode would take a connection between two hosts.
-func (p *Peer) covers(local, remote netip.AddrPort) bool {
+// Covers reports whether split mode would take a connection between two hosts.
+func (p *Peer) Covers(local, remote netip.AddrPort) bool {
 	servers := cmp.Or(p.siteSplit.Load(), new(siteSplit)).servers
 	return p.Adopted.Has(local) ||
 		p.Split.Covers(local, remote, split.Site{Servers: servers, HasPorts: p.Settings.Coverage().Clients})
@@ -88,7 +88,7 @@ func (p *Peer) countPacketMode() int {
 	if !p.Split.Active() {
 		return 0
 	}
-	return p.PacketMode.Count(p.Clock.Now(), p.covers)
+	return p.PacketMode.Count(p.Clock.Now(), p.Covers)
 }
 
 // MarkPacketMode selects those connections for a reset, and returns their number.
@@ -96,11 +96,11 @@ func (p *Peer) MarkPacketMode() int {
 	if !p.Split.Active() {
 		return 0
 	}
-	return p.PacketMode.Mark(p.Clock.Now(), p.covers)
+	return p.PacketMode.Mark(p.Clock.Now(), p.Covers)
 }
 
-// splitStatus returns the state of split mode, or nil if it has never been on for the peer.
-func (p *Peer) splitStatus() *status.Split {
+// SplitStatus returns the state of split mode, or nil if it has never been on for the peer.
+func (p *Peer) SplitStatus() *status.Split {
 	s := p.Split.Status()
 	if s == nil {
 		return nil

@@ -1,8 +1,7 @@
 // Package routes decides which peer an address belongs to, and keeps that answer current as peers and hubs come and go.
 //
 // A [Router] answers the question for each packet, and an [Editor] changes the routes in the peer registry and in the
-// kernel together. [ScanHost] describes the gateway and its host to package health, and gives each peer its evidence on
-// the connections that pass beside the tunnel.
+// kernel together.
 //
 // [Refuse] and [Down] install and remove the fallback routes of a gateway that is not running.
 //

@@ -1,4 +1,4 @@
-package peers
+package report
 
 import (
 	"cmp"
@@ -12,35 +12,36 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/health"
 	"sheaf/engine/lane"
+	"sheaf/engine/routing/peers"
 	"sheaf/engine/split/estimate"
 	"sheaf/engine/status"
 	"sheaf/engine/status/statustext"
 	"sheaf/tunnel"
 )
 
-// status returns a snapshot without what ReportCounters adds.
-func (p *Peer) status() status.Peer {
+// briefStatus returns a snapshot without what AddCounters adds.
+func briefStatus(p *peers.Peer) status.Peer {
 	link := p.Tunnel.Status()
 	s := status.Peer{
-		Name: p.Name, About: p.Lanes[tunnel.ClassMessages].About(), Heard: p.pollHeard(link, p.Tunnel.Usage()),
+		Name: p.Name, About: p.Lanes[tunnel.ClassMessages].About(), Heard: p.PollHeard(link, p.Tunnel.Usage()),
 	}
-	p.reportLink(&s, link)
+	addLink(p, &s, link)
 	s.Settings = p.Settings.Status()
 	s.PreviousKey = link.PreviousKey
 	if s.Up {
 		s.Paths = p.Paths()
 	}
-	if fault := p.endpointFault.Load(); fault != nil {
+	if fault := p.EndpointFault.Load(); fault != nil {
 		s.EndpointFault = *fault
 	}
 	return s
 }
 
 // Summary returns the peer's row in the peer list. It never waits for a lane.
-func (p *Peer) Summary(allowed []netip.Prefix) status.PeerSummary {
-	s := p.status()
+func Summary(p *peers.Peer, allowed []netip.Prefix) status.PeerSummary {
+	s := briefStatus(p)
 	var t status.Totals
-	p.addTotals(&t)
+	p.AddTotals(&t)
 	row := status.PeerSummary{
 		Name:        s.Name,
 		Fingerprint: s.Fingerprint,
@@ -51,19 +52,19 @@ func (p *Peer) Summary(allowed []netip.Prefix) status.PeerSummary {
 		Plain:       t.Plain,
 		Link:        t.Link - min(t.Setup, t.Link),
 	}
-	row.Bill, row.PreviousBill = p.bills.BillsOf(&p.billMeter)
+	row.Bill, row.PreviousBill = p.Bills()
 	row.PreviousKey = s.PreviousKey
 	row.Settings = s.Settings
 	row.Paths = s.Paths
-	split := p.splitStatus()
+	split := p.SplitStatus()
 	if split != nil {
 		row.PacketMode = split.PacketMode
 	}
-	row.CrossingTLS = p.crossingTLS()
+	row.CrossingTLS = crossingTLS(p)
 	if s.Up {
-		reachability := p.reachability()
-		row.Ways = p.ways(reachability.Logins)
-		addProblems(&row, p.verdicts(reachability, split, row.Ways))
+		reachability := reachabilityOf(p)
+		row.Ways = countWays(p, reachability.Logins)
+		addProblems(&row, judge(p, reachability, split, row.Ways))
 	} else {
 		row.Reason = statustext.DownReason(&s)
 	}
@@ -91,9 +92,9 @@ func addProblems(row *status.PeerSummary, verdicts []status.Verdict) {
 	}
 }
 
-// ReportCounters adds the peer's counters and lanes to s. It stops waiting for busy lanes when
+// AddCounters adds the peer's counters and lanes to s. It stops waiting for busy lanes when
 // timeout is closed.
-func (p *Peer) ReportCounters(s *status.Peer, omitTopics bool, timeout <-chan struct{}) {
+func AddCounters(p *peers.Peer, s *status.Peer, omitTopics bool, timeout <-chan struct{}) {
 	s.Refusals = p.Refused.Load()
 	s.Throttled = p.Meter.Throttled()
 	s.Memory = p.Budget.Status()
@@ -106,10 +107,10 @@ func (p *Peer) ReportCounters(s *status.Peer, omitTopics bool, timeout <-chan st
 			lanes[class] = l.Snapshot(timeout)
 		}
 	}
-	s.Split = p.splitStatus()
-	reportTraffic(s, lanes, p.Tunnel.Usage(), p.plainBytes())
+	s.Split = p.SplitStatus()
+	addTraffic(s, lanes, p.Tunnel.Usage(), p.PlainBytes())
 	chargeTopics(s, lanes)
-	p.reportAdvice(s)
+	addAdvice(p, s)
 }
 
 // chargeTopics divides the overhead of the frames among the topics, by their shares of the link's
@@ -137,16 +138,8 @@ func chargeTopics(s *status.Peer, lanes [tunnel.NumClasses]*lane.Snapshot) {
 	}
 }
 
-// LinkBytes returns what the link has carried in both directions, without tunnel set-up.
-func (p *Peer) LinkBytes() (n uint64) {
-	for _, volume := range p.Tunnel.Usage() {
-		n += volume.Bytes - min(volume.Kinds[tunnel.Handshakes], volume.Bytes)
-	}
-	return n
-}
-
-// reportTraffic adds the counters of the lanes and the transport to s.
-func reportTraffic(
+// addTraffic adds the counters of the lanes and the transport to s.
+func addTraffic(
 	s *status.Peer, lanes [tunnel.NumClasses]*lane.Snapshot, usage tunnel.Usage, plain estimate.Volume,
 ) {
 	var frames lane.LinkUsage
@@ -160,8 +153,8 @@ func reportTraffic(
 	s.Datagrams = frames.Datagrams
 }
 
-// reportLink adds the state of the connection to s, and the reason if the peer is down.
-func (p *Peer) reportLink(s *status.Peer, link tunnel.PeerStatus) {
+// addLink adds the state of the connection to s, and the reason if the peer is down.
+func addLink(p *peers.Peer, s *status.Peer, link tunnel.PeerStatus) {
 	s.Fingerprint = link.Fingerprint.String()
 	s.Endpoint = link.Endpoint
 	s.Dialed = link.Dialed
@@ -196,34 +189,6 @@ func (p *Peer) reportLink(s *status.Peer, link tunnel.PeerStatus) {
 	if !s.Up && !s.Standby() {
 		s.Cause = lane.CauseOf(err)
 	}
-}
-
-// pollHeard updates and returns the time at which the peer was last heard.
-func (p *Peer) pollHeard(link tunnel.PeerStatus, usage tunnel.Usage) time.Time {
-	var latest time.Duration
-	for _, l := range p.Lanes {
-		latest = max(latest, l.LastHeard())
-	}
-	var lastFrame time.Time
-	if latest > 0 {
-		lastFrame = p.Clock.Start.Add(latest)
-	}
-	return p.bills.Hear(&p.billMeter, p.lastHeard.Poll(link, usage[tunnel.Received].Packets, lastFrame))
-}
-
-// addTotals adds the peer's packet, link and set-up bytes to t, and brings its bill up to date.
-func (p *Peer) addTotals(t *status.Totals) {
-	before := *t
-	t.Plain += p.plainBytes().Sum()
-	for _, volume := range p.Tunnel.Usage() {
-		t.Link += volume.Bytes
-		t.Setup += volume.Kinds[tunnel.Handshakes]
-	}
-	p.bills.Count(&p.billMeter, status.Totals{
-		Plain: t.Plain - before.Plain,
-		Link:  t.Link - before.Link,
-		Setup: t.Setup - before.Setup,
-	})
 }
 
 func addLane(s *status.Peer, l *lane.Snapshot) {
@@ -261,15 +226,15 @@ func setLinkBytes(t *status.Traffic, transport tunnel.Volume, lanes lane.FrameBy
 
 // Statuses yields a snapshot of each peer, which it takes only when it is needed. The [tun] table may be nil.
 // The names in the selection are ignored.
-func (set *Set) Statuses(peers []*Peer, tun *config.TUN, sel status.Selection) iter.Seq[status.Peer] {
+func Statuses(set *peers.Set, selected []*peers.Peer, tun *config.TUN, sel status.Selection) iter.Seq[status.Peer] {
 	return func(yield func(status.Peer) bool) {
-		deadline := time.Now().Add(snapshotTimeout)
-		for _, p := range peers {
+		deadline := time.Now().Add(peers.SnapshotTimeout)
+		for _, p := range selected {
 			wait := time.Until(deadline)
 			if !sel.OmitTopics {
 				wait = max(wait, topicsTimeout)
 			}
-			if !yield(set.statusOf(p, tun, sel, wait)) {
+			if !yield(statusOf(set, p, tun, sel, wait)) {
 				return
 			}
 		}
@@ -277,28 +242,28 @@ func (set *Set) Statuses(peers []*Peer, tun *config.TUN, sel status.Selection) i
 }
 
 // statusOf returns a snapshot of a peer, and waits at most so long for its lanes.
-func (set *Set) statusOf(p *Peer, tun *config.TUN, sel status.Selection, wait time.Duration) status.Peer {
-	s := p.status()
-	if !sel.OmitUnusedLanes || set.isActive(p) {
+func statusOf(set *peers.Set, p *peers.Peer, tun *config.TUN, sel status.Selection, wait time.Duration) status.Peer {
+	s := briefStatus(p)
+	if !sel.OmitUnusedLanes || set.IsActive(p) {
 		ctx, cancel := context.WithTimeout(context.Background(), wait)
 		defer cancel()
-		p.ReportCounters(&s, sel.OmitTopics, ctx.Done())
-		s.Recent = set.reportGrowth(p)
-		s.Loss = p.loss.Ratio(s.Loss)
+		AddCounters(p, &s, sel.OmitTopics, ctx.Done())
+		s.Recent = recentGrowth(set, p)
+		s.Loss = p.Loss.Ratio(s.Loss)
 	}
 	if s.Split != nil {
 		s.Split.Keepalives = s.Split.Summarise(s.Recent)
 	}
-	s.Bill, s.PreviousBill = p.bills.BillsOf(&p.billMeter)
+	s.Bill, s.PreviousBill = p.Bills()
 	s.Symptoms = p.Symptoms.Status(p.Clock.Now())
 	s.Devices = p.Devices.Status()
 	p.Attempts.Report(p.Clock.Now(), &s.Symptoms)
 	if s.Up {
-		reachability := p.reachability()
-		s.Ways = p.ways(reachability.Logins)
-		s.Verdicts = p.verdicts(reachability, s.Split, s.Ways)
+		reachability := reachabilityOf(p)
+		s.Ways = countWays(p, reachability.Logins)
+		s.Verdicts = judge(p, reachability, s.Split, s.Ways)
 		s.Clients = reachability.Clients()
-		s.Servers = p.servers()
+		s.Servers = serversOf(p)
 		s.Reached = reachability.Reached()
 	}
 	if link := p.Tunnel.Status(); link.Rival != nil { // A clone that waits sends no more Hellos.
@@ -315,10 +280,18 @@ func (set *Set) statusOf(p *Peer, tun *config.TUN, sel status.Selection, wait ti
 	return s
 }
 
-// snapshotTimeout is how long a report waits in total for lanes that are busy with a frame. Normal
-// frames take a few milliseconds at most, but a peer can send expensive ones.
-const snapshotTimeout = 100 * time.Millisecond
-
-// topicsTimeout is how long a report with topics still waits for each peer after snapshotTimeout. Such a report of a
-// fleet takes seconds, and would otherwise lack the topics of each lane that is in the middle of a normal frame.
+// topicsTimeout is how long a report with topics still waits for each peer after [peers.SnapshotTimeout]. Such a
+// report of a fleet takes seconds, and would otherwise lack the topics of each lane that is in the middle of a
+// normal frame.
 const topicsTimeout = 20 * time.Millisecond
+
+// Sum presents a sum as a peer without a name.
+func Sum(s *peers.Sum) status.Peer {
+	var lanes [tunnel.NumClasses]*lane.Snapshot
+	for class := range lanes {
+		lanes[class] = s.Lanes[class].Snapshot(tunnel.Class(class))
+	}
+	sum := s.Own
+	addTraffic(&sum, lanes, s.Usage, s.Plain)
+	return sum
+}

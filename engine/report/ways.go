@@ -1,4 +1,4 @@
-package peers
+package report
 
 import (
 	"cmp"
@@ -7,14 +7,15 @@ import (
 
 	"sheaf/engine/health"
 	"sheaf/engine/observe/logins"
+	"sheaf/engine/routing/peers"
 	"sheaf/engine/status"
 	"sheaf/engine/status/waycount"
 	"sheaf/engine/ways"
 	"sheaf/internal/base/advice"
 )
 
-// ways counts the devices of a site that is up on each way to its adopted servers, given the report on its clients.
-func (p *Peer) ways(report logins.Report) []status.WayCount {
+// countWays counts the devices of a site that is up on each way to its adopted servers, given the report on its clients.
+func countWays(p *peers.Peer, clients logins.Report) []status.WayCount {
 	if len(p.Adopted.Servers()) == 0 {
 		return nil
 	}
@@ -22,8 +23,8 @@ func (p *Peer) ways(report logins.Report) []status.WayCount {
 	lacksCertificate := func(c *logins.Client) bool {
 		return !c.Result.Failed() && p.Adopted.Has(c.Server) && !p.Adopted.StandsIn(c.Server)
 	}
-	for _, c := range report.Devices(lacksCertificate) {
-		all = append(all, p.wayWithoutCertificate(c))
+	for _, c := range clients.Devices(lacksCertificate) {
+		all = append(all, wayWithoutCertificate(p, c))
 	}
 	if paths := p.Paths(); paths != nil && paths.Direct > 0 {
 		// The reason is summed over sites and labels a metric, so only the verdicts name the addresses.
@@ -39,7 +40,7 @@ func (p *Peer) ways(report logins.Report) []status.WayCount {
 }
 
 // wayWithoutCertificate counts a client of an adopted server for which the hub has no certificate.
-func (p *Peer) wayWithoutCertificate(c *logins.Client) status.WayCount {
+func wayWithoutCertificate(p *peers.Peer, c *logins.Client) status.WayCount {
 	switch {
 	case c.Transport != logins.TLS:
 		return status.WayCount{Way: status.WayWithoutTLS, Devices: c.Programs()}
@@ -58,7 +59,7 @@ func (p *Peer) wayWithoutCertificate(c *logins.Client) status.WayCount {
 }
 
 // lockouts returns the devices for which no way works, as a hub or a site knows them. The evidence may be nil.
-func (p *Peer) lockouts(scanned *health.Bypass) (all []health.Lockout) {
+func lockouts(p *peers.Peer, scanned *health.Bypass) (all []health.Lockout) {
 	if scanned != nil {
 		all = slices.Clone(scanned.Lockouts)
 	}

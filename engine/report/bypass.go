@@ -1,4 +1,4 @@
-package peers
+package report
 
 import (
 	"net/netip"
@@ -9,6 +9,7 @@ import (
 	"sheaf/engine/config/sitekeys"
 	"sheaf/engine/fleet/settings"
 	"sheaf/engine/health"
+	"sheaf/engine/routing/peers"
 	"sheaf/engine/status"
 )
 
@@ -20,13 +21,10 @@ const (
 	settleAfterOutage = time.Hour + time.Minute
 )
 
-// SetBypass sets the evidence on the connections that pass beside the tunnel. With nil, there is no verdict on them.
-func (p *Peer) SetBypass(e *health.Bypass) { p.bypass.Store(e) }
-
 // bypassEvidence returns the result of the last scan, with what a site has reported since. It may return nil.
-func (p *Peer) bypassEvidence() *health.Bypass {
-	scanned := p.bypass.Load()
-	if !p.isAdoptingSite() {
+func bypassEvidence(p *peers.Peer) *health.Bypass {
+	scanned := p.Bypass.Load()
+	if !p.IsAdoptingSite() {
 		return scanned
 	}
 	paths := p.Paths()
@@ -44,28 +42,28 @@ func (p *Peer) bypassEvidence() *health.Bypass {
 	return &e
 }
 
-// IsHub reports whether this gateway is the peer's site. Without settings, the end that only dials is the site.
-func (p *Peer) IsHub(cfg *config.Config) bool {
+// isHub reports whether this gateway is the peer's site. Without settings, the end that only dials is the site.
+func isHub(p *peers.Peer, cfg *config.Config) bool {
 	role := p.Settings.Role()
 	return role == settings.RoleHub || (role == settings.RoleNone && cfg.Listen == "")
 }
 
-// HubObstacle returns what keeps a hub from adopting servers for this site.
-func (p *Peer) HubObstacle() health.Obstacle {
+// hubObstacle returns what keeps a hub from adopting servers for this site.
+func hubObstacle(p *peers.Peer) health.Obstacle {
 	if p.Settings.Role() != settings.RoleHub {
 		return health.NoSettings
 	}
 	return health.NoObstacle
 }
 
-// Member describes a connected site with its outer address.
-func (s *Set) Member(p *Peer, outer netip.Addr) *health.ConnectedSite {
+// connectedSite describes a connected site with its outer address.
+func connectedSite(s *peers.Set, p *peers.Peer, outer netip.Addr) *health.ConnectedSite {
 	allowed := s.Allowed(p)
 	m := &health.ConnectedSite{
 		Name:     p.Name,
 		Outer:    outer,
 		HasNoLAN: len(s.TunnelAddresses(allowed)) == len(allowed),
-		Adopts:   p.adopts,
+		Adopts:   func(server netip.AddrPort) bool { return adopts(p, server) },
 	}
 	state := p.Settings.Status()
 	if state == nil {
@@ -84,7 +82,7 @@ func (s *Set) Member(p *Peer, outer netip.Addr) *health.ConnectedSite {
 		m.Settled = -1
 		m.Why = "the site's settings are not current"
 	default:
-		history := p.siteHistory()
+		history := historyOf(p)
 		now := time.Now()
 		m.Settled, m.Why = history.settled(now)
 		m.Recovered = history.recovered(now)
@@ -93,7 +91,7 @@ func (s *Set) Member(p *Peer, outer netip.Addr) *health.ConnectedSite {
 }
 
 // adopts reports whether a site has adopted a server, which this host may know by a private address.
-func (p *Peer) adopts(server netip.AddrPort) bool {
+func adopts(p *peers.Peer, server netip.AddrPort) bool {
 	return slices.ContainsFunc(p.Adopted.Servers(), func(adopted netip.AddrPort) bool {
 		backend, _ := p.Adopted.Backend(adopted)
 		return adopted == server || backend == server
@@ -110,11 +108,11 @@ type siteHistory struct {
 	directAt     time.Time
 }
 
-func (p *Peer) siteHistory() siteHistory {
+func historyOf(p *peers.Peer) siteHistory {
 	link := p.Tunnel.Status()
 	return siteHistory{
 		connectedAt:    link.Since,
-		adoptedAt:      p.expectations().adoptedAt,
+		adoptedAt:      p.Expected().AdoptedAt,
 		hasReconnected: link.LastError != nil,
 		reportsPaths:   p.Paths() != nil,
 		directAt:       p.Settings.DirectEnded(),

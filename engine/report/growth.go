@@ -1,26 +1,27 @@
-package peers
+package report
 
 import (
 	"sheaf/engine/aggregate"
 	"sheaf/engine/aggregate/seal"
 	"sheaf/engine/lane"
 	"sheaf/engine/observe"
+	"sheaf/engine/routing/peers"
 	"sheaf/internal/base/recent"
 	"sheaf/parsers"
 )
 
 // SampleGrowth dates the growth of the active peers' counters. It must be called several times a minute.
-func (s *Set) SampleGrowth() {
+func SampleGrowth(s *peers.Set) {
 	for _, p := range s.Active() {
-		p.sampleGrowth()
+		sampleGrowth(p)
 	}
 }
 
-// reportGrowth returns the growth for a peer's status. Once the operator has added the certificate that the hint about
+// recentGrowth returns the growth for a peer's status. Once the operator has added the certificate that the hint about
 // ciphertext asks for, the ways of the devices explain whatever stays encrypted.
-func (s *Set) reportGrowth(p *Peer) recent.Counts {
-	growth := p.sampleGrowth()
-	if server := p.ciphertext().Server; s.ownBasis.Load().decrypts(server) || p.siteBasis.Load().decrypts(server) {
+func recentGrowth(s *peers.Set, p *peers.Peer) recent.Counts {
+	growth := sampleGrowth(p)
+	if s.Decrypts(p, p.Ciphertext().Server) {
 		growth[recent.CiphertextBytes] = 0
 	}
 	return growth
@@ -28,12 +29,12 @@ func (s *Set) reportGrowth(p *Peer) recent.Counts {
 
 // sampleGrowth returns the recent growth of the counters that warnings and hints rest on. It also samples the loss.
 // Both leave out the traffic while a lane is busy.
-func (p *Peer) sampleGrowth() recent.Counts {
+func sampleGrowth(p *peers.Peer) recent.Counts {
 	now := p.Clock.Now()
-	return p.growth.Sample(now, func() recent.Counts { // These calls never overlap, so the totals never fall.
-		counts, loss, isComplete := p.peekLanes()
+	return p.Growth.Sample(now, func() recent.Counts { // These calls never overlap, so the totals never fall.
+		counts, loss, isComplete := peekLanes(p)
 		if isComplete {
-			p.loss.Sample(now, loss)
+			p.Loss.Sample(now, loss)
 		}
 
 		counts[recent.Throttled] = uint64(p.Meter.Throttled())
@@ -48,7 +49,7 @@ func (p *Peer) sampleGrowth() recent.Counts {
 }
 
 // peekLanes returns the totals of the lanes. They are empty if a lane is busy.
-func (p *Peer) peekLanes() (counts recent.Counts, loss observe.LossReading, isComplete bool) {
+func peekLanes(p *peers.Peer) (counts recent.Counts, loss observe.LossReading, isComplete bool) {
 	counts = recent.Counts{}
 	for _, l := range p.Lanes {
 		isComplete = l.Peek(func(t lane.Totals) {

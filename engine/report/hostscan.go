@@ -1,4 +1,4 @@
-package routes
+package report
 
 import (
 	"cmp"
@@ -13,6 +13,7 @@ import (
 	"sheaf/engine/host/hostconns"
 	"sheaf/engine/host/underlay"
 	"sheaf/engine/routing/peers"
+	"sheaf/engine/routing/routes"
 	"sheaf/engine/status"
 	"sheaf/internal/base/cidr"
 )
@@ -20,7 +21,7 @@ import (
 // ScanConfig is what [ScanHost] needs to know about the gateway.
 type ScanConfig struct {
 	Config *config.Config // Config is the configuration in effect.
-	Router *Router
+	Router *routes.Router
 	Peers  *peers.Set
 	// Listen is nil unless the gateway listens for peers.
 	Listen   net.Addr
@@ -48,12 +49,12 @@ func ScanHost(g ScanConfig) (hasScanned bool) {
 		remote := p.Remote()
 		switch {
 		case !remote.IsValid():
-			p.SetBypass(nil)
-		case p.IsHub(cfg):
+			p.Bypass.Store(nil)
+		case isHub(p, cfg):
 			hubs = append(hubs, p)
 			site.Hubs = append(site.Hubs, remote)
 		default:
-			members[p] = g.Peers.Member(p, remote.Addr())
+			members[p] = connectedSite(g.Peers, p, remote.Addr())
 			hub.Add(members[p])
 		}
 	}
@@ -71,7 +72,7 @@ func ScanHost(g ScanConfig) (hasScanned bool) {
 	}
 	gaps := health.ScanConns(host, finders...)
 	for p, m := range members {
-		p.SetBypass(hub.Evidence(m, gaps))
+		p.Bypass.Store(hub.Evidence(m, gaps))
 	}
 	reportAtSite(cfg, site, hubs, gaps)
 	return true
@@ -96,7 +97,7 @@ func (g ScanConfig) asSite(host *health.ScannedHost) *health.SiteScan {
 	})
 	return &health.SiteScan{
 		ScannedHost: host, Forwards: cfg.TUN != nil && forwarding.IsAnyOn("/"), Adopted: adopted, Subnets: cfg.AdoptedFrom,
-		IsTunnelled: func(a netip.Addr) bool { return g.Router.Locate(a).Zone == ZonePeers },
+		IsTunnelled: func(a netip.Addr) bool { return g.Router.Locate(a).Zone == routes.ZonePeers },
 	}
 }
 
@@ -107,7 +108,7 @@ func reportAtSite(cfg *config.Config, site *health.SiteScan, hubs []*peers.Peer,
 		if p.Role.Spare.Load() {
 			n++
 		}
-		if p.HubObstacle() == health.NoSettings {
+		if hubObstacle(p) == health.NoSettings {
 			n += 2
 		}
 		return n
@@ -116,13 +117,13 @@ func reportAtSite(cfg *config.Config, site *health.SiteScan, hubs []*peers.Peer,
 	for i, p := range hubs {
 		switch {
 		case i > 0:
-			p.SetBypass(nil)
+			p.Bypass.Store(nil)
 		case cfg.Adopt != nil && !*cfg.Adopt:
-			p.SetBypass(site.Evidence(gaps, health.Declined))
+			p.Bypass.Store(site.Evidence(gaps, health.Declined))
 		case cfg.TUN == nil:
-			p.SetBypass(site.Evidence(gaps, health.Userspace))
+			p.Bypass.Store(site.Evidence(gaps, health.Userspace))
 		default:
-			p.SetBypass(site.Evidence(gaps, p.HubObstacle()))
+			p.Bypass.Store(site.Evidence(gaps, hubObstacle(p)))
 		}
 	}
 }

@@ -1,15 +1,16 @@
-package peers
+package report
 
 import (
 	"sheaf/engine/fleet/settings"
 	"sheaf/engine/lane/advice"
+	"sheaf/engine/routing/peers"
 	"sheaf/engine/status"
 	"sheaf/internal/base/usertext"
 	"sheaf/tunnel"
 )
 
-// reportAdvice adds the advice and its commands to s.
-func (p *Peer) reportAdvice(s *status.Peer) {
+// addAdvice adds the advice and its commands to s.
+func addAdvice(p *peers.Peer, s *status.Peer) {
 	all := p.Lanes[tunnel.ClassMessages].Advisor.Advice(p.Clock.Now())
 	all = append(all, p.Lanes[tunnel.ClassBulk].PortFinder.Advice()...)
 	for _, a := range all {
@@ -20,17 +21,10 @@ func (p *Peer) reportAdvice(s *status.Peer) {
 		switch {
 		case a.Setting != advice.ConfirmSetting:
 			s.Advice = append(s.Advice, a)
-		case p.lacksConfirmWindow():
+		case p.LacksConfirmWindow():
 			s.ConditionalAdvice = append(s.ConditionalAdvice, a)
 		}
 	}
-}
-
-// lacksConfirmWindow reports whether the peer is a site for which this hub sets no confirm_window. An operator who has
-// chosen one knows the devices better than the hub does.
-func (p *Peer) lacksConfirmWindow() bool {
-	b := p.siteBasis.Load()
-	return p.Settings.Role() == settings.RoleSite && b != nil && !b.batching.confirmWindow.Set
 }
 
 // adviceCommands returns the commands that follow a piece of advice about the named peer.
