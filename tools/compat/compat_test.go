@@ -169,8 +169,8 @@ func TestChecksCatchBreaks(t *testing.T) {
 		{"files", "engine/bill/record.go", `json:"current"`, `json:"now"`, "upgrade: month"},
 		{"files", "engine/bill/record.go", `json:"savings,`, `json:"saved,`, "rollback: savings"},
 		// The gateway would otherwise recover the totals from the peers' bills.
-		{"files", "engine/bill/ledger/sheet.go", `json:"counts"`, `json:"months"`, "rollback: month"},
-		{"traffic", "tunnel/identity/tls.go", `"sheaf/1"`, `"sheaf/2"`, "quic"},
+		{"files", "engine/billing/sheet.go", `json:"counts"`, `json:"months"`, "rollback: month"},
+		{"traffic", "tunnel/internal/identity/tls.go", `"sheaf/1"`, `"sheaf/2"`, "quic"},
 	}
 	source, dir, replace := released.Checkout(t), t.TempDir(), map[string]string{}
 	for i, b := range breaks {
