@@ -124,6 +124,8 @@ func (c *conn) serve(r hosttcp.Request) {
 	})
 	defer context.AfterFunc(c.ctx, end.abort)()
 	if err := c.awaitAdmission(r); err != nil {
+		// If the client has stopped waiting, the race is still running. Resetting end tells the race that the client
+		// has gone.
 		r.Refuse(err)
 		end.Reset()
 		end.Close()
@@ -145,6 +147,7 @@ func (c *conn) serve(r hosttcp.Request) {
 		c.host = host
 	})
 	if !isInTime {
+		// The race has ended before the handshake, so decide had no connection to attach to the chosen leg.
 		c.attach(host)
 	}
 	c.server.cfg.Splicer.Splice(client, end)

@@ -112,12 +112,14 @@ func (c *conn) decide(chosen *leg, refusal error) {
 		way = pathTunnel
 		result.cause = CauseNone
 	} else {
+		// The tunnel can deliver a leg's bytes even after a reset, so dropTunnel also records them (stale.go).
 		c.dropTunnel()
 	}
 	if chosen != c.direct {
 		c.direct.discard()
 	}
 	c.chosen = chosen
+	// From here on, the client's later connections wait for the chosen leg instead of the race (hold.go).
 	c.carrying.Store(chosen)
 	c.holdsBytes.Store(false)
 	c.attach(c.host)
@@ -133,6 +135,7 @@ func (c *conn) decide(chosen *leg, refusal error) {
 	result.greeting = c.race.greeting
 	c.held = nil
 	c.workers.Go(func() { c.report(way, result) })
+	// A write that feedTunnel has begun may still be running, and the remaining bytes must follow it.
 	chosen.awaitWrite()
 	chosen.write(b, eof)
 }

@@ -133,6 +133,9 @@ func (h *history) observe(now time.Duration, link Link) {
 	h.since = now
 	h.firstLossAt = 0
 	if link.Down {
+		// An outage is noticed late, so a race may just have counted a silent server against a running tunnel. That
+		// failure belongs to the outage, unless the hub was heard during the attempt. The race has also shown that the
+		// direct path works.
 		explainsSilence := h.cause == CauseSilent && h.failures() == 1 &&
 			now-h.failedAt < raceTime && link.Heard <= h.failedSince
 		if explainsSilence {
@@ -142,11 +145,13 @@ func (h *history) observe(now time.Duration, link Link) {
 		}
 		return
 	}
+	// The pause before the direct connections return counts from the end of the outage (see returnTime).
 	if h.isBypassed {
 		h.failedAt = now
 		h.bypassedUntil = now
 		h.isBypassed = false
 	}
+	// The outage explains the attempts that got no answer, so those devices try the tunnel first again.
 	for _, d := range h.devices {
 		if d.lost == CauseOutage || d.lost == CauseSilent {
 			d.lost = CauseNone

@@ -383,6 +383,7 @@ func (r *race) stepAfterFailure(now time.Duration, c conditions) (action, time.D
 	case wasUnfinished && (hasClientQuit || r.hasOutwaitedServer()): // The direct path would end in the same way.
 		return giveUp, never
 	case !r.isRepeatable():
+		// The server may have received a message, which the direct path would deliver a second time.
 		return resetClient, never
 	case r.isMuteAndClosed() && (r.ignoresMute || r.isConfined || r.direct.isClosed): // The close is the server's answer.
 		return useTunnel, never
@@ -395,6 +396,7 @@ func (r *race) stepAfterFailure(now time.Duration, c conditions) (action, time.D
 	case r.direct.state == attemptFailed:
 		return giveUp, never
 	case r.direct.isOpen() && r.mayRetry:
+		// The server was down a moment ago, and may have started between the two attempts.
 		return dialTunnel, never
 	case r.direct.state == attemptConnected && r.greeting == dialogue.GreetingNone && r.hasOutwaitedServer():
 		// Nobody waits for this choice until a host speaks. If the server does, the client's silence was not the cause.

@@ -54,6 +54,7 @@ type Resumed struct {
 // leaves the streams alone, if the connection is on a direct path that its client no longer has.
 func (s *Server) Resume(ctx context.Context, r Resumed) (relay func()) {
 	saved := r.Saved
+	// Access can differ from that in the previous process, so a direct connection must pass the gate again.
 	access := AccessAll
 	if saved.IsDirect {
 		access = s.cfg.Gate.Access(r.Client)
@@ -64,6 +65,7 @@ func (s *Server) Resume(ctx context.Context, r Resumed) (relay func()) {
 
 	s.observe()
 	c := newConn(ctx, s, r.Client, saved.Began)
+	// The client may have sent nothing yet. [serverEnd.Send] then checks its first bytes.
 	c.needsTLS = access == AccessTLS
 	c.restore(saved, r.Leg)
 	c.watcher.Resume(saved.Dialogue)

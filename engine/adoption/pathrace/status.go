@@ -82,6 +82,8 @@ func (s *Server) Status() Status {
 			served = append(served, client)
 			t.Direct += devices
 		case isCurrent(now, at):
+			// The server turns this address away. It counts all the same while it keeps trying, because the hub learns
+			// of the refusals only from the reason that accompanies the count.
 			refused = append(refused, client)
 			t.Direct++
 		}

@@ -233,6 +233,7 @@ func (s *Site) poll(now time.Duration, v *server, w *watch) (isLost bool) {
 		w.state = watchPolling
 		w.drops = 0
 	case w.state == watchAsking:
+		// Not even an answer to the keepalives has arrived.
 		isLost = true
 	case forwarded != 0 && forwarded != w.forwarded:
 		w.drops++

@@ -113,6 +113,7 @@ func (t *flowTable) update(now time.Duration, client netip.AddrPort, segment hea
 	flags := segment.Flags()
 	switch {
 	case !known:
+		// A table that has been full may have forgotten the connection, or left it out.
 		return t.incomplete
 	case flags.Contains(header.TCPFlagRst):
 		delete(t.flows, client)

@@ -65,12 +65,16 @@ func (s *server) stuckSource() (source netip.Prefix, keepalives [][]byte) {
 // checkHandshakes stops steering a subnet that the gateway's packets do not reach. It returns when it must be called
 // again. The caller holds the site's lock.
 func (s *Site) checkHandshakes(now time.Duration, v *server) (deadline time.Duration) {
+	// A slim gateway's port can turn out to be blocked. That explains the stuck handshakes, so they must not count
+	// against their subnet.
 	if !s.terminates(v) {
 		v.mu.Lock()
 		v.noteHandling(false)
 		v.mu.Unlock()
 	}
 	source, keepalives := v.stuckSource()
+	// One stuck client does not show that its whole subnet is cut off. The subnet's other connections therefore get a
+	// keepalive first, and an answer to any of them clears the counts (see noteDelivery).
 	if source != v.suspect {
 		v.suspect = source
 		v.suspectedAt = now

@@ -82,8 +82,10 @@ func (t *oldTable) takeDue(now time.Duration) (due []oldConn, deadline time.Dura
 	for client, o := range t.conns {
 		switch {
 		case o.due == 0:
+			// A reset needs the sequence numbers, which only the client's next segment will show.
 			continue
 		case !o.isDue(now) && !o.isClientOpen:
+			// Only the server's resets are spaced. A client that has sent another segment gets its reset at once.
 			deadline = min(deadline, o.due)
 			continue
 		case len(due) == resetsPerStep:

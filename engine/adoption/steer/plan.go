@@ -96,6 +96,7 @@ func (s *Survey) complete(p *Plan) {
 	case slices.Contains(s.Addresses, a):
 		p.decline("it is the site's own address")
 	case isHub:
+		// An ordinary route already leads through the tunnel, so the server needs no policy rule.
 		p.Routed = true
 		p.Why = "it is in the hub's subnets"
 	case peer != "":
@@ -105,6 +106,7 @@ func (s *Survey) complete(p *Plan) {
 	case s.isInLAN(a):
 		p.decline("it is in the site's own LAN")
 	case len(subnets) == 0 && a.Is6() && !slices.ContainsFunc(s.Addresses, isPublicIPv6):
+		// This is not reported as a problem, because such a site has no IPv6 connections that could miss the tunnel.
 		p.Why = "the site does not use IPv6"
 	case len(subnets) == 0 && a.Is6():
 		p.decline("the hub accepts no IPv6 address from the site")

@@ -116,6 +116,8 @@ func (s *Site) Configure(survey Survey) {
 func (s *Site) replan() {
 	survey := s.survey
 	survey.guests = s.cfg.Guests
+	// The site's own findings count like a firewall rule. A subnet thereby leaves the plan, and returns to it once the
+	// finding has ended.
 	survey.Blocked = func(subnet netip.Prefix, server netip.AddrPort) error {
 		return cmp.Or(s.whyStuck(), s.survey.Blocked(subnet, server), s.whySuspended(subnet, server))
 	}
@@ -124,6 +126,8 @@ func (s *Site) replan() {
 	}
 	now := s.now()
 	plans := survey.plans(s.remote)
+	// The packet path reads the map without a lock, so it is copied. A server that has lost its plan stays for now,
+	// because its connections have yet to be reset, and its late packets must still be accepted.
 	servers := map[netip.AddrPort]*server{}
 	for address, v := range *s.servers.Load() {
 		servers[address] = v
@@ -138,6 +142,7 @@ func (s *Site) replan() {
 			v = s.newServer(now, p.Server)
 			servers[p.Server] = v
 		}
+		// The plans are recomputed every few seconds, so only a new reason is logged.
 		if p.Problem && p.Why != v.plan.Why {
 			s.cfg.Log.Warn("cannot adopt a server, so connections to it keep their direct path",
 				"server", p.Server, "why", p.Why)
@@ -234,6 +239,7 @@ func (s *Site) Run(ctx context.Context) {
 		s.stopped = ctx.Err() != nil
 		deadline := s.step()
 		s.mu.Unlock()
+		// Leaving the tunnel takes several steps, so the loop goes on after ctx has ended, until no step is due.
 		if s.stopped && deadline == never {
 			return
 		}
@@ -246,6 +252,7 @@ func (s *Site) Run(ctx context.Context) {
 		}
 		select {
 		case <-s.woken:
+			// Every SYN wakes the site. The pause lets one step serve many of them.
 			time.Sleep(stepInterval)
 		case <-timer.C:
 		case <-done:
@@ -256,6 +263,7 @@ func (s *Site) Run(ctx context.Context) {
 // step decides on each server, and returns when the next step is due. The caller holds mu.
 func (s *Site) step() (deadline time.Duration) {
 	if s.isSaved {
+		// The next process expects the rules and the connections to be as they were saved.
 		return never
 	}
 	defer s.followBlocks()
@@ -263,6 +271,8 @@ func (s *Site) step() (deadline time.Duration) {
 		return never
 	}
 	link := s.link()
+	// Two changes do not wait for the next poll: the hub's address must not be adopted, and a site that has been stuck
+	// must leave the tunnel before it can steer again.
 	if remote := cmp.Or(link.Remote, s.remote); remote != s.remote || s.now() >= s.replanAt || s.whyStuck() != nil {
 		s.remote = remote
 		s.replan()
@@ -271,6 +281,7 @@ func (s *Site) step() (deadline time.Duration) {
 	s.down = link.Down
 	deadline = s.replanAt
 	if s.stopped {
+		// Run returns only when no step is due, so a site that stops does not poll.
 		deadline = never
 	}
 	if !link.Down && !link.Since.Equal(s.upSince) {
@@ -278,6 +289,7 @@ func (s *Site) step() (deadline time.Duration) {
 		s.promptLegs()
 	}
 	for _, v := range *s.servers.Load() {
+		// A restored server continues in its saved phase instead.
 		if !s.hasStarted && !v.isRestored {
 			s.start(now, v)
 		}

@@ -51,6 +51,7 @@ func (s *Site) status() (all []status.Steering) {
 		}
 		if len(v.plan.Sources) > 0 && !t.Tunnel {
 			t.Why = s.why(v)
+			// While the tunnel is down, the outage is the reason for the direct path, and is no problem of adoption.
 			t.Overridden = !s.down && v.selector.cause == causeHost && errors.Is(v.hostFault, tun.ErrEarlierRule)
 			t.Problem = !s.down && (v.selector.cause == causeHost || v.selector.cause == causeUnreachable)
 			if at := v.selector.returnTime(); at != never {
@@ -170,6 +171,8 @@ func (s *Site) publishSummary() {
 	most := 0
 	for _, t := range all {
 		next.direct += t.Direct
+		// The hub gets one reason for all servers. JoinReasons prefers its first argument, so the server with the most
+		// devices goes first.
 		if t.Direct > most {
 			most = t.Direct
 			next.directWhy = waycount.JoinReasons(t.DirectWhy, next.directWhy)
