@@ -70,6 +70,7 @@ func (b bypass) setRoutes(listed, wanted []route) (first error) {
 	missing := make(map[route]bool, len(wanted))
 	for i := range wanted {
 		wanted[i].table = b.table
+		// After a crash, dropStaleBypasses recognises the copies by their protocol.
 		wanted[i].protocol = fallbackProtocol
 		missing[wanted[i]] = true
 	}
@@ -81,6 +82,7 @@ func (b bypass) setRoutes(listed, wanted []route) (first error) {
 		delete(missing, r)
 	}
 
+	// The routes are added in the order of wanted, because a next hop must be reachable before a route uses it.
 	for _, r := range wanted {
 		if !missing[r] {
 			continue

@@ -86,6 +86,7 @@ func readPolicy(kernel *routeSocket, handle *netlink.Handle, index int) (*policy
 
 	p.all = rules
 	for _, r := range rules {
+		// A gateway's own rules leave the main table on purpose, so none of them counts as foreign.
 		switch {
 		case r.belongsToSteering():
 		case r.belongsToPins():
@@ -94,6 +95,7 @@ func readPolicy(kernel *routeSocket, handle *netlink.Handle, index int) (*policy
 			p.hasBypass = true
 		case !r.looksUp(unix.RT_TABLE_LOCAL) && !r.looksUp(unix.RT_TABLE_MAIN) && !r.looksUp(unix.RT_TABLE_DEFAULT):
 			p.foreign = append(p.foreign, r)
+			// A rule for a part of a prefix is found only if an address in that part is tested (see targets).
 			if r.to.IsValid() {
 				p.narrow.Insert(r.to.Masked(), struct{}{})
 			}
