@@ -27,6 +27,7 @@ func (l *Link) Restore(now time.Duration, saved *carryover.Link, wake func(i int
 	if err != nil {
 		return nil, err
 	}
+	// This is the first step that changes anything, so it must be the last that can fail.
 	streams, err := l.Session.Restore(now, saved)
 	if err != nil {
 		return nil, err
@@ -47,6 +48,7 @@ func (l *Link) Restore(now time.Duration, saved *carryover.Link, wake func(i int
 		}
 	}
 
+	// The driver gets the connections only when Restore returns, so it must not be woken until then.
 	isRestored := false
 	for i, c := range conns {
 		if streams[i].IsClosed() {
@@ -190,6 +192,8 @@ func (c *Conn) resume(s *stream.Stream, wake func()) {
 
 // restore rebuilds the places. One without a connection has ended.
 func (t *ClientTable) restore(now time.Duration, saved *carryover.Link, streams []*stream.Stream, conns []*Conn) {
+	// A place can follow one with a higher index, so all places must exist before the first is linked. Those without a
+	// connection leave last, because a place that is removed passes its entries to the one that it follows.
 	places := make([]*place, len(streams))
 	for i, s := range streams {
 		c := connAt(conns, i)
@@ -238,9 +242,11 @@ func (p *place) restore(now time.Duration, saved *carryover.Place, places []*pla
 	switch {
 	case saved.Follows == 0:
 	case !saved.IsWaiting:
+		// The wait has ended, and the streams keep the order by themselves.
 		p.leader = places[saved.Follows.Index()]
 	default:
 		p.predecessor = places[saved.Follows.Index()]
+		// A place that has ended still links its successors to its predecessor, but gets no reports (see Report).
 		if p.status.State != placeEnded {
 			p.predecessor.successors = append(p.predecessor.successors, p)
 		}

@@ -123,6 +123,8 @@ func (c *Conn) stepRetained(now time.Duration) {
 	}
 	log := &c.link.retained
 	log.Expire(now - maxOrderWait)
+	// A receipt covers only the bytes that the broker had been given when it began, so that further bytes cannot
+	// prolong the wait. The messages among those bytes get the next receipt.
 	for {
 		if !r.receipt.isPending() && log.IsAwaited(c, c.host.given) {
 			r.receipt = receipt{bytes: c.host.given, givenAt: c.host.givenAt}
@@ -133,12 +135,14 @@ func (c *Conn) stepRetained(now time.Duration) {
 		c.passRetained(r.receipt.bytes)
 		r.receipt = receipt{}
 	}
+	// No receipt ends while the driver is still writing. The driver's next Read causes a step anyway.
 	if r.receipt.isPending() && c.host.delivery != writing {
 		c.stepBy(r.receipt.givenAt + readTime)
 	}
 
 	m, leader := log.Blocked(c)
 	if m != nil {
+		// The leader's connection may be stuck, and then only the expiry of its message ends the wait.
 		c.stepBy(leader.ArrivedAt + maxOrderWait)
 	}
 	if r.isHeld && (m == nil || m.Start > c.host.given) {

@@ -37,6 +37,8 @@ func (c *Conn) Pause() { c.in.isPaused = c.in.state != inputEnded }
 // to continue, and result.Streams[i] belongs to conns[i]. The session's other streams follow. Unless they are parked, those
 // that are still open will be reset after their written bytes, or refused if their server has not accepted.
 func (l *Link) Save(now time.Duration, conns []*Conn) carryover.Link {
+	// A connection can wait for the place of one that has ended, so there may be more places than connections. Those of
+	// conns come first, which gives each connection the same index in conns, places and saved.Streams.
 	places := l.Clients.reachable(conns)
 	streams := make([]*stream.Stream, len(places))
 	placeRefs := make(map[*place]carryover.Ref, len(places))

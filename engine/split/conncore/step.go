@@ -42,6 +42,7 @@ type Actions struct {
 // holds, the driver calls [Conn.HostReported] first.
 func (c *Conn) Step(now time.Duration) Actions {
 	c.actions.Deadline = stream.Never
+	// Each part of a step can move the phase on, so the phase is tested again before the next part.
 	if c.woken && c.phase != aborted {
 		c.woken = false
 		c.stepStream(now)
@@ -54,6 +55,8 @@ func (c *Conn) Step(now time.Duration) Actions {
 	if c.isEnding() {
 		c.stepEnding(now)
 	}
+	// This also applies to a connection that the client has reset. Its bytes may still be on their way, and the
+	// client's next connection must follow them.
 	if c.hasClientClosed() {
 		c.place.ClientClosed()
 	}
@@ -62,6 +65,7 @@ func (c *Conn) Step(now time.Duration) Actions {
 		c.stepRetained(now)
 		c.stepHost(now)
 	}
+	// An aborted connection must withdraw its demand for heartbeats, so this runs in every phase.
 	c.mqtt.Recount(c.mqtt.Local() && c.phase != aborted)
 	c.isTimerLate = false
 	actions := c.actions
