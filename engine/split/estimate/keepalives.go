@@ -28,24 +28,43 @@ func (c *Conn) Beat(p beat.Pulse) {
 	c.count(c.records(tunnel.Sent, 1, p))
 }
 
-// AssumeBeats makes the guess about the beats in a direction up to now. Both gateways know only their pace, and take
-// the host to beat whenever it has been silent for its interval. It must be called before each write or beat is counted.
+// AssumeBeats guesses how often the host that sends in direction d has beaten up to now. The beats stay off the link, so
+// the gateway at the other end knows only their pace. It must be called before each write or beat is counted.
 func (c *Conn) AssumeBeats(now time.Duration, d tunnel.Direction, pulses [beat.Layers]beat.Pulse) {
-	h := &c.hosts[d]
-	for l, p := range pulses {
-		silentSince := max(h.wroteAt, h.beatAt[l])
-		if p.Interval == 0 || p.Size == 0 || now < silentSince+p.Interval {
+	for layer, p := range pulses {
+		n := c.hosts[d].takeDueBeats(now, layer, p)
+		if n == 0 {
 			continue
 		}
-		n := (now - silentSince) / p.Interval
-		h.beatAt[l] = silentSince + n*p.Interval
+
+		cost := c.beats(d, n, p)
 		if d == tunnel.Sent {
-			c.tally.mirror.guess(now, c.beats(d, int(n), p))
-			continue
+			// The host is local, and Beat counts its real beats. This gateway only repeats the peer's guess,
+			// to know when a statement must correct that guess.
+			c.tally.mirror.guess(now, cost)
+		} else {
+			c.guess(now, cost)
+			// Only a gateway that terminates TLS knows what the records add, so it counts them for both hosts.
+			c.count(c.records(d, n, p))
 		}
-		c.guess(now, c.beats(d, int(n), p))
-		c.count(c.records(d, int(n), p))
 	}
+}
+
+// takeDueBeats returns how many beats in a layer have become due since the last call. A host is taken to beat
+// whenever it has neither written nor beaten for the pulse's interval.
+func (h *host) takeDueBeats(now time.Duration, layer int, p beat.Pulse) int {
+	if p.Interval == 0 || p.Size == 0 {
+		return 0
+	}
+	silentSince := max(h.wroteAt, h.beatAt[layer])
+	silence := now - silentSince
+	if silence < p.Interval {
+		return 0
+	}
+
+	n := silence / p.Interval
+	h.beatAt[layer] = silentSince + n*p.Interval
+	return int(n)
 }
 
 // TCPKeepalive counts a TCP keepalive of the local host, which the gateway has answered.
