@@ -56,6 +56,8 @@ func (f *Fields) resolve(correct, partial uint16) {
 
 	switch f.sumMode {
 	case unresolved:
+		// A checksum can fit several modes. The first one wins, so that a correct checksum that happens to be zero does
+		// not change its flow's mode, which is predicted from the previous packet.
 		switch f.sum {
 		case correct:
 			f.sumMode = sumCorrect
@@ -91,6 +93,7 @@ func (x *codec) codeSums(g *Group) error {
 
 	x.models.sums[g.payload].Code(&x.coder, res)
 
+	// IPv6 has no header checksum, so its IP mode must be zero.
 	limit := int64(numSumModes)
 	if g.Kind.v4() {
 		limit *= int64(numIPSumModes)

@@ -14,6 +14,7 @@ func (x *codec) codeContext(kind Kind, mb *Member) error {
 	switch {
 	case reuse:
 		mb.cid = cidAt(x.coder.Index(mb.cid.index(), uint32(len(x.contexts))))
+		// An earlier member of this group still needs its context, so its CID must not be reused (SPEC.md section 6.4).
 		if mb.cid.index() >= uint32(len(x.contexts)) || x.marked(mb.cid) {
 			return invalid("context number")
 		}
@@ -24,6 +25,7 @@ func (x *codec) codeContext(kind Kind, mb *Member) error {
 	}
 
 	f := &context{}
+	// Only the encoder has the flow. The decoder reads the key below.
 	if mb.Flow != nil {
 		f.key = mb.Flow.Key
 	}
@@ -31,6 +33,7 @@ func (x *codec) codeContext(kind Kind, mb *Member) error {
 
 	p := &x.views
 	if x.coder.Bool(&md.reversed, !mb.reverse.none()) {
+		// A new flow usually answers the peer's newest one, as a SYN-ACK does, so that case needs no index.
 		if !p.unpaired.none() && x.coder.Bool(&md.unpaired, mb.reverse == p.unpaired) {
 			mb.reverse = p.unpaired
 		} else {

@@ -219,6 +219,7 @@ func (d *Decoder) decodeSpans(g *Group) error {
 		if p.number > 1 {
 			d.keepBody(s)
 		}
+		// A well-predicted span costs the peer almost no bits, so the work is checked after each one.
 		if err := d.checkBounds(); err != nil {
 			return err
 		}
@@ -378,6 +379,8 @@ func (d *Decoder) fill(g *Group, i int) []byte {
 		}
 		b = append(b, s.Body[at:]...)
 
+		// A WebSocket mask is always a span's first hole, and also covers the later holes (SPEC.md section 6.5). It is
+		// therefore applied only once the span is complete.
 		if len(s.Holes) > 0 {
 			s.mask(b[from:], g.Values[first])
 		}

@@ -163,6 +163,7 @@ func dissect(seg *parsers.Segment, buf []byte, f *Fields) ([]byte, bool) {
 		clear(h[v4Checksum:v4Len])
 	} else {
 		f.label = binary.BigEndian.Uint32(h[v6Label:]) & 0xfffff
+		// The upper half of this byte belongs to the traffic class, which stays in the layout.
 		h[1] &= 0xf0
 		clear(h[2:v6Next])
 		clear(h[v6Src:v6Len])

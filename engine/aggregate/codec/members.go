@@ -97,6 +97,7 @@ func (x *codec) codeMember(g *Group, i int) error {
 	if f == nil || KindOf(&f.key) != g.Kind {
 		return invalid("member without a context")
 	}
+	// All members are predicted from the state before the group, so a flow can be a member only once.
 	if i > 0 && x.marked(mb.cid) {
 		return invalid("member listed twice")
 	}

@@ -157,6 +157,7 @@ func (x *codec) codeOpaque(g *Group) error {
 			if b == nil {
 				return invalid("options unknown")
 			}
+			// The prediction may be another flow's bytes, so this flow gets a copy of its own.
 			o := x.rareFieldsOf(f)
 			o.opaque = append(grow(o.opaque[:0], n, &x.extras), b...)
 		} else {

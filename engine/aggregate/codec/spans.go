@@ -228,6 +228,7 @@ func (x *codec) codeHoles(s *Span) error {
 		if x.coder.Reading() {
 			s.Holes = x.holdHoles(was)
 		}
+		// The holes are checked again, because this body may be shorter than the one that they were coded for.
 		return s.checkHoles()
 	}
 

@@ -10,6 +10,8 @@ import (
 // codeValues codes the contents of each member's holes, the per-flow fields in the payload. Numbers are predicted
 // by the flow's counters, and strings are predicted to repeat.
 func (x *codec) codeValues(g *Group) error {
+	// A new connection on the same ports may belong to another client, whose values must not be predicted from the old
+	// ones. This comes first, because a SYN rarely has holes.
 	if x.private && g.Flags&parsers.FlagSYN != 0 {
 		for i := range g.Members {
 			g.Members[i].context.forgetValues()
@@ -23,6 +25,7 @@ func (x *codec) codeValues(g *Group) error {
 	if n > MaxValues {
 		return invalid("too many holes")
 	}
+	// A column of predicted values takes almost no bits, but the decoder must still fill in every value.
 	x.coder.Work += n
 
 	if x.coder.Reading() {
@@ -97,6 +100,7 @@ func (x *codec) codeTexts(g *Group, p *private, h Hole, k int) error {
 
 		if x.coder.Reading() {
 			own := f.texts[h.counter]
+			// A repeated text takes almost no bits, so this limit must bound what a peer can make the decoder store.
 			if len(own) == 0 || len(x.texts) > int(x.limits.Bytes) {
 				return invalid("empty text, or too many")
 			}

@@ -63,6 +63,7 @@ func (p *Plan) Make(base, body []byte, limit int) (literals int) {
 	if s.j < len(p.new) {
 		s.emit(editInsert, len(body)-p.new[s.j].at)
 	}
+	// Without this edit, a reader would go on to the end of the base.
 	if s.i < len(p.old) {
 		s.emit(editEnd, 0)
 	}
@@ -126,6 +127,8 @@ func (s *planner) same(i, j int) bool {
 func (s *planner) differ() {
 	old, new := s.old[s.i], s.new[s.j]
 	numbers := old.kind == tokenNumber && new.kind == tokenNumber && sameFormat(old.of(s.base), new.of(s.body))
+	// Two numbers may be different fields, if one has been inserted or removed. They count as the same field at once
+	// only if the next tokens line up too.
 	if numbers && s.nextMatches() {
 		s.step(editNumber, 0)
 		return
@@ -135,6 +138,7 @@ func (s *planner) differ() {
 		if random(s.base[old.at:], s.body[new.at:]) {
 			rest := len(s.body) - new.at
 			s.emit(editInsert, rest)
+			// No other coding would shorten a random tail, so it does not count against the limit.
 			s.literals -= rest
 			s.j = len(s.new)
 			return

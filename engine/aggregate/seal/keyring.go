@@ -294,6 +294,8 @@ func (k *keyring) handshake(o *Opener, b []byte) {
 		k.had = 0
 		switch {
 		case k.head[0] == certificateRequest:
+			// The client's flight is long only if it has certificates. Only then are its handshake keys worth sending
+			// to the peer (see Conn.Secrets).
 			o.conn.certificates = true
 		case k.head[0] == finished && k.stage == stageHandshake:
 			k.end(o)

@@ -338,11 +338,13 @@ func (o *Opener) plain(w *writer, p []byte, start bool) int {
 		o.Missed = true
 		o.conn.countEncrypted(1)
 	case o.protected(o.kind):
+		// The record has used up a sequence number, and the transcript now lacks its content.
 		o.Missed = true
 		o.messages.stop()
 		o.keys.pass()
 		o.conn.countEncrypted(1)
 	case o.kind == changeCipherSpec && !o.conn.suite.TLS13():
+		// In TLS 1.3, this record serves only middleboxes and changes no keys (RFC 8446 appendix D.4).
 		o.changed = true
 		o.keys.change(o)
 	}
@@ -374,6 +376,8 @@ func (o *Opener) resync(w *writer, seq seqnum.Value, p []byte) int {
 	if trials := maxTrials; !w.passThrough && o.keys.any() {
 		for i := 0; i+HeadLen+shortTagLen <= len(p) && trials > 0; i++ {
 			kind, size, ok := parseHead(p[i:])
+			// Other bytes can look like a header, so only a tag proves a boundary. That needs a whole encrypted record,
+			// which always has the version 3.3.
 			if !ok || !o.protected(kind) || p[i+2] != 3 || i+HeadLen+size > len(p) {
 				continue
 			}
@@ -409,6 +413,7 @@ func (o *Opener) retransmission(w *writer, seq seqnum.Value, p []byte) {
 	if !ok || k == nil || o.peer.keys != k {
 		return
 	}
+	// With flagOnce, the peer's Sealer returns to its position after this segment. The model of it must do so too.
 	had := o.peer.position
 	w.item(itemNumber | flagOnce)
 	w.number(number, 0)
@@ -423,6 +428,7 @@ func (o *Opener) retransmission(w *writer, seq seqnum.Value, p []byte) {
 			inner, ok = o.scratch.open(k, p[:n], o.peer.number)
 		}
 		if !ok {
+			// The whole segment travels unchanged, including the records that have already been decrypted.
 			o.peer.position = had
 			w.passThrough = true
 			return

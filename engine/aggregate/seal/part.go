@@ -60,6 +60,7 @@ func (o *Opener) beginPart(w *writer, b []byte, had int) int {
 	o.inside = true
 	o.peer.inside = true
 	o.peer.head = 0
+	// The peer's Sealer drops its transcript at a partial record (SPEC.md section 10.3), so this end does too.
 	o.messages.stop()
 
 	fields := append(o.scratch.fields[:0], o.head[0])
@@ -102,6 +103,8 @@ func (o *Opener) piece(w *writer, m byte, b []byte) int {
 	if complete && p.tagged < k.TagLen() {
 		m |= flagCut
 	}
+	// The earlier pieces have already left as plaintext, so a wrong tag cannot keep the record encrypted. The peer gets
+	// the tag's bytes instead, and thereby still rebuilds the segment exactly.
 	if wrong {
 		m |= flagWrong
 	}

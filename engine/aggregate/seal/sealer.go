@@ -223,6 +223,7 @@ func (s *Sealer) whole(dst []byte, r *reader, m byte) []byte {
 		r.bad = true
 		return dst
 	}
+	// flagVerify shares its bit with flagNonce, which TLS 1.3 does not need.
 	verify := s.keys.suite.TLS13 && m&(itemKind|flagVerify) == handshake|flagVerify
 	if verify {
 		m &^= flagVerify
@@ -245,6 +246,7 @@ func (s *Sealer) whole(dst []byte, r *reader, m byte) []byte {
 	}
 	kind := m & itemKind
 	content = s.follow(r, kind, content, verify)
+	// Both ends must count the tickets alike, and the Opener does not count those of a retransmission.
 	if !s.once {
 		s.learn(kind, content)
 		s.noteData(kind, len(content), len(r.b))

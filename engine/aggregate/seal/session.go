@@ -36,6 +36,7 @@ func (s *Session) Clear() {
 // its route shows that the client lies behind this peer.
 func (c *Conn) resume() {
 	find := c.table.cfg.Resumed
+	// A Session has only a server's keys. If a hello has been seen, its random identifies the secrets instead.
 	if find == nil || c.fromClient || c.hasRandom || c.complete {
 		return
 	}

@@ -95,9 +95,12 @@ func (o *Opener) follow(inner []byte) (known int) {
 		t.hash.Write(b)
 		return 0
 	}
+	// The server's Finished covers the messages before it, and the client's also covers the server's Finished (RFC 8446
+	// section 4.4.4).
 	t.hash.Write(b[:at])
 	verify := t.appendVerify(nil, k.current.suite, k.current.Material())
 	t.hash.Write(b[at:])
+	// The bytes are omitted only if the peer will compute exactly those that the server has sent.
 	if bytes.Equal(verify, b[at+messageHead:]) {
 		o.predictFinished()
 		known = len(verify)

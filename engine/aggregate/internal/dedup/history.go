@@ -74,6 +74,8 @@ func (h *History) Code(c *model.Coder, body []byte, copies []Copy) (copied bool,
 		if err := h.codeExtent(c, &next, last, len(body)); err != nil {
 			return false, err
 		}
+		// A body's first copy may continue one of several interleaved downloads. A later copy is predicted to continue
+		// the previous one, as it does if the bytes between them were only replaced.
 		if i == 0 {
 			cursor = h.codeFirstSource(c, &next)
 		} else if from := last.source(next.At); c.Bool(&h.predicted[1], next.From == from) {
@@ -94,6 +96,7 @@ func (h *History) Code(c *model.Coder, body []byte, copies []Copy) (copied bool,
 		copied = true
 	}
 	if copied {
+		// The cursor that was used moves to the front. If none was used, the oldest is dropped.
 		copy(h.cursors[1:], h.cursors[:cursor])
 		h.cursors[0] = last.source(len(body))
 	}

@@ -260,6 +260,8 @@ func (c *cursor) endToken(w *window, b, old byte) {
 	}
 	c.field = hash(c.path, c.ordinal)
 	topic := &c.sources[fromTopic]
+	// The topic's previous message has no delimiter here, so its token had another length. The source moves behind that
+	// token, to line up with the next field.
 	if b != old {
 		topic.at = w.after(b, c.starts[fromTopic], 48, topic.at)
 	}
@@ -272,6 +274,7 @@ func (c *cursor) endToken(w *window, b, old byte) {
 			at = own
 			found = true
 		}
+		// The previous message may have had another field here, so the source moves to the last value of this one.
 		if found && (c.diverged || b != old) {
 			topic.at = at
 		}

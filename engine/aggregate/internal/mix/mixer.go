@@ -135,6 +135,7 @@ func (m *mixer) code(c *model.Coder, s *selection, w *weights, node uint32, logi
 	p := squash(logit + int32(sum>>16))
 	v := int32(c.Decide(uint16(p), int(y)))
 	miss := v<<16 - p
+	// Training on a decision that was predicted this well would take time and change little.
 	if -negligible < miss && miss < negligible {
 		return uint32(v), 0
 	}

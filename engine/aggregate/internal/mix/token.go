@@ -67,6 +67,7 @@ func (m *Model) skipToken(c *cursor, token []byte) {
 	c.offset = n - 1
 	c.diverged = c.sources[fromTopic].hits&1 == 0
 	c.followMatch(w)
+	// The last byte takes the ordinary path, because it may be a delimiter that starts the next field.
 	m.advanceText(c, last, w.at(c.sources[fromTopic].at-1))
 }
 
