@@ -155,8 +155,11 @@ func (f *secretFinder) follow(w *loginWatch, seg *watchedSegment, sp *parsers.Sp
 
 		isComplete := f.continueLogin(w, protocol, loginRead{bytes: seg.payload[at:end], at: at, client: seg.client})
 		if isComplete && f.login.IsLast {
+			// The client has logged in, so the opening ends early.
 			w.scanned = openingBytes
 		} else if isComplete && w.carried() != f.login.Protocol && isContent(f.registry, sp) {
+			// The flow's parser has taken this login for content, as in a protocol inside WebSocket. The protocol is
+			// noted, so that a token that the client renews after the opening is still found.
 			w.begun = &partialLogin{carried: f.login.Protocol}
 		}
 	}
@@ -165,6 +168,8 @@ func (f *secretFinder) follow(w *loginWatch, seg *watchedSegment, sp *parsers.Sp
 	case w.state == inUnreadable:
 		f.secrets = append(f.secrets, secret{from: at, to: end})
 	case w.state == betweenLogins && len(sp.Event) > 0 && !sp.EndsWithTopic() && !sp.Guessed:
+		// A published message ends the opening. A guessed one does not, because after a gap the end of a login can look
+		// like a message.
 		w.scanned = openingBytes
 	}
 }
@@ -234,10 +239,13 @@ func (f *secretFinder) continueLogin(w *loginWatch, protocol parsers.ProtocolID,
 	outcome := f.read(protocol, &r)
 	switch {
 	case outcome == parsers.Invalid && w.state == inLogin:
+		// The flow's parser has recognised a login, so its bytes may be secret wherever they are. An invalid candidate
+		// was simply no login.
 		w.enter(inUnreadable)
 	case outcome != parsers.NeedMore:
 		w.enter(betweenLogins)
 	case len(r.bytes) > maxLoginBytes:
+		// The caller now marks the whole span as secret, which replaces the parts that were found in it.
 		f.forgetFrom(r.at)
 		w.enter(inUnreadable)
 	default:

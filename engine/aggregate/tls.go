@@ -78,11 +78,14 @@ func (m *Merger) scan(f *flow) (payload []byte, opened bool) {
 
 	if r := f.records; r != nil {
 		if seg.Flags&parsers.FlagSYN != 0 {
+			// A new connection can reuse the flow's ports, and must not continue the old one's parsers.
 			r.conn.Begin(seg.Seq)
 			r.next = seqnum.Value(seg.Seq).Add(1)
 			r.inner = parsers.Stream{}
 			r.messages = tls.Dissector{}
 		}
+		// Without spans, nothing is known about the bytes, and they may not be TLS. The ordinary scanner then gets
+		// them.
 		if b, opened := m.open(r, payload); len(m.spans) > 0 {
 			return b, opened
 		}

@@ -112,6 +112,8 @@ func (e *End) Deliver(now time.Duration, in *thin.Output, use func(packets [][]b
 		e.Receive(now, d)
 	}
 
+	// Datagrams and the stream share one sequence of frames, so each frame of the stream can release a datagram that
+	// has arrived early. The datagrams are therefore tried first in every round.
 	for stream := in.Stream; ; {
 		datagram, err := e.Next()
 		n := 0
