@@ -143,11 +143,11 @@ vet-slim) ## Run go vet on the slim build
 	collect_less_often
 	"$go" vet -tags slim $packages
 	;;
-vet-darwin) ## Check that the tree compiles for macOS, with and without the tag of make test
+vet-darwin) ## Check that the tree compiles for macOS, with and without the tags of make test
 	collect_less_often
 	export GOOS=darwin
 	"$go" vet $packages
-	"$go" vet -tags bubble $packages
+	"$go" vet -tags bubble,short $packages
 	;;
 test-cross) ## Check the codec's golden vectors on arm64, mipsle and big-endian mips under qemu-user (root)
 	prepare packagers
