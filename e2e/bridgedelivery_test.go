@@ -28,7 +28,12 @@ func newBridgedSite(t *testing.T, release mosquittoRelease) *bridgedSite {
 }
 
 func newMixedSite(t *testing.T, site, central mosquittoRelease) *bridgedSite {
-	plant, hub := installedGateways(t)
+	lab.Parallel(t)
+	return setUpBridgedSite(t, site, central)
+}
+
+func setUpBridgedSite(t *testing.T, site, central mosquittoRelease) *bridgedSite {
+	plant, hub := installGateways(t)
 	site.install(plant)
 	central.install(hub)
 	hub.RestartMosquitto()

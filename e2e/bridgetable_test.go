@@ -144,7 +144,8 @@ func testBridgeBesideTheTunnel(t *testing.T, release mosquittoRelease) {
 			t.Errorf("%s lacks %q", storedPage, f.documented)
 		}
 	}
-	s := newBridgedSite(t, release)
+	lab.ParallelUnlimited(t) // The rounds wait for minutes, so a late turn would prolong the whole run.
+	s := setUpBridgedSite(t, release, release)
 	plant, hub, wan := s.plant, s.hub, s.hub.Lab.WAN
 	s.install("--max-size 100kB", "ok +bridge.*exit 0")
 	for _, h := range []*userhost.Host{plant, hub} {

@@ -27,6 +27,11 @@ import (
 // installedGateways makes the test parallel, and returns two connected hosts that have the program.
 func installedGateways(t *testing.T) (plant, hub *userhost.Host) {
 	lab.Parallel(t)
+	return installGateways(t)
+}
+
+// installGateways is installedGateways for a test that is parallel already.
+func installGateways(t *testing.T) (plant, hub *userhost.Host) {
 	plant, hub = userhost.NewGateways(lab.New(t, 0))
 	for _, h := range []*userhost.Host{plant, hub} {
 		h.Sh("install " + lab.Sheaf(t) + " /usr/bin/sheaf")
