@@ -22,6 +22,7 @@
 //	retained.go   keeps retained messages on one topic in order
 //	schedule.go   describes the packet to the scheduler
 //	bounds.go     decides when a frame is full
+//	parts.go      encodes the start of a frame, to show its size
 //	literals.go   compresses the bytes that no model covers
 //	account.go    attributes each frame's size, for stats.go
 //	expander.go   decodes frames; shortcut.go spares simulations that work

@@ -47,8 +47,8 @@ func bases() [][]byte {
 }
 
 // play reads a script from data and checks that every packet is rebuilt. Each operation has one byte for the base
-// packet, one for the direction, time and number of changes, and then the changes. If late is set, the script also
-// decides when each frame arrives.
+// packet, one for the direction, time and number of changes, and then the changes. The script encodes some frames in
+// parts. If late is set, it also decides when each frame arrives.
 func play(t tester, cfg Config, late bool, data []byte) {
 	p := newPair(t, cfg)
 	p.late = late
@@ -96,6 +96,9 @@ func play(t tester, cfg Config, late bool, data []byte) {
 			last[d] = b
 			p.run(d, now, b)
 		}
+		if which%4 == 3 {
+			p.encodePart(d, now)
+		}
 		if how&0x20 != 0 {
 			now += time.Duration(next()) * 100 * time.Microsecond
 		}
@@ -124,6 +127,7 @@ func seeds(f *testing.F) {
 		masked = append(masked, byte(2*(len(bases())-5+i%5)), 0x20, 50, 200, 0x60, 100)
 	}
 	f.Add(masked)
+	f.Add([]byte{2, 0x40, 103, 0x10, 103, 0x10, 8, 0, 103, 0x50}) // a frame in parts, whose last one begins a flow
 	f.Add([]byte{250, 0, 3, 0x45, 0, 0, 255, 0x40, 0})
 }
 

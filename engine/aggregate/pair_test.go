@@ -25,6 +25,7 @@ type pair struct {
 	sent  [2][][]byte // packets that wait, by direction
 	way   [2][]transit
 	late  bool
+	begun [2]bool       // begun is set while a part of the next frame has been encoded.
 	long  bool          // frames may be longer than their packets by more than the bound
 	frame []byte        // the last that was delivered
 	now   time.Duration // of the last flush
@@ -83,10 +84,19 @@ func (p *pair) add(d int, now time.Duration, packet []byte) {
 	p.sent[d] = append(p.sent[d], append([]byte(nil), packet...))
 }
 
+// encodePart encodes the pending packets of end d, if it can do so without ending their frame.
+func (p *pair) encodePart(d int, now time.Duration) {
+	if _, ok := p.ends[d].Merger.EncodePart(now); ok {
+		p.now = now
+		p.begun[d] = true
+	}
+}
+
 // flush writes the pending packets of end d as a frame, and delivers it unless p.late is set.
 func (p *pair) flush(d int, now time.Duration) {
 	p.t.Helper()
 	p.now = now
+	p.begun[d] = false
 	frame := p.ends[d].Merger.Flush(nil, now, FlushEnd)
 	if len(p.sent[d]) == 0 {
 		if len(frame) != 0 {
@@ -107,6 +117,9 @@ func (p *pair) deliver(d int) {
 	p.t.Helper()
 	if len(p.way[d]) == 0 {
 		return
+	}
+	if p.begun[1-d] {
+		p.flush(1-d, p.now)
 	}
 	frame, packets := p.way[d][0].frame, p.way[d][0].packets
 	p.way[d] = p.way[d][1:]

@@ -78,16 +78,17 @@ func (b *cpuBudget) spend(decisions int) {
 	b.debt += d - free
 }
 
-// Took reports how long the last Encode took, from which the Encoder learns the speed of its CPU. Without it the
-// Encoder assumes a server's core at both ends.
+// Took reports how long the last Encode or EncodePart took, from which the Encoder learns the speed of its CPU.
+// Without it the Encoder assumes a server's core at both ends.
 func (e *Encoder) Took(d time.Duration) {
-	e.slicer.took(d, e.coder.Work)
+	work := e.coder.Work - e.earlierWork
+	e.slicer.took(d, work)
 
 	b := &e.cpu
 	b.measured = true
 	if b.frame > 0 {
 		was := decisionTime + b.slower
-		each := min(max(d/time.Duration(e.coder.Work), decisionTime), maxSurprise*was, maxSlowdown*decisionTime)
+		each := min(max(d/time.Duration(work), decisionTime), maxSurprise*was, maxSlowdown*decisionTime)
 		weight := b.frame * each / was
 		b.slower += (each - was) * weight / (weight + speedMemory)
 	}

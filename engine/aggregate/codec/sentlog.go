@@ -16,8 +16,8 @@ type sentFrame struct {
 }
 
 // maxSentItems bounds the log. When it is full, new frames are marked so that the peer does not refer to them. A
-// lane with a small packet limit keeps only four frames' worth. At 100 bytes per item, the log takes at most 3 MB
-// per lane.
+// lane with a small packet limit keeps only four frames' worth. At 100 bytes per item, the log takes about 3 MB
+// per lane. One frame can exceed the bound with its later parts, because its mark is written with the first.
 const maxSentItems = 1 << 15
 
 // add records the items of the most recently written frame.

@@ -1,0 +1,30 @@
+package aggregate
+
+import (
+	"time"
+
+	"sheaf/engine/aggregate/codec"
+)
+
+// EncodePart encodes the pending packets without ending their frame, and returns the frame's size so far, before zstd
+// and padding. The caller can thus decide by the real size whether to Add further packets. It must Flush before it uses
+// the Lane's Expander again.
+//
+// EncodePart does nothing and reports false if a packet begins a flow. That may evict another flow, which must not
+// return within the same frame.
+func (m *Merger) EncodePart(now time.Duration) (size int, ok bool) {
+	p := &m.pending
+	if p.newFlows > 0 || len(p.list) == 0 {
+		return 0, false
+	}
+
+	size = m.encoder.EncodePart(m.pendingFrame(now, nil), m.control[:0], m.bodies[:0])
+	p.barrier = groupNumber(len(p.list)) // An encoded group can take no more members.
+	p.cutLogins = cutLogins{}
+	return frameOverhead + size, true
+}
+
+// pendingFrame returns the encoder's input for the pending packets.
+func (m *Merger) pendingFrame(now time.Duration, reuse []codec.CID) codec.Frame {
+	return codec.Frame{Now: now, Groups: m.pending.list, Reuse: reuse, Slack: m.cfg.Window + maxLate - m.late}
+}
