@@ -34,8 +34,10 @@ type channel struct {
 
 // An outgoing is an encoded frame on its way into a channel.
 type outgoing struct {
-	data    []byte // data is borrowed until send returns.
-	number  uint64
+	data   []byte // data is borrowed until send returns.
+	number uint64
+	// packets counts those of the frame's largest part. After a loss, many of them send a frame to the stream, which
+	// must not cost a window more than the datagrams of its parts would.
 	packets int
 	request thin.Request
 }

@@ -12,7 +12,8 @@
 //
 //   - The pacer decides how much may leave the queue, so that the backlog stays where sparse flows
 //     can overtake it.
-//   - The framer decides when the packets that it has collected become a frame.
+//   - The framer decides when the packets that it has collected become a frame. It lets the messages of a long
+//     window share one datagram if they fit, as parts.go explains.
 //   - The channel decides when the peer is owed an acknowledgement, and whether the peer has stalled.
 //     It lets package thin choose between a datagram and the stream.
 //   - The lag decides how much CPU time the codec may spend on a frame.

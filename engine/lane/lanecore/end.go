@@ -44,7 +44,7 @@ type Config struct {
 	// OnFrame, if set, is called for each frame that this end sends. The arrivals say when its packets
 	// were queued, apart from segments, and are borrowed for the call.
 	OnFrame func(now time.Duration, f Frame, arrivals []Arrival)
-	// Stopwatch, if set, reads the driver's clock before and after the codec encodes a frame. It only
+	// Stopwatch, if set, reads the driver's clock before and after the codec encodes a frame or a part. It only
 	// measures CPU time. Without it, the codec assumes a server's core that keeps up.
 	Stopwatch func() time.Duration
 }
@@ -71,6 +71,7 @@ type Streams interface {
 	SetReliable(bool)
 	Deadline() time.Duration
 	Next(dst []byte, now time.Duration, frame uint64, sparseOnly bool) []byte
+	Held() (unsent int, onlyHeld bool)
 	Flushed(now time.Duration, frame uint64, size int, answers bool) (asks bool)
 	Heard(now time.Duration, frames uint64, rtt time.Duration)
 }

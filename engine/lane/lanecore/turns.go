@@ -61,7 +61,10 @@ func (t *turns) encoded(now time.Duration, frame uint64, size int, took time.Dur
 }
 
 // isOver reports whether the current turn has had its time.
-func (t *turns) isOver() bool { return t.used >= turnShare }
+func (t *turns) isOver() bool { return t.isOverAfter(0) }
+
+// isOverAfter is like isOver, with a further share of a slice.
+func (t *turns) isOverAfter(share float64) bool { return t.used+share >= turnShare }
 
 // endPoll starts a rest if the turn is over. The rest includes the time that a slower peer needs to catch up.
 func (t *turns) endPoll(now time.Duration) {

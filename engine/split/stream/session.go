@@ -55,6 +55,8 @@ type Session struct {
 	// retained has the retained messages that have not been put into a frame.
 	retained     retained.Log[*Stream]
 	isSuperseded bool // isSuperseded is the result of IsSuperseded.
+	// hasPrompt is set if the frame that is being filled has anything of a stream but held bytes.
+	hasPrompt bool
 
 	lost     lostReport
 	arrivals Arrivals
@@ -346,6 +348,7 @@ func (ss *Session) send(dst []byte, s *Stream, size int, frame uint64) []byte {
 	s.frame = frame
 	ss.inFlight.push(&s.inFlight)
 	ss.timer.took(len(g.payload))
+	ss.hasPrompt = ss.hasPrompt || !s.out.wereHeld(len(g.payload))
 	switch {
 	case !s.pending():
 		s.waiting.remove()
@@ -375,6 +378,7 @@ func (ss *Session) Writes() []WriteGroup {
 // Flushed records that a frame of size bytes was written, with or without segments. The argument answers is true if the
 // frame answers the peer's request for an acknowledgement. Flushed reports whether the frame must ask for one.
 func (ss *Session) Flushed(now time.Duration, frame uint64, size int, answers bool) (asks bool) {
+	ss.hasPrompt = false
 	return ss.timer.flushed(now, frame, size, answers, ss.idle())
 }
 

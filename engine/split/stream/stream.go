@@ -82,6 +82,7 @@ type sendHalf struct {
 	acked, next, unsent int64
 
 	sentAt time.Duration // sentAt is when the last segment was put into a frame.
+	held   heldRange
 
 	limit    int64 // limit is how many bytes the peer accepts in total.
 	capacity int64 // capacity is how many bytes data may hold.
@@ -179,6 +180,9 @@ func (s *Stream) Write(now time.Duration, b []byte, d Delivery) int {
 	}
 	n := min(len(b), s.Room())
 	if n > 0 {
+		if d.Wait > s.session.timer.burst {
+			h.hold(n)
+		}
 		h.data.write(b[:n])
 		h.written += int64(n)
 		s.session.submit(now, s, n, d)
