@@ -153,13 +153,7 @@ func (c cell) run(t *testing.T) *cost {
 	time.Sleep(settle)
 
 	m := &cost{cell: c, Seconds: c.length.Seconds()}
-	processor := func() (sum time.Duration) {
-		for _, p := range processes {
-			sum += p.CPUTime()
-		}
-		return sum
-	}
-	before := processor()
+	before := cpuTime(processes)
 	sent0, got0 := l.Clients().WANCounters()
 	read := func() uint64 {
 		sent, got := l.Clients().WANCounters()
@@ -183,7 +177,7 @@ func (c cell) run(t *testing.T) *cost {
 		time.Sleep(settle)
 	}
 	read()
-	m.CPUTime = (processor() - before).Seconds()
+	m.CPUTime = (cpuTime(processes) - before).Seconds()
 	for _, p := range processes {
 		m.Memory += p.Memory()
 		m.Anonymous += p.AnonymousMemory()
@@ -202,6 +196,14 @@ func (c cell) run(t *testing.T) *cost {
 	}
 	t.Log(m)
 	return m
+}
+
+// cpuTime returns the CPU time that some processes have used together.
+func cpuTime(processes []*lab.Process) (sum time.Duration) {
+	for _, p := range processes {
+		sum += p.CPUTime()
+	}
+	return sum
 }
 
 // keep ends captures and puts them into the cell's folder.

@@ -19,7 +19,7 @@
 // medians with their range, compares them with targets_test.go, and writes bin/bench-live.json.
 //
 //	make bench-live LIVE="-workloads 'idle-.*' -ways 'plain|metered' -length 2m -rtt 600ms"
-//	make bench-live LIVE="-scenarios 'tls.*' -rounds 5"
+//	make bench-live LIVE="-scenarios 'rootless|tls.*' -rounds 5"
 //	make bench-live LIVE="-workloads 'fan-out-100|bulk' -ways 'sheaf|previous' -previous /usr/bin/sheaf"
 //
 // # Sites

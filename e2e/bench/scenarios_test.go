@@ -55,6 +55,7 @@ func scenarios(t *testing.T) map[string]func(*testing.T) {
 	all := map[string]func(*testing.T){
 		"ping":         benchPingsAndConnects,
 		"feeds":        benchFeeds,
+		"rootless":     benchRootless,
 		"windows":      benchWindows,
 		hubCPUScenario: benchHubCPU,
 	}

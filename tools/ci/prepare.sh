@@ -56,7 +56,7 @@ prepare() {
 		# The broker recipes are also tested on a newer mosquitto than Debian's.
 		conda_install bin/mosquitto sbin/mosquitto mosquitto
 		# The tests start their own brokers in their own namespaces, and ignore Debian's services.
-		apt_install nats-server redis-server rabbitmq-server openvpn iptables \
+		apt_install nats-server redis-server rabbitmq-server openvpn haproxy iptables \
 			libmbedtls-dev libbearssl-dev libssl-dev \
 			user-mode-linux nfs-kernel-server nfs-common kmod e2fsprogs \
 			busybox curl tshark tcpreplay prometheus libvirt-daemon-system libvirt-clients
