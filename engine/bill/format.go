@@ -2,7 +2,6 @@ package bill
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -10,6 +9,7 @@ import (
 	"os"
 
 	"sheaf/internal/base/boundedfile"
+	"sheaf/internal/base/versioned"
 )
 
 // A month file is two lines of slotSize bytes, which are overwritten in turn:
@@ -32,15 +32,20 @@ const formatVersion = 1
 // Such a file is refused instead of being renamed as damaged.
 const maxFileSize = 64 << 10
 
+var slotFormat = versioned.Format{Version: formatVersion}
+
+// A slotRecord is the JSON in a slot.
+type slotRecord struct {
+	versioned.Version `json:"version"`
+	Record
+}
+
 // errDamaged reports that a file has no intact record.
 var errDamaged = errors.New("damaged")
 
 // formatSlot encodes a record. It leaves out the bills if they do not fit.
 func formatSlot(r Record) []byte {
-	text, err := json.Marshal(struct {
-		Version int `json:"version"`
-		Record
-	}{formatVersion, r})
+	text, err := slotFormat.Marshal(&slotRecord{Record: r})
 	if r.Bills != nil && (err != nil || len(text) > maxText) {
 		r.Bills = nil
 		return formatSlot(r)
@@ -52,19 +57,18 @@ func formatSlot(r Record) []byte {
 // it is intact but has a newer format.
 func parseSlot(b []byte) (Record, error) {
 	sum, text, _ := bytes.Cut(bytes.TrimSpace(b), []byte(" "))
-	var header struct{ Version int }
-	if string(sum) != fmt.Sprintf("%08x", crc32.ChecksumIEEE(text)) || json.Unmarshal(text, &header) != nil {
+	if string(sum) != fmt.Sprintf("%08x", crc32.ChecksumIEEE(text)) {
 		return Record{}, nil
 	}
-	if header.Version > formatVersion {
-		return Record{}, fmt.Errorf("format version %d needs a newer sheaf; this one reads up to version %d",
-			header.Version, formatVersion)
+
+	var slot slotRecord
+	switch err := slotFormat.Unmarshal(text, &slot); {
+	case err == nil, errors.Is(err, versioned.ErrNoVersion):
+		return slot.Record, nil
+	case errors.Is(err, versioned.ErrNewer):
+		return Record{}, err
 	}
-	var r Record
-	if json.Unmarshal(text, &r) != nil {
-		return Record{}, nil
-	}
-	return r, nil
+	return Record{}, nil
 }
 
 // load returns the newer record of a file, or the zero record if the file is empty.

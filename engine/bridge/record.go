@@ -1,15 +1,14 @@
 package bridge
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"net"
 	"net/netip"
 
-	"sheaf/internal/base/boundedfile"
 	"sheaf/internal/base/durable"
+	"sheaf/internal/base/versioned"
 )
 
 const (
@@ -23,6 +22,10 @@ const (
 	// recordVersion is that of the file's format. A release that adds a field keeps it.
 	recordVersion = 1
 )
+
+var recordFormat = versioned.Format{
+	Version: recordVersion, Layout: versioned.Indented, MaxSize: maxRecordSize, Permit: durable.Public,
+}
 
 // A Record describes a bridge.
 type Record struct {
@@ -48,7 +51,7 @@ type RelayLimits struct {
 }
 
 type recordFile struct {
-	Version int `json:"version"`
+	versioned.Version `json:"version"`
 	*Record
 }
 
@@ -68,26 +71,20 @@ func (r *Record) ReservedPort() uint16 {
 
 // ReadRecord returns the record in a file, or nil if there is no such file.
 func ReadRecord(path string) (*Record, error) {
-	text, err := boundedfile.Read(path, maxRecordSize)
+	r, err := recordFormat.Read(path, parseRecord)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
-	} else if err != nil {
-		return nil, err
 	}
-	r, err := parseRecord(text)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
-	}
-	return r, nil
+	return r, err
 }
 
 func parseRecord(text []byte) (*Record, error) {
 	s := recordFile{Record: new(Record)}
-	if err := json.Unmarshal(text, &s); err != nil {
+	switch err := recordFormat.Unmarshal(text, &s); {
+	case errors.Is(err, versioned.ErrNewer):
+		return nil, err
+	case err != nil:
 		return nil, fmt.Errorf("the file is damaged: %w", err)
-	}
-	if s.Version != recordVersion {
-		return nil, fmt.Errorf("this release of sheaf cannot read format %d", s.Version)
 	}
 	if _, _, err := net.SplitHostPort(s.Broker); err != nil || s.Port == 0 {
 		return nil, errors.New("the file lacks a valid broker or port")
@@ -103,6 +100,5 @@ func WriteRecord(path string, r *Record) error {
 		}
 		return nil
 	}
-	text, _ := json.MarshalIndent(recordFile{recordVersion, r}, "", "\t") // This type cannot fail.
-	return durable.Replace(path, append(text, '\n'), durable.Public)
+	return recordFormat.Write(path, &recordFile{Record: r})
 }

@@ -27,7 +27,7 @@ func TestRecord(t *testing.T) {
 	longest := format1 + strings.Repeat(" ", maxRecordSize-len(format1))
 	for text, problem := range map[string]string{
 		format1: "<nil>", longest: "<nil>", longest + " ": "sheaf.bridge", format1[:20]: "damaged",
-		`{"version": 2}`: "cannot read format 2", `{"version": 1, "broker": "h:1"}`: "valid broker or port",
+		`{"version": 2}`: "version 2 needs a newer sheaf", `{"version": 1, "broker": "h:1"}`: "valid broker or port",
 	} {
 		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
 			t.Fatal(err)

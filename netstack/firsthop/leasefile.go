@@ -4,21 +4,19 @@ package firsthop
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
 	"net"
 	"net/netip"
-	"path/filepath"
 	"slices"
 	"time"
 
 	"golang.org/x/time/rate"
 
 	"sheaf/internal/base/boundedfile"
-	"sheaf/internal/base/durable"
+	"sheaf/internal/base/versioned"
 )
 
 const (
@@ -29,6 +27,8 @@ const (
 	saveBurst = 32
 	saveEvery = 30 * time.Second
 )
+
+var leaseFormat = versioned.Format{Version: leaseFileVersion, DirMode: 0o755}
 
 // A binding holds the addresses that a port's guest has acquired, as opposed to the configured ones.
 type binding struct {
@@ -53,8 +53,8 @@ func (m *storedMAC) UnmarshalText(text []byte) error {
 
 // storedBindings is the JSON form of a leaseFile.
 type storedBindings struct {
-	Version int                `json:"version"`
-	Ports   map[string]binding `json:"ports"`
+	versioned.Version `json:"version"`
+	Ports             map[string]binding `json:"ports"`
 }
 
 // A leaseFile stores the bindings by port name. It is created when the first guest acquires an address.
@@ -65,11 +65,8 @@ type leaseFile struct {
 
 func parseBindings(text []byte) (map[string]binding, error) {
 	var stored storedBindings
-	if err := json.Unmarshal(text, &stored); err != nil {
+	if err := leaseFormat.Unmarshal(text, &stored); err != nil {
 		return nil, err
-	}
-	if stored.Version != leaseFileVersion {
-		return nil, fmt.Errorf("it has format %d, and this release reads format %d", stored.Version, leaseFileVersion)
 	}
 	if len(stored.Ports) > maxNames {
 		return nil, fmt.Errorf("it has more than %d ports", maxNames)
@@ -97,10 +94,7 @@ func (f *leaseFile) read() (map[string]binding, error) {
 }
 
 func (f *leaseFile) write(text []byte) error {
-	if err := durable.MkdirAll(filepath.Dir(f.path), 0o755); err != nil {
-		return err
-	}
-	if err := durable.Replace(f.path, text, nil); err != nil {
+	if err := leaseFormat.WriteText(f.path, text); err != nil {
 		return err
 	}
 	f.written = text
@@ -173,7 +167,7 @@ func (r *Router) forgetUnplugged(unplugged uint64) {
 
 // marshalBindings returns the text of the file, and the number of ports in it.
 func (r *Router) marshalBindings() (text []byte, ports int) {
-	stored := storedBindings{Version: leaseFileVersion, Ports: map[string]binding{}}
+	stored := storedBindings{Ports: map[string]binding{}}
 	r.mu.Lock()
 	for name, rec := range r.names {
 		if hostMAC(rec.MAC) || rec.Lease.IsValid() || len(rec.Claims) > 0 {
@@ -181,6 +175,6 @@ func (r *Router) marshalBindings() (text []byte, ports int) {
 		}
 	}
 	r.mu.Unlock()
-	text, _ = json.Marshal(stored) // These types cannot fail.
+	text, _ = leaseFormat.Marshal(&stored) // These types cannot fail.
 	return text, len(stored.Ports)
 }

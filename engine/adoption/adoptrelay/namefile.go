@@ -1,24 +1,18 @@
 package adoptrelay
 
 import (
-	"encoding/json"
 	"errors"
-	"fmt"
 	"io/fs"
 	"maps"
 	"net/netip"
 	"slices"
 
-	"sheaf/engine/config/configedit"
-	"sheaf/internal/base/boundedfile"
 	"sheaf/internal/base/durable"
+	"sheaf/internal/base/versioned"
 )
 
-const (
-	fileVersion = 1
-	// maxFile allows for 10,000 names of the greatest length.
-	maxFile = 8 << 20
-)
+// nameFormat has room for 10,000 names of the greatest length.
+var nameFormat = versioned.Format{Version: 1, MaxSize: 8 << 20, DirMode: 0o755}
 
 // A nameFile stores the addresses of each name. It exists on disk only while there are addresses to store.
 type nameFile struct {
@@ -28,29 +22,28 @@ type nameFile struct {
 
 // A nameRecord is the JSON form of a nameFile.
 type nameRecord struct {
-	Version int                     `json:"version"`
-	Names   map[string][]netip.Addr `json:"names"`
+	versioned.Version `json:"version"`
+	Names             map[string][]netip.Addr `json:"names"`
+}
+
+func parseNames(text []byte) (map[string][]netip.Addr, error) {
+	var r nameRecord
+	err := nameFormat.Unmarshal(text, &r)
+	return r.Names, err
 }
 
 func (f *nameFile) read() (map[string][]netip.Addr, error) {
 	if f.path == "" {
 		return nil, nil
 	}
-	text, err := boundedfile.Read(f.path, maxFile)
+	names, err := nameFormat.Read(f.path, parseNames)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	} else if err != nil {
 		return nil, err
 	}
-	var r nameRecord
-	if err := json.Unmarshal(text, &r); err != nil {
-		return nil, fmt.Errorf("%s: %w", f.path, err)
-	}
-	if r.Version != fileVersion {
-		return nil, fmt.Errorf("%s has format %d, and this release reads format %d", f.path, r.Version, fileVersion)
-	}
-	f.written = r.Names
-	return r.Names, nil
+	f.written = names
+	return names, nil
 }
 
 func (f *nameFile) write(names map[string][]netip.Addr) (err error) {
@@ -60,8 +53,7 @@ func (f *nameFile) write(names map[string][]netip.Addr) (err error) {
 	case len(names) == 0:
 		err = durable.Remove(f.path)
 	default:
-		text, _ := json.Marshal(nameRecord{fileVersion, names}) // These types cannot fail.
-		err = configedit.WriteState(f.path, text)
+		err = nameFormat.Write(f.path, &nameRecord{Names: names})
 	}
 	if err == nil || (errors.Is(err, fs.ErrNotExist) && len(names) == 0) {
 		f.written = names

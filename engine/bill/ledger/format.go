@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+
+	"sheaf/internal/base/versioned"
 )
 
 const (
@@ -14,6 +16,8 @@ const (
 	// maxFileSize holds the largest peer directory and as many removed peers, with the longest names.
 	maxFileSize = 512 << 20
 )
+
+var fileFormat = versioned.Format{Version: fileVersion}
 
 var errDamaged = errors.New("damaged")
 
@@ -35,19 +39,17 @@ func appendEnvelope(dst, text []byte) []byte {
 // parseSheet decodes a bills file. The error matches errDamaged unless the file has a newer format.
 func parseSheet(text []byte) (*sheet, error) {
 	var file struct {
-		Version int
-		CRC32   uint32
-		Bills   json.RawMessage
+		versioned.Version `json:"version"`
+		CRC32             uint32
+		Bills             json.RawMessage
 	}
-	err := json.Unmarshal(text, &file) // A field of another type does not stop the decoder.
-	switch {
-	case file.Version > fileVersion:
-		return nil, fmt.Errorf("format version %d needs a newer sheaf; this one reads up to version %d",
-			file.Version, fileVersion)
+	switch err := fileFormat.Unmarshal(text, &file); {
+	case errors.Is(err, versioned.ErrNewer):
+		return nil, err
 	case err != nil:
 		return nil, fmt.Errorf("%w: %w", errDamaged, err)
-	case file.Version < 1 || file.CRC32 != crc32.ChecksumIEEE(file.Bills):
-		return nil, fmt.Errorf("%w: the version or the checksum is wrong", errDamaged)
+	case file.CRC32 != crc32.ChecksumIEEE(file.Bills):
+		return nil, fmt.Errorf("%w: the checksum is wrong", errDamaged)
 	}
 	return decodeSheet(file.Bills)
 }

@@ -61,11 +61,3 @@ func copyPermissions(f *os.File, path string, info fs.FileInfo) error {
 	}
 	return f.Chmod(info.Mode().Perm())
 }
-
-// WriteState atomically writes a file that only the gateway's user can read.
-func WriteState(path string, b []byte) error {
-	if err := durable.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return err
-	}
-	return durable.Replace(path, b, nil)
-}

@@ -1,7 +1,6 @@
 package configedit
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -12,10 +11,12 @@ import (
 	"sheaf/internal/base/boundedfile"
 	"sheaf/internal/base/durable"
 	"sheaf/internal/base/usertext"
+	"sheaf/internal/base/versioned"
 )
 
-// joinFactsVersion is the version of the file's format. A release that adds a field keeps it.
-const joinFactsVersion = 1
+var joinFactsFormat = versioned.Format{
+	Version: 1, Layout: versioned.Indented, MaxSize: config.MaxFileSize, Permit: durable.Public,
+}
 
 // JoinFacts holds what join has learnt from the hub, and the gateway has no use for. Join stores the facts beside the
 // configuration.
@@ -29,7 +30,7 @@ type JoinFacts struct {
 }
 
 type storedJoinFacts struct {
-	Version int `json:"version"`
+	versioned.Version `json:"version"`
 	JoinFacts
 	Written Written `json:"written,omitzero"`
 }
@@ -46,14 +47,9 @@ func ReadJoinFacts(configFile string) (JoinFacts, error) {
 	return stored.JoinFacts, err
 }
 
-func readStored(configFile string) (stored storedJoinFacts, _ error) {
-	path := JoinFactsPath(configFile)
-	b, err := boundedfile.Read(path, config.MaxFileSize)
-	if err == nil {
-		if stored, err = parseJoinFacts(b); err != nil {
-			err = fmt.Errorf("%s: %w", path, err)
-		}
-	} else if errors.Is(err, fs.ErrNotExist) {
+func readStored(configFile string) (storedJoinFacts, error) {
+	stored, err := joinFactsFormat.Read(JoinFactsPath(configFile), parseJoinFacts)
+	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}
 	// A join that has not finished leaves a record of its key, but no facts.
@@ -66,12 +62,12 @@ func readStored(configFile string) (stored storedJoinFacts, _ error) {
 }
 
 func parseJoinFacts(b []byte) (stored storedJoinFacts, _ error) {
-	if err := json.Unmarshal(b, &stored); err != nil {
+	switch err := joinFactsFormat.Unmarshal(b, &stored); {
+	case errors.Is(err, versioned.ErrNewer):
+		return storedJoinFacts{}, err
+	case err != nil:
 		return storedJoinFacts{},
 			fmt.Errorf(`the file is damaged (%w); delete it, and at a site run "sheaf join" again`, err)
-	}
-	if stored.Version != joinFactsVersion {
-		return storedJoinFacts{}, fmt.Errorf("this release of sheaf cannot read format %d", stored.Version)
 	}
 	return stored, nil
 }
@@ -82,14 +78,12 @@ func (f JoinFacts) Store(configFile string) error {
 }
 
 func (s storedJoinFacts) store(configFile string) error {
-	s.Version = joinFactsVersion
-	text, _ := json.MarshalIndent(s, "", "\t") // This type cannot fail.
-	text = append(text, '\n')
+	text, _ := joinFactsFormat.Marshal(&s) // This type cannot fail.
 	path := JoinFactsPath(configFile)
 	if old, _ := boundedfile.Read(path, config.MaxFileSize); string(old) == string(text) {
 		return nil
 	}
-	return durable.Replace(path, text, durable.Public)
+	return joinFactsFormat.WriteText(path, text)
 }
 
 // KeyID returns the part of a fingerprint that [JoinFacts] has as its Key.

@@ -23,7 +23,7 @@ func TestReadJoinFacts(t *testing.T) {
 		"past the limit": {factsOfFormat1 + padding + " ", commented, "sheaf.join"},
 		"only comments":  {"", commented, "<nil>"},
 		"damaged":        {factsOfFormat1[:40], commented, "damaged"},
-		"later format":   {`{"version": 2}`, commented, "cannot read format 2"},
+		"later format":   {`{"version": 2}`, commented, "version 2 needs a newer sheaf"},
 	} {
 		path := filepath.Join(t.TempDir(), "sheaf.toml")
 		for file, text := range map[string]string{path: comments, JoinFactsPath(path): c.file} {

@@ -257,7 +257,7 @@ func (s *SiteProofs) takeChanges() *record {
 		return nil
 	}
 	s.hasChanges = false
-	r := &record{Version: recordVersion, Clients: byUse(s.clients)}
+	r := &record{Clients: byUse(s.clients)}
 	for _, id := range byUse(s.chains) {
 		r.Chains = append(r.Chains, s.chains[id].chain)
 	}

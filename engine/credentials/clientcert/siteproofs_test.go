@@ -105,7 +105,7 @@ func TestStoredFormat(t *testing.T) {
 	if text, err := os.ReadFile(path); string(text) != version1 {
 		t.Fatalf("the file has %s: %v", text, err)
 	}
-	for text, want := range map[string]string{version1: "", `{"version":2,"chains":7}`: "has format 2", version1[:40]: "unexpected end"} {
+	for text, want := range map[string]string{version1: "", `{"version":2,"chains":7}`: "version 2 needs a newer sheaf", version1[:40]: "unexpected end"} {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}

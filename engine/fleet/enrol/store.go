@@ -20,6 +20,7 @@ import (
 	"sheaf/internal/base/advice"
 	"sheaf/internal/base/boundedfile"
 	"sheaf/internal/base/durable"
+	"sheaf/internal/base/versioned"
 	"sheaf/tunnel"
 )
 
@@ -56,8 +57,8 @@ const (
 
 // A record is the content of a file in the store.
 type record[T any] struct {
-	Version int `json:"version"`
-	Data    T   `json:"data"`
+	versioned.Version `json:"version"`
+	Data              T `json:"data"`
 }
 
 type storedInvitation struct {
@@ -77,10 +78,11 @@ func readRecord[T any](path string, limit int64) (data T, err error) {
 
 func parseRecord[T any](path string, b []byte) (data T, err error) {
 	var r record[json.RawMessage]
-	if err = json.Unmarshal(b, &r); err == nil && (r.Version < storeVersion || r.Version > replacementVersion) {
-		err = fmt.Errorf("it has version %d, and this program reads versions up to %d", r.Version, replacementVersion)
+	err = formatOf(replacementVersion).Unmarshal(b, &r)
+	if err == nil {
+		err = json.Unmarshal(r.Data, &data)
 	}
-	if err = cmp.Or(err, json.Unmarshal(r.Data, &data)); err == nil && r.Version != versionOf(data) {
+	if err == nil && r.Version != versionOf(data) {
 		err = fmt.Errorf("it has version %d, but the content of version %d", r.Version, versionOf(data))
 	}
 	if err != nil {
@@ -90,19 +92,22 @@ func parseRecord[T any](path string, b []byte) (data T, err error) {
 }
 
 // versionOf returns the oldest version that can hold the data.
-func versionOf[T any](data T) int {
-	if inv, ok := any(data).(storedInvitation); ok && inv.isReplacement() {
+func versionOf(data any) versioned.Version {
+	if inv, ok := data.(storedInvitation); ok && inv.isReplacement() {
 		return replacementVersion
 	}
 	return storeVersion
 }
 
-func marshalRecord[T any](data T) ([]byte, error) {
-	b, err := json.Marshal(record[T]{versionOf(data), data})
-	return append(b, '\n'), err
+func formatOf(v versioned.Version) *versioned.Format {
+	return &versioned.Format{Version: v, Layout: versioned.Line}
 }
 
-func writeRecord[T any](dir *os.Root, name string, data T) error {
+func marshalRecord(data any) ([]byte, error) {
+	return formatOf(versionOf(data)).Marshal(&record[any]{Data: data})
+}
+
+func writeRecord(dir *os.Root, name string, data any) error {
 	b, err := marshalRecord(data)
 	if err != nil {
 		return err

@@ -1,16 +1,13 @@
 package peerdir
 
-import (
-	"encoding/json"
-
-	"sheaf/engine/config/configedit"
-	"sheaf/internal/base/boundedfile"
-)
+import "sheaf/internal/base/versioned"
 
 const (
 	recordVersion = 1
 	maxRecordSize = 64 << 20 // This holds maxFiles entries with the longest name.
 )
+
+var recordFormat = versioned.Format{Version: recordVersion, MaxSize: maxRecordSize, DirMode: 0o755}
 
 // A record remembers across a restart which files were in effect, so that a file which was refused
 // for a conflict is refused again. Modification times cannot decide that, because a fresh checkout
@@ -25,18 +22,20 @@ type record struct {
 
 // recordFile is the stored form of a record.
 type recordFile struct {
-	Version int               `json:"version"`
-	Digests map[string]uint64 `json:"digests"`
+	versioned.Version `json:"version"`
+	Digests           map[string]uint64 `json:"digests"`
 }
 
 // loadRecord returns an empty record if the file is missing, damaged or of another version.
 func loadRecord(path string) record {
+	previous, _ := recordFormat.Read(path, parseDigests)
+	return record{path: path, previous: previous}
+}
+
+func parseDigests(text []byte) (map[string]uint64, error) {
 	var stored recordFile
-	text, err := boundedfile.Read(path, maxRecordSize)
-	if err != nil || json.Unmarshal(text, &stored) != nil || stored.Version != recordVersion {
-		return record{path: path}
-	}
-	return record{path: path, previous: stored.Digests}
+	err := recordFormat.Unmarshal(text, &stored)
+	return stored.Digests, err
 }
 
 // rank is lowest for a file that was in effect, higher if it has been edited since, and highest for
@@ -58,15 +57,11 @@ func (d *Dir) SaveRecord() error {
 		return nil
 	}
 	d.record.stale = false
-	stored := recordFile{recordVersion, make(map[string]uint64, len(d.files))}
+	stored := recordFile{Digests: make(map[string]uint64, len(d.files))}
 	for name, f := range d.files {
 		if f.active.peer != nil {
 			stored.Digests[name] = f.active.digest
 		}
 	}
-	text, err := json.Marshal(stored)
-	if err != nil {
-		return err
-	}
-	return configedit.WriteState(d.record.path, text)
+	return recordFormat.Write(d.record.path, &stored)
 }

@@ -1,16 +1,14 @@
 package refusal
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"net/netip"
-	"path/filepath"
 	"time"
 
-	"sheaf/internal/base/boundedfile"
 	"sheaf/internal/base/durable"
+	"sheaf/internal/base/versioned"
 )
 
 const (
@@ -18,13 +16,15 @@ const (
 	maxFileSize = 128 << 20 // This holds maxUnused subnets, and over twice as many in use.
 )
 
-var errNewer = errors.New("a later release has written it")
+// The file is public like the routing table, because the service that refuses the subnets at boot has no right to read
+// other users' private files.
+var fileFormat = versioned.Format{Version: fileVersion, MaxSize: maxFileSize, DirMode: 0o755, Permit: durable.Public}
 
 // file is the stored form of a Guard, as JSON.
 type file struct {
-	Version int            `json:"version"`
-	Subnets []storedSubnet `json:"subnets"`
-	Servers []Server       `json:"servers,omitempty"`
+	versioned.Version `json:"version"`
+	Subnets           []storedSubnet `json:"subnets"`
+	Servers           []Server       `json:"servers,omitempty"`
 }
 
 type storedSubnet struct {
@@ -38,13 +38,8 @@ type storedSubnet struct {
 // parseFile returns the content of a file, whose prefixes and servers are all valid.
 func parseFile(text []byte) (*file, error) {
 	var f file
-	switch err := json.Unmarshal(text, &f); {
-	case f.Version > fileVersion:
-		return nil, fmt.Errorf("version %d: %w", f.Version, errNewer)
-	case err != nil:
+	if err := fileFormat.Unmarshal(text, &f); err != nil {
 		return nil, err
-	case f.Version != fileVersion:
-		return nil, errors.New("it has no valid version")
 	}
 	for _, s := range f.Subnets {
 		if p := s.Prefix; !p.IsValid() || p != p.Masked() || p.Addr().Is4In6() || IsDefault(p) {
@@ -60,16 +55,12 @@ func parseFile(text []byte) (*file, error) {
 }
 
 func (g *Guard) load() error {
-	text, err := boundedfile.Read(g.path, maxFileSize)
+	f, err := fileFormat.Read(g.path, parseFile)
 	if g.path == "" || errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
 		return err
-	}
-	f, err := parseFile(text)
-	if err != nil {
-		return fmt.Errorf("%s: %w", g.path, err)
 	}
 	g.servers = f.Servers
 	now := time.Now()
@@ -152,7 +143,6 @@ func (g *Guard) snapshot() (f file, unsaved bool) {
 		return f, false
 	}
 	g.unsaved = false
-	f.Version = fileVersion
 	f.Servers = g.servers
 	now := time.Now()
 	for p, s := range g.subnets.All() {
@@ -167,18 +157,13 @@ func (g *Guard) snapshot() (f file, unsaved bool) {
 	return f, true
 }
 
-// write makes the file public like the routing table, because the service that refuses the subnets
-// at boot has no right to read other users' private files.
 func (f *file) write(path string) error {
-	text, err := json.Marshal(f)
+	text, err := fileFormat.Marshal(f)
 	if err != nil {
 		return err
 	}
 	if len(text) > maxFileSize {
 		return fmt.Errorf("%s: %d subnets exceed the limit of %d MiB", path, len(f.Subnets), maxFileSize>>20)
 	}
-	if err := durable.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return err
-	}
-	return durable.Replace(path, text, durable.Public)
+	return fileFormat.WriteText(path, text)
 }

@@ -45,7 +45,7 @@ func TestBadFileIsReplacedUnlessItIsNewer(t *testing.T) {
 	for text, want := range map[string]string{
 		version1[:60]:                 "unexpected end",
 		`{}`:                          "no valid version",
-		`{"version":2,"subnets":"x"}`: "a later release",
+		`{"version":2,"subnets":"x"}`: "needs a newer sheaf",
 		`{"version":1,"subnets":[{"prefix":"0.0.0.0/0"}]}`:  "0.0.0.0/0 is not a subnet",
 		`{"version":1,"subnets":[{"prefix":"10.0.0.1/8"}]}`: "10.0.0.1/8 is not a subnet",
 		`{"version":1,"subnets":[{}]}`:                      "is not a subnet",
@@ -56,7 +56,7 @@ func TestBadFileIsReplacedUnlessItIsNewer(t *testing.T) {
 		wantError(t, err, want)
 		g.Add(prefix("10.1.0.0/24"), "a")
 		must(t, g.Save())
-		if _, err := open(path); (err != nil) != (want == "a later release") {
+		if _, err := open(path); (err != nil) != (want == "needs a newer sheaf") {
 			t.Errorf("%s, after saving: %v", text, err)
 		}
 	}

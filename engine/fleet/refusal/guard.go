@@ -29,6 +29,7 @@ import (
 	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
 	"sheaf/internal/base/prefixtable"
+	"sheaf/internal/base/versioned"
 )
 
 const (
@@ -105,7 +106,7 @@ func (s *subnet) inUse() bool { return s.routed || s.pool }
 func Open(path string, log *slog.Logger) (*Guard, error) {
 	g := &Guard{log: log, limit: maxUnused, path: path, changed: make(chan struct{}, 1)}
 	err := g.load()
-	if errors.Is(err, errNewer) {
+	if errors.Is(err, versioned.ErrNewer) {
 		g.path = "" // The later release must find its file again.
 	}
 	return g, err

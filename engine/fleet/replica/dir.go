@@ -16,7 +16,6 @@ package replica
 
 import (
 	"crypto/rand"
-	"encoding/json"
 	"io"
 	"os"
 	"path/filepath"
@@ -24,8 +23,8 @@ import (
 	"strings"
 
 	"sheaf/engine/config"
-	"sheaf/internal/base/boundedfile"
 	"sheaf/internal/base/durable"
+	"sheaf/internal/base/versioned"
 )
 
 // A Dir is the path of a hub's directory of invitations. It is empty for a gateway that enrols no sites.
@@ -75,9 +74,11 @@ const (
 	maxListed = 1024
 )
 
+var noteFormat = versioned.Format{Version: noteVersion, MaxSize: maxNoteSize}
+
 // A note is the content of a heartbeat, a request to reload or a list of arrivals.
 type note struct {
-	Version int `json:"version"`
+	versioned.Version `json:"version"`
 	// Nonce differs with each write.
 	Nonce string `json:"nonce"`
 	// Digest is the SHA-256 of the configuration that a request is for.
@@ -89,19 +90,13 @@ type note struct {
 
 // readNote returns the zero note if the file is missing or invalid.
 func readNote(path string) note {
-	b, err := boundedfile.Read(path, maxNoteSize)
-	if err != nil {
-		return note{}
-	}
-	return parseNote(b)
+	n, _ := noteFormat.Read(path, parseNote)
+	return n
 }
 
-func parseNote(b []byte) note {
-	var n note
-	if json.Unmarshal(b, &n) != nil || n.Version != noteVersion {
-		return note{}
-	}
-	return n
+func parseNote(b []byte) (n note, err error) {
+	err = noteFormat.Unmarshal(b, &n)
+	return n, err
 }
 
 func writeNote(path string, n note) error {
@@ -110,9 +105,8 @@ func writeNote(path string, n note) error {
 		return err
 	}
 	defer dir.Close()
-	n.Version = noteVersion
 	n.Nonce = rand.Text()
-	b, _ := json.Marshal(n) // This type cannot fail.
+	b, _ := noteFormat.Marshal(&n) // This type cannot fail.
 	return durable.ReplaceIn(dir, filepath.Base(path), b, func(f *os.File) error {
 		return durable.InheritOwner(dir, f.Chown)
 	})

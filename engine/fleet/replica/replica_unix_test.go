@@ -269,7 +269,7 @@ func FuzzNote(f *testing.F) {
 	f.Add([]byte(`{"version":1,"nonce":"A","sites":["a"]}`))
 	f.Add([]byte(`{"version":2,"nonce":"A"}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if n := parseNote(b); n.Version != noteVersion && (n.Nonce != "" || n.Sites != nil) {
+		if n, err := parseNote(b); err == nil && n.Version != noteVersion {
 			t.Errorf("got %+v", n)
 		}
 	})

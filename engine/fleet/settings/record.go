@@ -1,30 +1,27 @@
 package settings
 
 import (
-	"encoding/json"
 	"errors"
-	"fmt"
 	"io/fs"
 	"net/netip"
 	"path/filepath"
 	"slices"
 
 	"sheaf/engine/config"
-	"sheaf/internal/base/boundedfile"
 	"sheaf/internal/base/durable"
+	"sheaf/internal/base/versioned"
 	"sheaf/tunnel"
 )
 
-const (
-	recordVersion = 1
-	// maxRecord has room for two documents in which every byte is escaped.
-	maxRecord = 1 << 20
-)
+// recordFormat has room for two documents in which every byte is escaped.
+var recordFormat = versioned.Format{
+	Version: 1, Layout: versioned.Line, MaxSize: 1 << 20, DirMode: 0o755, Permit: durable.Public,
+}
 
 // A record is the file in which a site keeps its hub's settings. The documents are strings, so that
 // their hashes do not change.
 type record struct {
-	Version int `json:"version"`
+	versioned.Version `json:"version"`
 	// Local is the hash of the hubs in the site's own file when the record was written.
 	Local string `json:"local"`
 	// File lists those hubs, and Learned what the site knows better. A record may lack both.
@@ -60,23 +57,16 @@ func recordPath(c *config.Config) string {
 }
 
 // loadRecord returns the zero record if there is no file.
-func loadRecord(path string) (r record, err error) {
-	b, err := boundedfile.Read(path, maxRecord)
+func loadRecord(path string) (record, error) {
+	r, err := recordFormat.Read(path, parseRecord)
 	if errors.Is(err, fs.ErrNotExist) {
 		return record{}, nil
-	} else if err != nil {
-		return record{}, err
 	}
-	if r, err = parseRecord(b); err != nil {
-		return record{}, fmt.Errorf("%s: %w", path, err)
-	}
-	return r, nil
+	return r, err
 }
 
 func parseRecord(b []byte) (r record, err error) {
-	if err = json.Unmarshal(b, &r); r.Version != recordVersion && (err == nil || r.Version != 0) {
-		return record{}, fmt.Errorf("it has format %d, and this release reads format %d", r.Version, recordVersion)
-	} else if err != nil {
+	if err := recordFormat.Unmarshal(b, &r); err != nil {
 		return record{}, err
 	}
 	good, err := documentOf(r.Good).decode()
@@ -125,11 +115,7 @@ func (r record) save(path string) error {
 	if path == "" {
 		return errors.New("the gateway has no state directory: set state_file")
 	}
-	if err := durable.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return err
-	}
-	b, _ := json.Marshal(r) // This type cannot fail.
-	return durable.Replace(path, append(b, '\n'), durable.Public)
+	return recordFormat.Write(path, &r)
 }
 
 func documentOf(text string) *Document {

@@ -424,7 +424,7 @@ func (s *Site) observe() (o observation) {
 func (s *Site) record() record {
 	m := &s.machine
 	file := fileHubs(s.local)
-	r := record{Version: recordVersion, Local: file.hash(), Source: m.source, Good: textOf(m.good), Routes: s.accepted}
+	r := record{Local: file.hash(), Source: m.source, Good: textOf(m.good), Routes: s.accepted}
 	if s.learned != nil {
 		r.File = file
 		r.Learned = s.learned

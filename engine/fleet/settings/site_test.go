@@ -89,7 +89,7 @@ func TestStoredRecords(t *testing.T) {
 	for text, want := range map[string]string{
 		recordFormat1:                        "7ms no answer <nil>",
 		recordFormat1[:40]:                   "5ms  PATH: unexpected end of JSON input",
-		`{"version":2,"good":5}`:             "5ms  PATH: it has format 2, and this release reads format 1",
+		`{"version":2,"good":5}`:             "5ms  PATH: format version 2 needs a newer sheaf; this one reads up to version 1",
 		`{"version":1,"good":"{\"key\":1}"}`: "5ms  PATH: the settings have format 0, and this release reads format 1: upgrade the site",
 	} {
 		dir := t.TempDir()

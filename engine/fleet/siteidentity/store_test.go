@@ -137,7 +137,7 @@ func TestFormat(t *testing.T) {
 		t.Errorf("an invalid key gives %v", err)
 	}
 	for text, want := range map[string]string{
-		`{"version":2,"identities":7}`:  "upgrade sheaf",
+		`{"version":2,"identities":7}`:  "version 2 needs a newer sheaf",
 		`{"version":1,"ident`:           "damaged",
 		"":                              "damaged",
 		`{"version":1,"identities":[]}`: "damaged",

@@ -1,16 +1,15 @@
 package forwarding
 
 import (
-	"encoding/json"
 	"path/filepath"
 	"slices"
 
 	"sheaf/engine/config"
-	"sheaf/internal/base/boundedfile"
 	"sheaf/internal/base/durable"
+	"sheaf/internal/base/versioned"
 )
 
-const recordVersion = 1
+var recordFormat = versioned.Format{Version: 1, MaxSize: MaxFileSize}
 
 // RecordPath returns the file below root in which a gateway notes what it has done. A reboot deletes that file, as it resets
 // the settings.
@@ -21,7 +20,7 @@ func RecordPath(root, tunnel string) string {
 // A record is what a [Keeper] cannot read from the host, and therefore passes on to the gateway's next run.
 // Both lists hold the names of settings.
 type record struct {
-	Version int `json:"version"`
+	versioned.Version `json:"version"`
 	// Opened has the settings without a line that a Keeper has turned on.
 	Opened []string `json:"opened"`
 	// Uplinks stands for the interfaces that have had a default route since they got an address.
@@ -29,13 +28,15 @@ type record struct {
 }
 
 // readRecord returns an empty record if the file is missing, damaged or of another version.
-func readRecord(path string) (r record) {
-	text, _ := boundedfile.Read(path, MaxFileSize)
-	if json.Unmarshal(text, &r) != nil || r.Version != recordVersion {
-		return record{}
-	}
-	r.Opened = slices.DeleteFunc(r.Opened, func(s string) bool { return InterfaceOf(s) == "" })
+func readRecord(path string) record {
+	r, _ := recordFormat.Read(path, parseRecord)
 	return r
+}
+
+func parseRecord(text []byte) (r record, err error) {
+	err = recordFormat.Unmarshal(text, &r)
+	r.Opened = slices.DeleteFunc(r.Opened, func(s string) bool { return InterfaceOf(s) == "" })
+	return r, err
 }
 
 func (r record) equal(other record) bool {
@@ -43,8 +44,7 @@ func (r record) equal(other record) bool {
 }
 
 func (r record) write(path string) error {
-	r.Version = recordVersion
-	text, err := json.Marshal(r)
+	text, err := recordFormat.Marshal(&r)
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,8 @@ import (
 	"net/netip"
 	"os"
 	"time"
+
+	"sheaf/internal/base/versioned"
 )
 
 const (
@@ -20,7 +22,7 @@ const (
 
 // A State is all that a gateway leaves to its next process.
 type State struct {
-	Version int
+	Version versioned.Version
 	SavedAt time.Time
 	// Site is nil unless the gateway can steer adopted servers.
 	Site *Site
@@ -89,10 +91,10 @@ func Pack(s *State, now time.Time) (_ *Handover, err error) {
 func Unpack(h *Handover, now time.Time) (*State, error) {
 	s := new(State)
 	err := json.Unmarshal(h.State, s, options)
-	switch {
-	case s.Version != Version && s.Version != 0:
-		return nil, fmt.Errorf("the state has version %d, but this program reads version %d", s.Version, Version)
-	case err != nil || s.Version == 0:
+	switch versionErr := s.Version.Check(Version); {
+	case errors.Is(versionErr, versioned.ErrNewer):
+		return nil, fmt.Errorf("the state's %w", versionErr)
+	case err != nil || versionErr != nil:
 		return nil, errDamaged // The decoder's error could quote a secret.
 	case now.Sub(s.SavedAt).Abs() > MaxAge:
 		return nil, fmt.Errorf("the state is %v old, and the limit is %v", now.Sub(s.SavedAt).Round(time.Second), MaxAge)

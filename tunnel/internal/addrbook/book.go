@@ -4,21 +4,18 @@ package addrbook
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"io/fs"
 	"log/slog"
 	"maps"
 	"net/netip"
-	"path/filepath"
 	"sync"
 	"time"
 
 	"golang.org/x/time/rate"
 
 	"sheaf/internal/base/boundedfile"
-	"sheaf/internal/base/durable"
+	"sheaf/internal/base/versioned"
 )
 
 const (
@@ -37,6 +34,8 @@ const (
 	writeInterval = 10 * time.Minute
 )
 
+var fileFormat = versioned.Format{Version: version, Layout: versioned.Line, DirMode: 0o700}
+
 // An Entry is the address at which a peer last authenticated.
 type Entry struct {
 	Remote netip.AddrPort `json:"remote"`
@@ -47,8 +46,8 @@ type Entry struct {
 }
 
 type file struct {
-	Version int              `json:"version"`
-	Peers   map[string]Entry `json:"peers"`
+	versioned.Version `json:"version"`
+	Peers             map[string]Entry `json:"peers"`
 }
 
 // A Book maps peer names to entries. Its file is only a cache, so failures to read or write
@@ -83,11 +82,8 @@ func Open(path string, log *slog.Logger) *Book {
 
 func (b *Book) parse(data []byte) error {
 	var f file
-	if err := json.Unmarshal(data, &f); err != nil {
+	if err := fileFormat.Unmarshal(data, &f); err != nil {
 		return err
-	}
-	if f.Version != version {
-		return fmt.Errorf("it has format version %d, and this program reads version %d", f.Version, version)
 	}
 	maps.Copy(b.entries, f.Peers)
 	return nil
@@ -174,12 +170,5 @@ func (b *Book) save(configured func(string) bool) error {
 		return nil
 	}
 	maps.DeleteFunc(entries, func(peer string, _ Entry) bool { return !configured(peer) })
-	data, err := json.Marshal(file{version, entries})
-	if err != nil {
-		return err
-	}
-	if err := durable.MkdirAll(filepath.Dir(b.path), 0o700); err != nil {
-		return err
-	}
-	return durable.Replace(b.path, append(data, '\n'), nil)
+	return fileFormat.Write(b.path, &file{Peers: entries})
 }
