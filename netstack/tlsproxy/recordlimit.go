@@ -1,7 +1,5 @@
 package tlsproxy
 
-import "golang.org/x/crypto/cryptobyte"
-
 // HandshakeRecord is the first byte of a ClientHello, as of every handshake record (RFC 8446 section 5.1).
 const HandshakeRecord = 22
 
@@ -22,9 +20,7 @@ const (
 // of its stream. crypto/tls neither implements these extensions nor exposes their values.
 func RecordLimit(stream []byte) int {
 	limit := MaxRecordContent
-	var kind uint16
-	var value cryptobyte.String
-	for rest := helloExtensions(stream); rest.ReadUint16(&kind) && rest.ReadUint16LengthPrefixed(&value); {
+	for kind, value := range helloExtensions(joinHandshake(stream)) {
 		var size uint16
 		switch {
 		case kind == extensionMaxFragmentLength && len(value) == 1 && 1 <= value[0] && value[0] <= 4:
@@ -36,24 +32,12 @@ func RecordLimit(stream []byte) int {
 	return limit
 }
 
-// helloExtensions returns the extensions of a ClientHello, which may span records, or nil.
-func helloExtensions(stream cryptobyte.String) cryptobyte.String {
-	var hello, field cryptobyte.String
-	var kind uint8
-	for stream.ReadUint8(&kind) && kind == HandshakeRecord && stream.Skip(2) && stream.ReadUint16LengthPrefixed(&field) {
-		hello = append(hello, field...)
+// joinHandshake returns the content of the whole handshake records with which a stream begins. A ClientHello may span
+// several of them.
+func joinHandshake(stream []byte) (messages []byte) {
+	for size := recordSize(stream); size <= len(stream) && stream[0] == HandshakeRecord; size = recordSize(stream) {
+		messages = append(messages, stream[recordHeaderSize:size]...)
+		stream = stream[size:]
 	}
-	const headerVersionRandom = 4 + 2 + 32
-	if hello.Skip(headerVersionRandom) && skipToExtensions(&hello) && hello.ReadUint16LengthPrefixed(&field) {
-		return field
-	}
-	return nil
-}
-
-// skipToExtensions skips the session ID, the cipher suites and the compression methods of a ClientHello.
-func skipToExtensions(hello *cryptobyte.String) bool {
-	var field cryptobyte.String
-	return hello.ReadUint8LengthPrefixed(&field) &&
-		hello.ReadUint16LengthPrefixed(&field) &&
-		hello.ReadUint8LengthPrefixed(&field)
+	return messages
 }

@@ -13,21 +13,10 @@ const (
 // if it finds none. The record may be cut off after the name, because a ClientHello with an ML-KEM key
 // share is longer than a TCP segment. The name is not validated.
 func ServerName(record []byte) string {
-	const (
-		recordHeader        = 5
-		lengthVersionRandom = 3 + 2 + 32
-	)
-	if len(record) <= recordHeader || record[0] != HandshakeRecord || record[recordHeader] != typeClientHello {
+	if len(record) <= recordHeaderSize || record[0] != HandshakeRecord || record[recordHeaderSize] != typeClientHello {
 		return ""
 	}
-	rest := cryptobyte.String(record[recordHeader+1:])
-	hasExtensions := rest.Skip(lengthVersionRandom) && skipToExtensions(&rest) && rest.Skip(2)
-	if !hasExtensions {
-		return ""
-	}
-	var kind uint16
-	var value cryptobyte.String
-	for rest.ReadUint16(&kind) && rest.ReadUint16LengthPrefixed(&value) {
+	for kind, value := range helloExtensions(record[recordHeaderSize:]) {
 		if kind == extensionServerName {
 			return firstHostName(value)
 		}

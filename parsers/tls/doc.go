@@ -1,10 +1,11 @@
 // Package tls finds the records of TLS 1.0 to 1.3. This distinguishes encrypted flows from unrecognised ones, and
 // saves the codec from searching ciphertext for matches.
 //
-// parseHeader reads the five-byte record header. These interfaces build on it:
+// These interfaces build on the five-byte record header:
 //
 //   - Scanner finds records on the data path. It handles any split across segments and buffers at most one
 //     record header.
+//   - HeaderScanner yields the headers alone, unchecked, for callers with rules of their own.
 //   - Parse returns a record and the position of its fragment, for tools and tests.
 //   - ClientRandom and ServerHello return what decryption needs: the connection's identifier in a key log, and
 //     its cipher suite.

@@ -70,4 +70,4 @@ func isHello(b []byte, typ byte, least int) bool {
 }
 
 // recordEnd returns the total size of the record at the start of b.
-func recordEnd(b []byte) int { return headerSize + int(binary.BigEndian.Uint16(b[3:])) }
+func recordEnd(b []byte) int { return headerSize + Header(b).FragmentLen() }

@@ -8,6 +8,7 @@ import (
 	"sheaf/engine/observe/reply"
 	"sheaf/parsers"
 	"sheaf/parsers/resp"
+	"sheaf/parsers/tls"
 )
 
 // An exchange is what the hosts' bytes show of a connection whose login cannot be read.
@@ -101,7 +102,7 @@ func (e *exchange) isRefusedCheck() bool {
 // hasClientGoneOn reports whether the client has sent more than a close after the server's last answer. A client that is
 // refused stops there.
 func (c *conn) hasClientGoneOn() bool {
-	const alert12 = recordHeader + 8 + 2 + 16 // This is an alert with AES-GCM (RFC 5288 section 3).
+	const alert12 = tls.HeadLen + 8 + 2 + 16 // This is an alert with AES-GCM (RFC 5288 section 3).
 	if c.transport == TLS {
 		return c.exchange.unanswered > alert12
 	}

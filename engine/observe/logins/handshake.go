@@ -1,7 +1,6 @@
 package logins
 
 import (
-	"encoding/binary"
 	"time"
 
 	"sheaf/parsers/tls"
@@ -11,7 +10,6 @@ import (
 // certificate only in the client's second flight, so its hello does not show that it accepts the client.
 
 const (
-	recordHeader = 5
 	// hiddenAlert is the length of an alert in TLS 1.3 (RFC 8446 section 5.2). No answer to a login is that short.
 	hiddenAlert = 2 + 1 + 16
 	// handshakeTime is how long after the client's hello a close can still belong to the handshake.
@@ -28,16 +26,15 @@ func recordType(b []byte) tls.Name {
 
 // indexOfAlert returns the offset of the first alert among the TLS records with which b begins, or -1.
 func indexOfAlert(b []byte) int {
-	for at := 0; at+recordHeader <= len(b); {
-		name := recordType(b[at:])
-		length := int(binary.BigEndian.Uint16(b[at+3:]))
+	var headers tls.HeaderScanner
+	for end, h := range headers.Scan(b) {
+		name := recordType(h[:])
 		if name == 0 {
 			break
 		}
-		if name == tls.Alert || (name == tls.ApplicationData && length == hiddenAlert) {
-			return at
+		if name == tls.Alert || (name == tls.ApplicationData && h.FragmentLen() == hiddenAlert) {
+			return end - tls.HeadLen
 		}
-		at += recordHeader + length
 	}
 	return -1
 }

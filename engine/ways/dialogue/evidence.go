@@ -44,7 +44,7 @@ func (e Evidence) Resembles(refusal Evidence) bool {
 type witness struct {
 	Evidence
 	// headers follows the server's records. hasMessage is set once the server has sent data after the handshake.
-	headers    headerScanner
+	headers    tls.HeaderScanner
 	hasMessage bool
 }
 
@@ -66,7 +66,8 @@ func (d *dialogue) witnessRefusal(size int) {
 // witnessAnswer processes the server's TLS records, which are borrowed for the call.
 func (d *dialogue) witnessAnswer(b []byte) {
 	w := &d.witness
-	for name, length := range w.headers.scan(b) {
+	for _, h := range w.headers.Scan(b) {
+		name, length := h.Name(), h.FragmentLen()
 		switch isAlert := isNotice(name, length); {
 		case d.stage == handshaking, isAlert && d.mayHaveLeft:
 		case isAlert && !w.hasMessage: // TLS 1.3 refuses a client's certificate only now (RFC 8446 section 4.4.2.4).

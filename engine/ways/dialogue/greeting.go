@@ -96,8 +96,7 @@ func scanGreeting(b []byte) (_ Greeting, isUnfinished bool) {
 func MayBeTLS(b []byte) bool {
 	// The record's type and major version come first, and the message's type follows the record's header (RFC 8446
 	// sections 5.1 and 4).
-	const typeOffset = 5
-	return startsLike(b, "\x16\x03") && startsLike(b[min(len(b), typeOffset):], "\x01")
+	return startsLike(b, "\x16\x03") && startsLike(b[min(len(b), tls.HeadLen):], "\x01")
 }
 
 // scanClientHello accepts the handshake records of a client's first flight. Early data has another type (RFC 8446
@@ -105,11 +104,10 @@ func MayBeTLS(b []byte) bool {
 func scanClientHello(b []byte) (length int) {
 	// RFC 8446 sections 5.1 and 4.
 	const (
-		typeOffset    = 5
 		clientHello   = 1
 		messageHeader = 4
 	)
-	if len(b) > typeOffset && b[typeOffset] != clientHello {
+	if len(b) > tls.HeadLen && b[tls.HeadLen] != clientHello {
 		return 0
 	}
 	missing := 0 // The message can span several records (RFC 8446 section 5.1).

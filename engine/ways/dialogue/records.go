@@ -1,7 +1,6 @@
 package dialogue
 
 import (
-	"encoding/binary"
 	"iter"
 
 	"sheaf/engine/observe/reply"
@@ -9,7 +8,6 @@ import (
 )
 
 const (
-	headerLength = 5
 	// maxNotice is the length of an alert in TLS 1.3 (RFC 8446 section 5.2). A ping of MQTT is as long.
 	maxNotice = 2 + 1 + 16
 	// maxFinished is the longest Finished of TLS 1.2. A second ClientHello is longer.
@@ -41,39 +39,9 @@ type record struct {
 	length int
 }
 
-// A headerScanner finds the record headers in one direction of a connection, however its bytes are split.
-type headerScanner struct {
-	header [headerLength]byte
-	// filled counts the bytes of header that have arrived. left counts the bytes of the
-	// current record's body that have not.
-	filled, left int
-}
-
-// scan yields the type and length of each record whose header ends in b, which is borrowed for the call.
-func (s *headerScanner) scan(b []byte) iter.Seq2[tls.Name, int] {
-	return func(yield func(tls.Name, int) bool) {
-		for len(b) > s.left {
-			b = b[s.left:]
-			s.left = 0
-			n := copy(s.header[s.filled:], b)
-			b = b[n:]
-			s.filled += n
-			if s.filled < headerLength {
-				return
-			}
-			s.filled = 0
-			s.left = int(binary.BigEndian.Uint16(s.header[3:]))
-			if !yield(tls.Name(s.header[0]), s.left) {
-				return
-			}
-		}
-		s.left -= len(b)
-	}
-}
-
 // A recordScanner follows the records of a client.
 type recordScanner struct {
-	headers headerScanner
+	headers tls.HeaderScanner
 	// hasChangedCipher is set after a ChangeCipherSpec.
 	hasChangedCipher bool
 	// finished is the length of the record that has ended the client's handshake, or zero.
@@ -88,8 +56,9 @@ type recordScanner struct {
 // scan yields each record whose header ends in b, which is borrowed for the call.
 func (s *recordScanner) scan(b []byte) iter.Seq[record] {
 	return func(yield func(record) bool) {
-		for name, length := range s.headers.scan(b) {
-			if !yield(record{s.classify(name, length), length}) {
+		for _, h := range s.headers.Scan(b) {
+			length := h.FragmentLen()
+			if !yield(record{s.classify(h.Name(), length), length}) {
 				return
 			}
 		}
@@ -159,12 +128,14 @@ func (s *recordScanner) mayBeGoodbye(length int) bool {
 // hasShortMessage reports whether a server's records include one that is longer than an alert,
 // and short enough for a refusal.
 func hasShortMessage(b []byte) bool {
-	for len(b) >= headerLength && tls.Name(b[0]) == tls.ApplicationData {
-		length := int(binary.BigEndian.Uint16(b[3:]))
-		if length > maxNotice && length <= maxRefusal {
+	var headers tls.HeaderScanner
+	for _, h := range headers.Scan(b) {
+		if h.Name() != tls.ApplicationData {
+			break
+		}
+		if length := h.FragmentLen(); length > maxNotice && length <= maxRefusal {
 			return true
 		}
-		b = b[min(headerLength+length, len(b)):]
 	}
 	return false
 }

@@ -6,6 +6,8 @@
 // Limitations: padding hides the sizes. Without the handshake, the cipher's overhead is a guess.
 package tlsshape
 
+import "sheaf/parsers/tls"
+
 // An End is one of a connection's two hosts.
 type End int
 
@@ -86,7 +88,7 @@ func (c *Conn) Add(from End, gap int, payload []byte) []Write {
 	c.records = reader.read(reader.skip(c.records[:0], gap), payload)
 	c.writes = c.writes[:0]
 	for _, r := range c.records {
-		if c.followHandshake(from, r) || r.kind != typeData {
+		if c.followHandshake(from, r) || r.kind != tls.ApplicationData {
 			continue
 		}
 		w := Write{Size: r.length - c.overhead, length: r.length}
@@ -122,7 +124,7 @@ func (c *Conn) followHandshake(from End, r record) bool {
 
 // inferOverhead assumes that the shortest record so far is a ping or an acknowledgement, if its length permits.
 func (c *Conn) inferOverhead(r record) {
-	if r.kind != typeData || r.length >= c.shortest || r.length < overheadChaCha+PingSize {
+	if r.kind != tls.ApplicationData || r.length >= c.shortest || r.length < overheadChaCha+PingSize {
 		return
 	}
 	c.shortest = r.length

@@ -1,5 +1,7 @@
 package tlsshape
 
+import "sheaf/parsers/tls"
+
 // These describe the records of a TLS handshake. The sizes are those of the plaintext.
 const (
 	// overhead13 is what TLS 1.3 adds to a record's plaintext: the content type and the tag.
@@ -43,20 +45,20 @@ func (h *handshake) add(from End, r record) bool {
 	switch {
 	case h.hasEnded():
 		return false
-	case r.kind == typeChangeCipherSpec:
+	case r.kind == tls.ChangeCipherSpec:
 		h.changedCipher[from] = true
-	case r.kind == typeHandshake && from == Client && h.changedCipher[Client] &&
+	case r.kind == tls.Handshake && from == Client && h.changedCipher[Client] &&
 		r.length > finished12 && r.length <= maxFinished12:
 		// In TLS 1.2, the server finishes first only if it resumes a session (RFC 5246 section 7.3).
 		h.isFull = !h.changedCipher[Server]
 		h.overhead = r.length - finished12
-	case r.kind == typeData && from == Server:
+	case r.kind == tls.ApplicationData && from == Server:
 		h.addFromServer(r)
-	case r.kind == typeData && h.serverReplied:
+	case r.kind == tls.ApplicationData && h.serverReplied:
 		// The client has put its whole flight into one record, or has padded it.
 		h.overhead = overhead13
 		return false
-	case r.kind == typeData:
+	case r.kind == tls.ApplicationData:
 		h.encrypted[Client]++
 		if isFinished13(r) || h.encrypted[Client] == maxClientFlight {
 			h.overhead = overhead13

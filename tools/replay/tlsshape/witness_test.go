@@ -6,10 +6,12 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"sheaf/parsers/tls"
 )
 
 func dataRecord(length int) []byte {
-	return append(binary.BigEndian.AppendUint16([]byte{typeData, 3, 3}, uint16(length)), make([]byte, length)...)
+	return append(binary.BigEndian.AppendUint16([]byte{byte(tls.ApplicationData), 3, 3}, uint16(length)), make([]byte, length)...)
 }
 
 // evidenceOf repeats a script on a connection that is under way. ">9" is a write of 9 bytes from the client, and "<9" one
