@@ -2,10 +2,7 @@
 
 package netstack
 
-import (
-	"context"
-	"time"
-)
+import "time"
 
 // A backoff spaces a Forwarder's attempts by pauses that double from firstProbe to lastProbe. The zero value is ready
 // to use.
@@ -18,13 +15,3 @@ func (b *backoff) next() time.Duration {
 }
 
 func (b *backoff) reset() { b.pause = 0 }
-
-// sleepUnlessDone waits for d, and reports false if ctx ends first.
-func sleepUnlessDone(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"sheaf/internal/base/lifecycle"
 )
 
 // A laneTable holds a peer's lanes, and hands them to the callers of [Peer.Lane]. The peer's mutex
@@ -239,6 +241,6 @@ func (lt *laneTable) toDial() Class {
 // notifyPath tells the lanes that their path has changed. It does not need mu.
 func (lt *laneTable) notifyPath() {
 	for _, c := range lt.pathChanged {
-		notify(c)
+		lifecycle.Signal(c)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"sheaf/internal/base/lifecycle"
 	"sheaf/internal/base/system"
 	"sheaf/tunnel/internal/socket"
 )
@@ -118,7 +119,7 @@ func (s *tcpStream) Write(p []byte) (n int, err error) {
 		if k := min(len(p)-n, socket.MaxUnsent-len(s.buf)); k > 0 && begun {
 			s.buf = append(s.buf, p[n:n+k]...)
 			n += k
-			notify(s.work)
+			lifecycle.Signal(s.work)
 		}
 		if n == len(p) && len(s.buf)+s.sending <= limit {
 			return n, nil
@@ -257,7 +258,7 @@ func (s *tcpStream) stop(err error) {
 		s.err = err
 	}
 	s.wakeWriters()
-	notify(s.work)
+	lifecycle.Signal(s.work)
 }
 
 // close makes pump send the remaining data and close the connection. TCP cannot
@@ -270,7 +271,7 @@ func (s *tcpStream) close(Reason) error {
 	s.tcp.SetReadDeadline(time.Now()) // This unblocks Read.
 	s.tcp.SetWriteDeadline(time.Now().Add(s.lingerTime()))
 	s.wakeWriters()
-	notify(s.work)
+	lifecycle.Signal(s.work)
 	return nil
 }
 

@@ -32,10 +32,3 @@ func (p *Peer) await(ctx context.Context, event <-chan struct{}) {
 	case <-ctx.Done():
 	}
 }
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}

@@ -7,6 +7,7 @@ import (
 
 	"sheaf/engine/split/keepalive"
 	"sheaf/engine/split/stream"
+	"sheaf/internal/base/lifecycle"
 )
 
 // This file carries the questions that a site asks before a stream's first byte, and its hub's answers.
@@ -43,7 +44,7 @@ func (l Leg) ReportHandshake(report []byte) {
 }
 
 // Interrupt makes the current or the next call of WaitRead return.
-func (l Leg) Interrupt() { signal(l.readable) }
+func (l Leg) Interrupt() { lifecycle.Signal(l.readable) }
 
 // NextQuestion waits for the peer's next question, which the caller owns. It returns nil if the stream's bytes come
 // first, and an error if the stream or ctx ends first.

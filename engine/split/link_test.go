@@ -18,6 +18,7 @@ import (
 	"sheaf/engine/packet/prefixmap"
 	"sheaf/engine/split/hold"
 	"sheaf/engine/split/hosttcp"
+	"sheaf/internal/base/lifecycle"
 	"sheaf/netstack"
 	"sheaf/parsers/builtin"
 )
@@ -115,8 +116,8 @@ func (l *link) up() {
 	toSite, toHub := make(chan frame, 1000), make(chan frame, 1000)
 	siteWake, hubWake := make(chan struct{}, 1), make(chan struct{}, 1)
 	siteOffer, hubOffer := l.site.Offer(), l.hub.Offer()
-	l.site.Begin(hubOffer, func() { signal(siteWake) }, func(error) { cancel() })
-	l.hub.Begin(siteOffer, func() { signal(hubWake) }, func(error) { cancel() })
+	l.site.Begin(hubOffer, func() { lifecycle.Signal(siteWake) }, func(error) { cancel() })
+	l.hub.Begin(siteOffer, func() { lifecycle.Signal(hubWake) }, func(error) { cancel() })
 	site, hub := l.site.Peer, l.hub.Peer
 	ends.Go(func() { l.run(ctx, site, siteWake, toSite, toHub) })
 	ends.Go(func() { l.run(ctx, hub, hubWake, toHub, toSite) })

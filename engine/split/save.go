@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"sheaf/internal/base/carryover"
+	"sheaf/internal/base/lifecycle"
 	"sheaf/netstack"
 )
 
@@ -38,8 +39,8 @@ func (p connPart) Freeze(parked func()) {
 	defer c.peer.mu.Unlock()
 	c.frozen.Store(&frozenConn{netstack.NewFrozen(parked), make(chan struct{})})
 	c.core.Pause()
-	signal(c.readable)
-	signal(c.writable)
+	lifecycle.Signal(c.readable)
+	lifecycle.Signal(c.writable)
 }
 
 // unpark makes the reader of a frozen connection return. The caller holds the peer's lock.

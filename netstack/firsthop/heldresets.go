@@ -10,6 +10,7 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
+	"sheaf/internal/base/lifecycle"
 	"sheaf/parsers/ip"
 )
 
@@ -61,7 +62,7 @@ func (r *heldResets) add(h *ip.Header) bool {
 		r.segments = make(map[connection][]byte)
 	}
 	r.segments[key] = slices.Clone(h.Packet)
-	signal(r.added)
+	lifecycle.Signal(r.added)
 	return true
 }
 
@@ -72,7 +73,7 @@ func (r *heldResets) release(send func(guest netip.Addr, segment []byte) bool) {
 	sent := 0
 	for key, segment := range r.segments {
 		if sent == heldBurst || !send(key.guest.Addr(), segment) {
-			signal(r.added)
+			lifecycle.Signal(r.added)
 			return
 		}
 		delete(r.segments, key)
@@ -110,12 +111,4 @@ func (p *port) sendHeld(guest netip.Addr, segment []byte) bool {
 		p.enqueue(id, segment, &p.own)
 	}
 	return true
-}
-
-// signal wakes the receiver of a channel with one slot, and never blocks.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

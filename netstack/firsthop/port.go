@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"sheaf/internal/base/lifecycle"
 	"sheaf/netstack"
 	"sheaf/netstack/link"
 	"sheaf/parsers/ip"
@@ -121,7 +122,7 @@ func (p *port) publish() {
 	if p.macState != macConfigured || p.lease.IsValid() {
 		p.record.MAC = p.mac
 	}
-	signal(p.router.rebound)
+	lifecycle.Signal(p.router.rebound)
 	id := &identity{
 		mac:       p.mac,
 		known:     p.known,

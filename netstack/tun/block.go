@@ -11,6 +11,8 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"sheaf/internal/base/lifecycle"
 )
 
 // A block rejects the TCP connections from some sources to one server while they are not steered. It is to a steered
@@ -67,7 +69,7 @@ func (t *Interface) Block(blocks Blocks) error {
 	maps.Copy(t.blocks, blocks)
 	err := t.applyBlocks()
 	if err != nil {
-		signal(t.failed)
+		lifecycle.Signal(t.failed)
 	}
 	return err
 }

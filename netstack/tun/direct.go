@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"sheaf/internal/base/carryover"
+	"sheaf/internal/base/lifecycle"
 )
 
 // The gateway's own connections to a steered server must not be steered. A socket that is bound to the uplink's
@@ -184,7 +185,7 @@ func (t *Interface) setDirectRules(server netip.AddrPort, direct directRules) er
 	t.steered[server] = t.steered[server].with(direct, server)
 	err := t.applySteering()
 	if err != nil {
-		signal(t.failed)
+		lifecycle.Signal(t.failed)
 	}
 	return err
 }

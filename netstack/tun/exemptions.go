@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"sheaf/internal/base/lifecycle"
 	"sheaf/internal/base/prefixtable"
 	"sheaf/parsers/ip"
 )
@@ -93,7 +94,7 @@ func (t *Interface) Looped(h *ip.Header, isOwn func(netip.Addr) bool) bool {
 	for _, e := range *guarded {
 		if e.Proto == h.Proto && matches(e.Local, h.Src(), src) && matches(e.Remote, h.Dst(), dst) && isOwn(h.Src()) {
 			t.exempt.roaming.Store(true)
-			signal(t.exempt.stale)
+			lifecycle.Signal(t.exempt.stale)
 			return true
 		}
 	}

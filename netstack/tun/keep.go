@@ -13,6 +13,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"sheaf/internal/base/lifecycle"
 )
 
 // Keep restores the link state, addresses and routes until Close. Network managers flush
@@ -27,7 +29,7 @@ func (t *Interface) Keep(report func(Repair)) {
 	go watchNetlink(t.events, changed, func(m syscall.NetlinkMessage) bool {
 		t.policy.invalidate()
 		if t.concernsBypass(m) {
-			signal(t.exempt.stale)
+			lifecycle.Signal(t.exempt.stale)
 		}
 		return t.concerns(m)
 	})
@@ -54,7 +56,7 @@ func (t *Interface) Keep(report func(Repair)) {
 			if !ok {
 				return
 			}
-			signal(t.exempt.stale) // Messages may have been lost.
+			lifecycle.Signal(t.exempt.stale) // Messages may have been lost.
 			t.policy.invalidate()
 			arm()
 		case <-t.failed:
@@ -106,14 +108,6 @@ func (p *backoff) delay(now time.Time) time.Duration {
 func (p *backoff) repaired(now time.Time) {
 	p.pause = min(max(2*p.pause, firstPause), lastPause)
 	p.last = now
-}
-
-// signal wakes the receiver of a buffered channel without waiting for it.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // repeatWhenStale calls update after each signal on stale, until done is closed. It rests in between for at least

@@ -13,6 +13,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"sheaf/internal/base/lifecycle"
 )
 
 // The kernel keeps an interface, with its addresses, routes and queue of packets, for as long as any descriptor of it
@@ -276,7 +278,7 @@ func (t *Interface) DropKeptSteering() error {
 
 	err := t.applySteering()
 	if err != nil {
-		signal(t.failed)
+		lifecycle.Signal(t.failed)
 	}
 	return err
 }

@@ -12,6 +12,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"sheaf/internal/base/lifecycle"
 )
 
 // A policyWatch keeps the result of the last search for detours. A search can take thousands of
@@ -53,8 +55,8 @@ func (w *policyWatch) close() {
 
 // invalidate reports a change of the host's routes or rules.
 func (w *policyWatch) invalidate() {
-	signal(w.pinsStale)
-	signal(w.stale)
+	lifecycle.Signal(w.pinsStale)
+	lifecycle.Signal(w.stale)
 }
 
 // current returns the description of the detours, or "" if there are none.
@@ -81,12 +83,12 @@ func (t *Interface) WatchPolicy(ctx context.Context, report func(fault string)) 
 	defer pins.Wait()
 	pins.Go(func() { repeatWhenStale(ctx.Done(), w.pinsStale, policyRest, updatePins) })
 
-	signal(w.stale)
+	lifecycle.Signal(w.stale)
 	repeatWhenStale(ctx.Done(), w.stale, policyRest, func() {
 		updatePins() // The search must not report a rule that the pins are about to override.
 		switch fault, err := t.describeDetours(); {
 		case err != nil: // A concurrent change can interrupt a listing.
-			signal(w.stale)
+			lifecycle.Signal(w.stale)
 		case fault != w.current():
 			w.fault.Store(&fault)
 			report(fault)

@@ -11,6 +11,8 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"sheaf/internal/base/lifecycle"
 )
 
 // routeState says what the kernel should have for a prefix.
@@ -189,7 +191,7 @@ func (t *Interface) setInstalled(p netip.Prefix, installed bool) (all error) {
 	state.installed = installed
 	t.routes[p] = state
 	if all != nil {
-		signal(t.failed)
+		lifecycle.Signal(t.failed)
 	}
 	return all
 }

@@ -12,6 +12,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"sheaf/internal/base/lifecycle"
 )
 
 // Steering sends the TCP connections to single servers into the interface, and leaves the other ports of their
@@ -65,7 +67,7 @@ func (t *Interface) Steer(server netip.AddrPort, sources []netip.Prefix, allOwn 
 
 	err := t.applySteering()
 	if err != nil {
-		signal(t.failed)
+		lifecycle.Signal(t.failed)
 		return err
 	}
 	return t.checkSteered(server)

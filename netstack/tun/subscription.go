@@ -10,6 +10,8 @@ import (
 
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
+
+	"sheaf/internal/base/lifecycle"
 )
 
 // netlinkGroups announce changes to links, addresses and routes.
@@ -54,6 +56,6 @@ func watchNetlink(events *nl.NetlinkSocket, changed chan<- struct{}, concerns fu
 		if err == nil && concerns != nil && !slices.ContainsFunc(messages, concerns) {
 			continue
 		}
-		signal(changed)
+		lifecycle.Signal(changed)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"time"
 
+	"sheaf/internal/base/lifecycle"
 	"sheaf/netstack"
 )
 
@@ -48,7 +49,7 @@ func (d directPath) Dial(ctx context.Context, _, _ netip.AddrPort) (Leg, error) 
 	d.w.mu.Lock()
 	detour := d.w.detour
 	d.w.mu.Unlock()
-	if detour > 0 && !sleep(ctx, detour) {
+	if detour > 0 && !lifecycle.Sleep(ctx, detour) {
 		return nil, ctx.Err()
 	}
 	return d.w.open(ctx, "D", &d.w.direct)

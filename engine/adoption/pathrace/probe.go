@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"time"
 
+	"sheaf/internal/base/lifecycle"
 	"sheaf/internal/base/system"
 	"sheaf/netstack"
 )
@@ -82,7 +83,7 @@ func (s *Server) probe(ctx context.Context, client netip.AddrPort, c conditions)
 	}
 	defer leg.Close()
 	defer context.AfterFunc(ctx, leg.Reset)()
-	if !sleep(ctx, pause) {
+	if !lifecycle.Sleep(ctx, pause) {
 		return false
 	}
 
@@ -99,7 +100,7 @@ func (s *Server) probeUnseen(ctx context.Context, client netip.AddrPort, c condi
 		return false
 	}
 	leg.Close()
-	if !sleep(ctx, pause) {
+	if !lifecycle.Sleep(ctx, pause) {
 		return false
 	}
 
@@ -115,7 +116,7 @@ func (s *Server) probeUnseen(ctx context.Context, client netip.AddrPort, c condi
 func (s *Server) beginProbe(ctx context.Context, client netip.AddrPort, c conditions) (Leg, time.Duration, error) {
 	began := s.now()
 	leg, err := s.dialDirect(ctx, client)
-	for errors.Is(err, system.ENETUNREACH) && sleep(ctx, routeInterval) {
+	for errors.Is(err, system.ENETUNREACH) && lifecycle.Sleep(ctx, routeInterval) {
 		leg, err = s.dialDirect(ctx, client)
 	}
 	if c.mayHaveMetGap(s.now() - began) {
@@ -131,7 +132,7 @@ func (s *Server) awaitRecovery(ctx context.Context, c conditions, took time.Dura
 		return true
 	}
 	s.searchHub()
-	return sleep(ctx, recoveryTime)
+	return lifecycle.Sleep(ctx, recoveryTime)
 }
 
 // hasHubReturned reports whether the hub's host has begun to answer again during the outage.
@@ -154,16 +155,4 @@ func awaitClose(leg netstack.Stream) bool {
 		total += n
 	}
 	return true
-}
-
-// sleep reports false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

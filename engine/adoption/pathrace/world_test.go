@@ -18,6 +18,7 @@ import (
 	"sheaf/engine/split/hosttcp"
 	"sheaf/engine/ways/dialogue"
 	"sheaf/internal/base/carryover"
+	"sheaf/internal/base/lifecycle"
 	"sheaf/internal/base/system"
 	"sheaf/netstack"
 )
@@ -302,7 +303,7 @@ func (w *world) awaitLink(ctx context.Context) bool {
 	w.mu.Lock()
 	left := w.gapEnd - w.clock()
 	w.mu.Unlock()
-	return left <= 0 || sleep(ctx, left)
+	return left <= 0 || lifecycle.Sleep(ctx, left)
 }
 
 func (w *world) note(format string, args ...any) {
@@ -370,7 +371,7 @@ func (w *world) open(ctx context.Context, letter string, path *behaviour) (Leg, 
 }
 
 func (w *world) connect(ctx context.Context, letter string, path *behaviour) (behaviour, error) {
-	if !w.awaitLink(ctx) || !sleep(ctx, rtt) {
+	if !w.awaitLink(ctx) || !lifecycle.Sleep(ctx, rtt) {
 		return 0, ctx.Err()
 	}
 	w.mu.Lock()
@@ -378,7 +379,7 @@ func (w *world) connect(ctx context.Context, letter string, path *behaviour) (be
 	w.mu.Unlock()
 	switch how {
 	case drops:
-		sleep(ctx, 2*minute)
+		lifecycle.Sleep(ctx, 2*minute)
 		return how, system.ETIMEDOUT
 	case refuses:
 		w.note("%s!", letter)
@@ -394,7 +395,7 @@ func (w *world) serveBroker(c *pipeEnd, letter string, how behaviour) {
 		_ = c.Send([]byte(letter))
 	}
 	if how == closes {
-		sleep(w.ctx, rtt)
+		lifecycle.Sleep(w.ctx, rtt)
 		c.Close()
 		return
 	}
@@ -415,12 +416,12 @@ func (w *world) serveBroker(c *pipeEnd, letter string, how behaviour) {
 			continue
 		}
 		w.note("%s:%s", letter, b[:n])
-		if how == turnsAway && sleep(w.ctx, rtt) {
+		if how == turnsAway && lifecycle.Sleep(w.ctx, rtt) {
 			_ = c.Send([]byte(refusal))
 			c.Close()
 			return
 		}
-		if how == answers && sleep(w.ctx, rtt+thinkTime) {
+		if how == answers && lifecycle.Sleep(w.ctx, rtt+thinkTime) {
 			_ = c.Send([]byte(letter))
 		}
 	}

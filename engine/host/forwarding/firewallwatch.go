@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"sync"
 	"time"
+
+	"sheaf/internal/base/lifecycle"
 )
 
 // firewallRestRatio is how many times as long as it has worked a FirewallWatch rests. Some hosts have large rulesets that
@@ -28,7 +30,7 @@ func NewFirewallWatch(cfg KeeperConfig, drops func(lan netip.Prefix) error) *Fir
 }
 
 // Wake asks for a check. It never blocks.
-func (w *FirewallWatch) Wake() { signal(w.wake) }
+func (w *FirewallWatch) Wake() { lifecycle.Signal(w.wake) }
 
 // Run makes the checks until ctx ends.
 func (w *FirewallWatch) Run(ctx context.Context) {

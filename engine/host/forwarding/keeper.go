@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"sheaf/engine/host/hostnet"
+	"sheaf/internal/base/lifecycle"
 )
 
 const (
@@ -109,7 +110,7 @@ func (k *Keeper) updateRecord() {
 // Wake makes the Keeper compare the settings, the lines and the LANs with what it knows. It never blocks.
 // The gateway also calls it every few seconds, because the kernel does not announce that a write to IPv6's global setting
 // has cleared those of the interfaces.
-func (k *Keeper) Wake() { signal(k.wake) }
+func (k *Keeper) Wake() { lifecycle.Signal(k.wake) }
 
 // HostChanged is like [Keeper.Wake], but also makes the Keeper read the interfaces, addresses and routes.
 func (k *Keeper) HostChanged() {
@@ -127,7 +128,7 @@ func (k *Keeper) Run(ctx context.Context) {
 	for receive(ctx, k.wake) {
 		saved := k.ownLines()
 		if k.hostChanged.Load() && len(saved.on) > 0 {
-			receive(ctx, time.After(settleTime))
+			lifecycle.Sleep(ctx, settleTime)
 			saved = k.ownLines()
 		}
 
@@ -147,15 +148,8 @@ func (k *Keeper) Run(ctx context.Context) {
 			wait = max(wait, rest)
 		}
 		if len(saved.on) > 0 {
-			receive(ctx, time.After(wait))
+			lifecycle.Sleep(ctx, wait)
 		}
-	}
-}
-
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
 	}
 }
 

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"sheaf/internal/base/lifecycle"
 )
 
 // Resets are spread out, because every client answers one with a handshake and its subscriptions.
@@ -69,10 +71,10 @@ func (p *Pacer[Peer]) Run(ctx context.Context) {
 			if ctx.Err() != nil || !p.resetOne(peer) {
 				return true
 			}
-			sleep(ctx, gatewayInterval)
+			lifecycle.Sleep(ctx, gatewayInterval)
 			return false
 		})
-		sleep(ctx, peerInterval-time.Since(start))
+		lifecycle.Sleep(ctx, peerInterval-time.Since(start))
 	}
 }
 
@@ -88,11 +90,4 @@ func (p *Pacer[Peer]) takeAdded(peers []Peer) []Peer {
 	}
 	clear(p.added)
 	return peers
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
+	"sheaf/internal/base/lifecycle"
 	"sheaf/internal/base/system"
 	"sheaf/internal/base/tcpsegment"
 	"sheaf/netstack"
@@ -76,7 +77,7 @@ func (r *Reflector) accept(f *family) {
 			r.turnAway(f)
 		}
 		if err != nil {
-			r.sleep(acceptPause)
+			lifecycle.Sleep(r.ctx, acceptPause)
 			continue
 		}
 		from, _ := netip.ParseAddrPort(c.RemoteAddr().String())
@@ -97,16 +98,6 @@ func (r *Reflector) deliver(alias uint16, c net.Conn) bool {
 	f.state = flowOpen
 	f.accepted <- c
 	return true
-}
-
-// sleep reports false if the reflector is closed first.
-func (r *Reflector) sleep(d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-r.ctx.Done():
-		return false
-	}
 }
 
 func (f *family) noteAnswer() { f.report(true) }
@@ -153,7 +144,7 @@ func (r *Reflector) watch(f *family) {
 			r.cfg.Log.Info("the firewall now accepts this port from the tunnel's interface", "port", f.port)
 		}
 		if isBlocked {
-			r.sleep(retestInterval)
+			lifecycle.Sleep(r.ctx, retestInterval)
 			continue
 		}
 		select {
@@ -197,7 +188,7 @@ func (r *Reflector) test(f *family, tries int) bool {
 				return isAnswered
 			}
 			ignoresRejection = false
-			r.sleep(synInterval)
+			lifecycle.Sleep(r.ctx, synInterval)
 		case <-time.After(synInterval):
 		case <-r.ctx.Done():
 			return false

@@ -1,4 +1,4 @@
-// Package lifecycle starts tasks in groups, and stops a program in steps that cannot block one another.
+// Package lifecycle starts tasks in groups, lets them wait, and stops a program in steps that cannot block one another.
 package lifecycle
 
 import (
