@@ -119,41 +119,50 @@ func (l *leaseLog) update(now time.Time, peers reading, inEffect iter.Seq2[netip
 
 // refresh is like update, but does not save. Commands use it, because only the gateway writes the lease log.
 func (l *leaseLog) refresh(now time.Time, peers reading, inEffect iter.Seq2[netip.Prefix, string]) error {
-	missing := errors.Is(peers.err, fs.ErrNotExist)
-	if peers.err != nil && !missing {
+	isDirectoryAway := errors.Is(peers.err, fs.ErrNotExist)
+	if peers.err != nil && !isDirectoryAway {
 		return peers.err
 	}
-	files := peers.files
-	l.files = files
-	names := make(map[string]tenure, len(l.assigned.Names))
-	prefixes := make(map[netip.Prefix]tenure, len(l.assigned.Prefixes))
-	var unknown error
-	for _, name := range slices.Sorted(maps.Keys(files)) {
-		f := files[name]
-		if before, known := l.assigned.Names[name]; f.err != nil && (!known || !before.held()) {
-			unknown = f.err
-			continue
-		}
-		if !f.guessed {
-			names[name] = tenure{}
+	l.files = peers.files
+	held, err := l.heldNow(inEffect)
+
+	// A peer keeps what it had while its file is invalid, or while the whole directory is away.
+	keepsAll := func(peer string) bool { return isDirectoryAway || l.files[peer].guessed }
+	keepsName := func(name string, _ tenure) bool { return keepsAll(name) }
+	keepsPrefix := func(_ netip.Prefix, t tenure) bool { return keepsAll(t.Peer) }
+
+	namesChanged := follow(l.assigned.Names, held.Names, now, keepsName)
+	prefixesChanged := follow(l.assigned.Prefixes, held.Prefixes, now, keepsPrefix)
+	if namesChanged || prefixesChanged {
+		l.unsaved = true
+	}
+	return err
+}
+
+// heldNow returns the names and prefixes of the valid peer files, and those that are in effect. It also returns an
+// error if a file cannot be read and the lease log does not know what that peer holds.
+func (l *leaseLog) heldNow(inEffect iter.Seq2[netip.Prefix, string]) (held assigned, err error) {
+	held.Names = make(map[string]tenure, len(l.assigned.Names))
+	held.Prefixes = make(map[netip.Prefix]tenure, len(l.assigned.Prefixes))
+	for _, name := range slices.Sorted(maps.Keys(l.files)) {
+		before, isKnown := l.assigned.Names[name]
+		isRecorded := isKnown && before.held()
+		switch f := l.files[name]; {
+		case f.err != nil && !isRecorded:
+			err = f.err
+		case !f.guessed:
+			held.Names[name] = tenure{}
 			for _, p := range f.prefixes {
-				prefixes[p] = tenure{Peer: name}
+				held.Prefixes[p] = tenure{Peer: name}
 			}
 		}
 	}
+
 	for p, name := range inEffect {
-		names[name] = tenure{}
-		prefixes[p] = tenure{Peer: name}
+		held.Names[name] = tenure{}
+		held.Prefixes[p] = tenure{Peer: name}
 	}
-	// A peer keeps what it had while its file is invalid, or while the whole directory is away.
-	undecided := func(name string) bool { return missing || files[name].guessed }
-	l.unsaved = follow(l.assigned.Names, names, now, func(name string, _ tenure) bool { return undecided(name) }) ||
-		l.unsaved
-	l.unsaved = follow(l.assigned.Prefixes, prefixes, now, func(_ netip.Prefix, t tenure) bool {
-		return undecided(t.Peer)
-	}) ||
-		l.unsaved
-	return unknown
+	return held, err
 }
 
 // hold enters the prefixes that have come into effect since the last update, without reading the peer directory.
