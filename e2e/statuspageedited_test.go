@@ -8,8 +8,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
-
-	"sheaf/engine/status"
 )
 
 // editStatus makes the page receive each status s after a script has changed it. The result ends that.
@@ -43,16 +41,10 @@ func pageCountsWays(b *browser) {
 
 // pageExplainsKeepalives shows a site in split mode whose pings cross.
 func pageExplainsKeepalives(b *browser) {
-	split := status.Split{Active: true, PingsAssumed: 1200, CrossedPayload: 28, CrossedTLS: 2}
-	split.Keepalives = split.Summarise(map[string]uint64{"crossed_payload": 5})
-	text, err := json.Marshal(split)
-	if err != nil {
-		b.t.Fatal(err)
-	}
-
-	undo := editStatus(b, "s.peers[0].split = "+string(text))
+	undo := editStatus(b, `s.words = {...s.words, keepalives: {
+		figure: "at least 1,200", unit: "stayed local", note: "about 30 crossed, mainly because of this.\nTo save more: do that."}}`)
 	defer undo()
-	b.shows("Keepalives at least 1,200 stayed local", "about 30 crossed, lately mainly because "+split.Keepalives.Why, "To save more: "+split.Keepalives.Cure)
+	b.shows("Keepalives at least 1,200 stayed local", "about 30 crossed, mainly because of this.", "To save more: do that.")
 }
 
 // pageShowsAdvice shows advice, which a gateway gives only after five minutes. It also shows a saving of 4 %.

@@ -3,6 +3,7 @@ package admin
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"sheaf/engine/health"
 	"sheaf/engine/status"
@@ -20,9 +21,37 @@ type words struct {
 	Warnings []string `json:"warnings,omitempty"`
 
 	// The other fields are about the selected peer. Reason says why it is not up.
-	Reason string        `json:"reason,omitempty"`
-	Ways   []wayWords    `json:"ways,omitempty"`
-	Advice []adviceWords `json:"advice,omitempty"`
+	Reason     string          `json:"reason,omitempty"`
+	Keepalives *keepaliveWords `json:"keepalives,omitempty"`
+	Ways       []wayWords      `json:"ways,omitempty"`
+	Advice     []adviceWords   `json:"advice,omitempty"`
+}
+
+// keepaliveWords is the row about a peer's keepalives. Unit follows the figure, and Note has a line for each sentence.
+type keepaliveWords struct {
+	Figure string `json:"figure"`
+	Unit   string `json:"unit"`
+	Note   string `json:"note"`
+}
+
+// newKeepaliveWords returns nil if split is nil, or has seen no keepalives.
+func newKeepaliveWords(split *status.Split) *keepaliveWords {
+	if split == nil {
+		return nil
+	}
+	k, hasAny := statustext.KeepalivesOf(&split.SplitCounters, split.Keepalives)
+	if !hasAny {
+		return nil
+	}
+
+	note := k.Crossed
+	if k.Why != "" {
+		note += ", " + k.Why
+	}
+	if k.Cure != "" {
+		note += ".\n" + strings.ToUpper(k.Cure[:1]) + k.Cure[1:]
+	}
+	return &keepaliveWords{Figure: k.Local, Unit: statustext.StayedLocal, Note: note + "."}
 }
 
 // wayWords describes the devices that take one way. Text follows their number.
@@ -104,6 +133,7 @@ func (w *words) addPeer(p *status.Peer, line CommandLine) {
 		w.addWarning(p.EndpointFault, health.EndpointNameFix)
 	}
 
+	w.Keepalives = newKeepaliveWords(p.Split)
 	for _, c := range p.Ways {
 		text := statustext.Way(c)
 		if cure := statustext.Cure(c); !cure.IsEmpty() {

@@ -67,3 +67,27 @@ func TestEveryCommandOnThePageSelectsItsGateway(t *testing.T) {
 		}
 	}
 }
+
+func TestPageExplainsKeepalives(t *testing.T) {
+	const cure = "To save more: if no program reads the payload, send an empty or constant one."
+	const why = "mainly because the pings have a payload that a program may read."
+	crossing := status.SplitCounters{PingsAssumed: 1200, CrossedPayload: 28, CrossedTLS: 2}
+	for _, c := range []struct {
+		counters status.SplitCounters
+		recent   map[string]uint64
+		want     *keepaliveWords
+	}{
+		{status.SplitCounters{}, nil, nil},
+		{status.SplitCounters{PingsAnswered: 3}, nil, &keepaliveWords{"3", "stayed local", "0 crossed."}},
+		{crossing, nil, &keepaliveWords{"at least 1,200", "stayed local", "about 30 crossed, " + why}},
+		{crossing, map[string]uint64{"crossed_payload": 5},
+			&keepaliveWords{"at least 1,200", "stayed local", "about 30 crossed, lately " + why + "\n" + cure}},
+	} {
+		var w words
+		split := status.Split{SplitCounters: c.counters, Keepalives: c.counters.Summarise(c.recent)}
+		w.addPeer(&status.Peer{Up: true, Split: &split}, nil)
+		if !reflect.DeepEqual(w.Keepalives, c.want) {
+			t.Errorf("%+v: got %+v, want %+v", split.Keepalives, w.Keepalives, c.want)
+		}
+	}
+}

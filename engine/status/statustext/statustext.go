@@ -56,12 +56,15 @@ func Way(c status.WayCount) string {
 	return waycount.Phrase(c.Way) + ", because " + c.Why
 }
 
+// saveMore introduces each remedy.
+const saveMore = "to save more: "
+
 // Cure says what would move devices to a cheaper way. It is empty for the cheapest way.
 func Cure(c status.WayCount) advice.Text {
 	if c.Cure == "" {
 		return advice.Text{}
 	}
-	return advice.Textf("to save more: %s", advice.FromStatus(c.Cure, c.Commands))
+	return advice.Textf(saveMore+"%s", advice.FromStatus(c.Cure, c.Commands))
 }
 
 // Command returns a line that the user can paste. A comment names the host if that is not the gateway's.

@@ -1,4 +1,5 @@
 // Package quantity parses numbers, sizes and durations as people write them, for files and flags.
+// [Grouped] writes a number for people to read.
 //
 // Units may have any letter case, and any kind of space may precede them. A spelling with two
 // common meanings is refused with an error that names both. The exception is a single point, which is
@@ -9,6 +10,7 @@ import (
 	"fmt"
 	"math/big"
 	"regexp"
+	"strconv"
 	"strings"
 	"unicode"
 
@@ -90,4 +92,13 @@ func scale(number string, unit int64, smallest string) (*big.Int, error) {
 	}
 	n.Add(n, big.NewRat(1, 2))
 	return new(big.Int).Quo(n.Num(), n.Denom()), nil
+}
+
+// Grouped formats n with thousands separators.
+func Grouped(n uint64) string {
+	s := strconv.FormatUint(n, 10)
+	for i := len(s) - 3; i > 0; i -= 3 {
+		s = s[:i] + "," + s[i:]
+	}
+	return s
 }

@@ -2,12 +2,12 @@ package view
 
 import (
 	"cmp"
-	"fmt"
 	"io"
 	"slices"
 	"strings"
 
 	"sheaf/engine/status"
+	"sheaf/engine/status/statustext"
 	"sheaf/tools/sheaf/internal/base/display"
 )
 
@@ -21,31 +21,21 @@ func writeKeepalives(w io.Writer, peers []status.Peer, all *status.Split) {
 	if len(peers) == 1 {
 		k = all.Summarise(peers[0].Recent)
 	}
-	if k.Local+k.Crossed == 0 {
+	words, hasAny := statustext.KeepalivesOf(&all.SplitCounters, k)
+	if !hasAny {
 		return
 	}
 
-	local := display.Number(k.Local)
-	if all.PingsSent+all.PingsAssumed > 0 { // The peer takes keepalives too, and only it sees them all.
-		local = "at least " + local
-	}
-	crossed := display.Number(k.Crossed)
-	if all.CrossedTLS+all.CrossedCompression > 0 {
-		crossed = "about " + crossed
-	}
-	writeField(w, "keepalives", fmt.Sprintf("%s stayed local, %s crossed", local, crossed))
-	switch {
-	case k.IsRecent:
-		writeCrossing(w, "lately mainly because "+k.Why, k.Cure)
-	case k.Crossed > 0:
-		writeCrossing(w, "mainly because "+k.Why, "")
+	writeField(w, "keepalives", words.Local+" "+statustext.StayedLocal+", "+words.Crossed)
+	if words.Why != "" {
+		writeCrossing(w, words.Why, words.Cure)
 	}
 	if len(peers) == 1 {
 		return
 	}
 	for _, c := range all.Crossings() {
 		if sites := sitesWithReason(peers, c); sites != "" && c.Cure != "" {
-			writeCrossing(w, "at "+sites+" lately because "+c.Why, c.Cure)
+			writeCrossing(w, "at "+sites+" lately because "+c.Why, statustext.SaveMore(c.Cure))
 		}
 	}
 }
@@ -53,7 +43,7 @@ func writeKeepalives(w io.Writer, peers []status.Peer, all *status.Split) {
 func writeCrossing(w io.Writer, why, cure string) {
 	writeField(w, "", why)
 	if cure != "" {
-		writeField(w, "", "  to save more: "+cure)
+		writeField(w, "", "  "+cure)
 	}
 }
 

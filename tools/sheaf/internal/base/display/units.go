@@ -3,18 +3,13 @@ package display
 import (
 	"fmt"
 	"math"
-	"strconv"
 	"time"
+
+	"sheaf/internal/base/quantity"
 )
 
 // Number formats n with thousands separators.
-func Number(n uint64) string {
-	s := strconv.FormatUint(n, 10)
-	for i := len(s) - 3; i > 0; i -= 3 {
-		s = s[:i] + "," + s[i:]
-	}
-	return s
-}
+func Number(n uint64) string { return quantity.Grouped(n) }
 
 // Count formats a number followed by a noun in the singular or plural.
 func Count(n uint64, thing string) string {
