@@ -201,6 +201,7 @@ func (p blockPlan) apply(kernel *routeSocket) (released []netip.AddrPort, err er
 		return nil, err
 	}
 
+	// A rule whose table has no route lets its packets pass, so a route is added before its rule and removed after it.
 	for _, r := range p.rules {
 		if err := kernel.add(blockRoute(r), unix.NLM_F_REPLACE); err != nil {
 			return nil, fmt.Errorf("blocking %v: %w", r.to.Addr(), err)

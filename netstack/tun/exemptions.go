@@ -108,9 +108,11 @@ func (x *exemptions) add(e Exemption, covered bool) (changed bool) {
 		x.listeners = append(x.listeners, e)
 		return true
 	case covered:
+		// A known exemption already has its rule. It only moves to the end, so that it is the last to be forgotten.
 		changed = !x.remove(e)
 		x.covered = append(x.covered[max(0, len(x.covered)+1-maxCovered):], e)
 	default:
+		// No route contains the address, so the exemption needs no rule until cover finds it.
 		host := netip.PrefixFrom(a, a.BitLen())
 		same, _ := x.dormant.Get(host)
 		if slices.Contains(same, e) {

@@ -185,6 +185,8 @@ func (t *Interface) takeOver() error {
 	t.kept.steeringRules = slices.DeleteFunc(rules, func(r rule) bool { return !t.ownsSteeringRule(r) })
 	t.kept.steeringRoutes = make(map[netip.Prefix]route)
 	t.kept.routes = make(map[routeKey]route)
+	// A route that is noted here is removed unless this process asks for it. Other programs' routes must stay, so only
+	// routes of the form that a gateway installs are noted.
 	for _, r := range routes {
 		switch {
 		case r.link != t.index || r.protocol != unix.RTPROT_STATIC:

@@ -118,6 +118,7 @@ func (c *channel) received(now time.Duration, f Frame, acked uint64) (reportDue 
 	case acked >= c.awaited:
 		c.stall = StallTimer{}
 	case acked > c.acked:
+		// A peer that is behind but makes progress is slow, and has not stalled.
 		c.stall.Restart(now)
 	}
 	c.acked = acked
@@ -127,10 +128,13 @@ func (c *channel) received(now time.Duration, f Frame, acked uint64) (reportDue 
 		c.thin.Rebuilt(now, f.Packets > 0, acked)
 	}
 
+	// Package thin answers the datagrams. A report is never owed for a report, or two idle ends would keep each other
+	// busy. On a reliable stream, the peer says which frames need one.
 	needsReport := !f.Datagram && f.Packets > 0 && c.detectsStalls()
 	if c.requests != nil {
 		needsReport = c.requests.received(acked)
 	}
+	// A report that is already planned keeps its time, so that further frames cannot postpone it.
 	if !needsReport || c.reportAt != Never {
 		return false
 	}
