@@ -8,6 +8,7 @@ import (
 	"sheaf/engine/fleet/settings"
 	"sheaf/engine/observe"
 	"sheaf/engine/status"
+	"sheaf/internal/base/usertext"
 )
 
 // This file explains a broker's failure by what its clients do elsewhere: on the direct path, or at another address.
@@ -32,10 +33,10 @@ func (e Reachability) explainElsewhere(
 	case e.Access.isAdopted(server):
 		fix = fixf(`if the broker has moved, give its old entry back on the hub with "%s", and run there: %s`,
 			e.Access.atHub("sheaf set adopt-=ENTRY"),
-			e.Access.atHub(fmt.Sprintf("sudo sheaf set 'adopt+=%v'", successor)))
+			e.Access.atHub(usertext.Requote(fmt.Sprintf("sudo sheaf set 'adopt+=%v'", successor))))
 	case e.Access.Role != settings.RoleNone:
 		fix = fixf("if the broker has moved, run on the hub: %s",
-			e.Access.atHub(fmt.Sprintf("sudo sheaf set 'reach-=%v' 'reach+=%v'", server, successor)))
+			e.Access.atHub(usertext.Requote(fmt.Sprintf("sudo sheaf set 'reach-=%v' 'reach+=%v'", server, successor))))
 	}
 	return fmt.Sprintf("; its clients now try %v, so it seems to have moved", successor), fix, true
 }

@@ -1,4 +1,5 @@
-// Package system hides the differences between Unix and Windows in socket errors, file permissions and CPU time.
+// Package system hides the differences between Unix and Windows in socket errors, file permissions, wording
+// and CPU time.
 //
 // Limitations: Windows uses access control lists instead of an owner and a mode. This package does not examine
 // them.

@@ -11,7 +11,7 @@ import (
 var (
 	// suggestion matches a command for an existing gateway that stands in quotes, after a colon,
 	// or indented on a line of its own.
-	suggestion = regexp.MustCompile(`(?m)(?:"|: |^ +)(?:sudo )?sheaf (?:bridge|doctor|down|drain|identity|invite|peer|port|reload|rotate-key|route|set|status|up|join --refresh)\b[^"\n]*`)
+	suggestion = regexp.MustCompile(`(?m)(?:"|: |^ +)(?:sudo )?sheaf (?:bridge|doctor|down|drain|identity|invite|peer|port|reload|rotate-key|route|set|status|up|join --refresh)\b(?: "[^"\n]*"|[^"\n])*`)
 	// elsewhere matches the words by which a reader knows that a command is only mentioned, or is for another host.
 	elsewhere = regexp.MustCompile(`(?i)\b(?:on|at) (?:the|that|each|its) (?:hub|site|peer|gateway|copy|other)s?\b|run on |# on |unless the hub |\bthere\b[:,)]|" (?:there|printed|command)`)
 )

@@ -14,6 +14,7 @@ import (
 	"sheaf/engine/health"
 	"sheaf/engine/status"
 	"sheaf/internal/base/advice"
+	"sheaf/internal/base/usertext"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/base/machine"
 )
@@ -100,7 +101,7 @@ func success(t *status.Trial) string {
 
 func (d *doctor) reportTrial(to netip.AddrPort, t *status.Trial) {
 	where := "from this host, outside the tunnel"
-	atPeer := advice.On(t.Peer, fmt.Sprintf("sudo sheaf doctor '%v'", to))
+	atPeer := advice.On(t.Peer, usertext.Requote(fmt.Sprintf("sudo sheaf doctor '%v'", to)))
 	var next advice.Text
 	if t.Peer != "" {
 		where = "through peer " + t.Peer

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"sheaf/internal/base/lazyregexp"
+	"sheaf/internal/base/system"
+	"sheaf/internal/base/usertext"
 )
 
 // listLabel matches what precedes the text of a list's item: a bullet, a number, or an indented term such as a flag.
@@ -46,7 +48,15 @@ func fitExample(lines []string, width int) (block string, rest []string) {
 		command = strings.TrimSuffix(command, `\`) + strings.TrimLeft(rest[0], " ")
 		rest = rest[1:]
 	}
+	if system.IsWindows {
+		command = exampleForWindows(command)
+	}
 	return wrapCommand(command, exampleIndent, width), rest
+}
+
+// exampleForWindows translates an example from a POSIX shell. The service's files become those of the current directory.
+func exampleForWindows(command string) string {
+	return usertext.Requote(strings.NewReplacer("sudo sheaf ", "sheaf ", " /etc/sheaf/", " ").Replace(command))
 }
 
 // fitParagraph lays out the paragraph or item with which the lines begin, and returns the lines after it.

@@ -12,14 +12,14 @@ const (
 	subcommands = `bridge|bugreport|completion|demo|doctor|down|drain|help|identity|init|inspect|invite|join|keygen|` +
 		`man|peer|ping|port|reload|replay|rotate|route|set|status|up|version`
 	programs = `sudo|apk|apt-get|chgrp|chmod|chown|cp|docker|echo|ethtool|firewall-cmd|ip|ip6?tables[\w-]*|` +
-		`journalctl|logread|mkdir|modprobe|mosquitto_\w+|mv|nft|nmcli|openssl|opkg|ping|printf|rm|sed|setcap|setfacl|` +
-		`ss|ssh|sysctl|systemctl|timedatectl|uci|ufw|/etc/init\.d/\S+`
+		`journalctl|logread|mkdir|modprobe|mosquitto_\w+|mv|netstat|nft|nmcli|openssl|opkg|ping|printf|rm|sed|setcap|setfacl|` +
+		`ss|ssh|sysctl|systemctl|timedatectl|uci|ufw|w32tm|/etc/init\.d/\S+`
 	commandStart = `(?:sheaf (?:` + subcommands + `)\b|(?:` + programs + `) )`
 )
 
 // These patterns match the parts of a sentence that have spaces, but must stay on one line.
 const (
-	quotedCommand = `"` + commandStart + `(?:'[^']*'|[^"])*"|'` + commandStart + `[^']*'|` + "`[^`]*`"
+	quotedCommand = `"` + commandStart + `(?:'[^']*'| "[^"]*"|[^"])*"|'` + commandStart + `[^']*'|` + "`[^`]*`"
 	// quotedOption matches flags, or a line of mosquitto's configuration.
 	quotedOption = `"(?:--?\w|[a-z]+_|(?:connection|listener|persistence) )[^"]*"`
 	setting      = `\w = (?:\[(?:"[^"]*"|[^]…])*\]|\{[^}]*\}|"(?:\\.|[^"\\])*"|'[^']*'|[^ ])`

@@ -80,3 +80,12 @@ func TestLineBreakIsLeftToATerminal(t *testing.T) {
 		}
 	}
 }
+
+func TestQuotedPathStaysInItsCommand(t *testing.T) {
+	const command = `"sheaf up -c "C:\my hub\a.toml""`
+	for name, fit := range map[string]func(string, int) string{"FitProse": FitProse, "Wrap": Wrap} {
+		if got, want := fit("use "+command+" now", 20), "use\n"+command+"\nnow"; got != want {
+			t.Errorf("%s returns %q, want %q", name, got, want)
+		}
+	}
+}

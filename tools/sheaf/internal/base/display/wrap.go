@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"sheaf/internal/base/lazyregexp"
+	"sheaf/internal/base/system"
 )
 
 var (
@@ -14,7 +15,7 @@ var (
 	shellWord = lazyregexp.New(` *(?:--[\w-]+ \b)?(?:'[^']*'|"(?:\\.|[^"\\])*"|\\.|[^ ])+(?: +#.*| \\$)?`)
 	// proseWord matches a word of a sentence with the spaces before it. A command is one word, whether it is in quotes
 	// or ends the line.
-	proseWord = lazyregexp.New(` *(?:[^ ]*: sudo .*|run: .*|(?:"(?:sudo|sheaf) [^"]*"|[^ ])+)`)
+	proseWord = lazyregexp.New(` *(?:[^ ]*: sudo .*|run: .*|(?:"(?:sudo|sheaf) (?: "[^"]*"|[^"])*"|[^ ])+)`)
 )
 
 // Wrap breaks the lines of a text that are wider than width, at spaces. The further parts of an indented line are
@@ -35,6 +36,9 @@ func Wrap(text string, width int) string {
 func indentOf(line string) int { return len(line) - len(strings.TrimLeft(line, " ")) }
 
 func wrapCommand(line string, indent, width int) string {
+	if system.IsWindows { // cmd.exe and PowerShell have no mark in common that continues a line.
+		return line
+	}
 	return fill(line, shellWord().FindAllString(line, -1), ` \`, indent, width)
 }
 
