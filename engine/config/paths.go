@@ -157,8 +157,11 @@ func ControlPath(c *Config) string {
 }
 
 // DefaultControlPath returns [DefaultControl], or [FallbackControl] on a system without /run, such
-// as OpenWrt 23.05.
+// as OpenWrt 23.05. On Windows, it returns the socket of the user's default configuration.
 func DefaultControlPath() string {
+	if system.IsWindows {
+		return controlpath.WindowsSocket()
+	}
 	if _, err := os.Stat("/run"); errors.Is(err, os.ErrNotExist) {
 		return FallbackControl
 	}
@@ -190,6 +193,9 @@ func (c *Config) MonthPath() string {
 func isDenied(file string) bool {
 	err := system.Access(file, system.Write)
 	if errors.Is(err, os.ErrNotExist) {
+		if system.IsWindows { // Any user could create the system's directory there, and it would be open to all.
+			return true
+		}
 		err = controlpath.CheckDir(filepath.Dir(file))
 	}
 	return os.Geteuid() != 0 && errors.Is(err, os.ErrPermission)

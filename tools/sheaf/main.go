@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"sheaf/internal/base/controlpath"
 	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/cmd"
@@ -41,7 +42,7 @@ Begin with Getting started, in docs/getting-started.md. If your devices already 
 your own broker, docs/existing-fleet.md moves them into the tunnel without a change.
 "sheaf help init" describes the other set-ups.
 
-A gateway's configuration is /etc/sheaf/sheaf.toml, unless -c or the variable
+A gateway's configuration is ` + controlpath.DefaultFile() + `, unless -c or the variable
 SHEAF_CONFIG names another file.`,
 	}
 	// The first three groups follow the manual's guide.

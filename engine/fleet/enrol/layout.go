@@ -28,7 +28,7 @@ func layoutOf(file string) (l layout) {
 	text, err := usertext.ReadFile(file, config.MaxFileSize)
 	if err != nil {
 		return chooseLayout(controlpath.Canonical(file),
-			controlpath.Canonical(controlpath.ServiceFile), config.DefaultControlPath())
+			controlpath.Canonical(controlpath.DefaultFile()), config.DefaultControlPath())
 	}
 	if filepath.Base(configedit.KeyPathOf(file)) == prefixOf(file)+keyName {
 		l.prefix = prefixOf(file)
@@ -70,7 +70,7 @@ func chooseLayout(file, serviceFile, shared string) (l layout) {
 		l.tunName = "sheaf-" + controlpath.Tag(file)
 	}
 	// The gateway of a user who cannot write there never takes the shared socket.
-	if isFurther && controlpath.CheckDir(filepath.Dir(shared)) == nil {
+	if isFurther && controlpath.CheckShared(shared) == nil {
 		l.control = controlpath.BesideShared(shared, file)
 	}
 	return l

@@ -23,9 +23,6 @@ const (
 	Fallback = "/var/run/sheaf/control" // Fallback is for a system without /run.
 )
 
-// ServiceFile is the configuration file of the packaged service.
-const ServiceFile = "/etc/sheaf/sheaf.toml"
-
 // maxPath is the length of the longest socket path that works on every system. The BSDs have the lowest limit.
 const maxPath = 103
 
@@ -46,6 +43,9 @@ func (g Gateway) Path() string {
 		BesideShared(g.Shared, g.File),
 		g.File + ".sock",
 		filepath.Join(privateDir(user), Name(g.File)+".sock"),
+	}
+	if system.IsWindows { // The directory of Shared is this user's own there, and takes the place of the one in /tmp.
+		own = []string{g.File + ".sock", BesideShared(g.Shared, g.File)}
 	}
 	for i, path := range own {
 		// The service's user does not own its key, but only trusted users can write to the shared directory.
@@ -78,7 +78,7 @@ func (g Gateway) takesShared() bool {
 	if errors.Is(err, fs.ErrPermission) {
 		return true // The gateway is another user's, so this user's permissions say nothing about it.
 	}
-	mayCreate := !errors.Is(CheckDir(filepath.Dir(g.Shared)), fs.ErrPermission)
+	mayCreate := !errors.Is(CheckShared(g.Shared), fs.ErrPermission)
 	switch err := connect(g.Shared); {
 	case err == nil:
 		return !Identity{File: g.File, Fingerprint: fingerprint}.IsDisplacedAt(g.Shared)
@@ -87,6 +87,15 @@ func (g Gateway) takesShared() bool {
 		return mayCreate && g.File == Canonical(ServiceFile)
 	}
 	return mayCreate
+}
+
+// CheckShared returns an error unless this user can create the shared socket. On Windows nobody can, because the
+// path is that of the default configuration's own socket.
+func CheckShared(shared string) error {
+	if system.IsWindows {
+		return fs.ErrPermission
+	}
+	return CheckDir(filepath.Dir(shared))
 }
 
 // Canonical returns the one spelling of a file's path, whether or not the file exists. It keeps a link in the last

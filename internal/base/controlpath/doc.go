@@ -12,6 +12,9 @@
 //   - NAME.toml.sock beside the configuration. This is the usual socket of an ordinary user.
 //   - /tmp/sheaf-UID/NAME-TAG.sock, if the configuration's directory is read-only or its path is too long.
 //
+// Windows has no shared socket. The candidates there are NAME.toml.sock, and NAME-TAG.sock in %LOCALAPPDATA%\sheaf,
+// which also has the [DefaultFile].
+//
 // Both ends also check which user is at the other end of the socket. The gateway uses an [OwnerListener], and its
 // clients call [CheckOwner].
 package controlpath

@@ -19,6 +19,7 @@ import (
 	"sheaf/internal/base/boundedfile"
 	"sheaf/internal/base/controlpath"
 	"sheaf/internal/base/lazyregexp"
+	"sheaf/internal/base/system"
 )
 
 const (
@@ -120,8 +121,13 @@ func (m Machine) IsOpenWrt() bool { return m.Has("/etc/openwrt_release") }
 // HasSystemd reports whether systemd manages the machine's services.
 func (m Machine) HasSystemd() bool { return m.Has("/run/systemd/system") }
 
-// DefaultConfig returns the path of the configuration that the service reads.
-func (m Machine) DefaultConfig() string { return m.File(controlpath.ServiceFile) }
+// DefaultConfig returns the path of the configuration that the service reads, as do commands without -c.
+func (m Machine) DefaultConfig() string {
+	if system.IsWindows {
+		return controlpath.DefaultFile()
+	}
+	return m.File(controlpath.ServiceFile)
+}
 
 // IsDefault reports whether a path leads to [Machine.DefaultConfig], however it is spelled.
 func (m Machine) IsDefault(config string) bool {

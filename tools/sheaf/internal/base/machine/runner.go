@@ -120,8 +120,8 @@ func configOfUp(args []string) (file string, ok bool) {
 func defaultConfig(environment []string) string {
 	for _, variable := range environment {
 		if file, ok := strings.CutPrefix(variable, "SHEAF_CONFIG="); ok {
-			return cmp.Or(file, controlpath.ServiceFile)
+			return cmp.Or(file, controlpath.DefaultFile())
 		}
 	}
-	return controlpath.ServiceFile
+	return controlpath.DefaultFile()
 }

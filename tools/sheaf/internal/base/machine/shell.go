@@ -23,11 +23,14 @@ func (m Machine) Shell(config string) (s advice.Shell) {
 		s.Sudo = advice.SudoNeedless
 	case isStartedBySudo():
 		s.Sudo = advice.SudoAlways
-	case m.IsOpenWrt():
+	case m.LacksSudo():
 		s.Sudo = advice.SudoMissing
 	}
 	return s
 }
+
+// LacksSudo reports whether the machine's users run commands without sudo.
+func (m Machine) LacksSudo() bool { return system.IsWindows || m.IsOpenWrt() }
 
 // OperatorShell is like [Machine.Shell] in the gateway's own process, for a user in any directory.
 func (m Machine) OperatorShell(config string) advice.Shell {
