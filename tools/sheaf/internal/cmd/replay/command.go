@@ -22,6 +22,7 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/wire"
 	"sheaf/internal/base/advice"
+	"sheaf/internal/base/system"
 	"sheaf/internal/base/usertext"
 	"sheaf/parsers"
 	"sheaf/parsers/builtin"
@@ -161,7 +162,8 @@ requires Linux and CAP_NET_RAW.
 from 0 to 100 ms, so it takes about eight times as long.
 
 --html and --out never overwrite an input. --html replaces only an HTML page, and
---out only a capture from an earlier --out. Only you can read either file.
+--out only a capture from an earlier --out. ` +
+			system.Choose("Only you can read either file.", "Both get their directory's permissions.") + `
 
 --guests adds a table of virtual machines. The bytes of a frame are divided among
 its packets in proportion to their sizes.
@@ -204,6 +206,10 @@ sheaf exceeds the budget or cannot be forecast.`,
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			args, err := cli.ExpandPatterns(args)
+			if err != nil {
+				return err
+			}
 			r, err := newRunner(cmd, o, args)
 			if err != nil {
 				return cli.UsageError(cmd, err)

@@ -25,6 +25,7 @@ import (
 func NewInspect() *cobra.Command {
 	var (
 		in     inspector
+		files  []string
 		topics []string
 		play   player
 	)
@@ -80,14 +81,17 @@ The exit code is 0 if the frames were shown, 1 if a packet was not rebuilt exact
   sheaf inspect --packet 777 monday.pcap.gz
   sheaf inspect --topic 'plant/+/temp' --profile metered monday.pcap.gz
   sheaf inspect --json monday.pcap.gz | jq 'select(.bytes_frame > 1000) | .frame'`,
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) != 1 {
+		Args: func(cmd *cobra.Command, args []string) (err error) {
+			if files, err = cli.ExpandPatterns(args); err != nil {
+				return err
+			}
+			if len(files) != 1 {
 				return cli.UsageError(cmd,
-					fmt.Errorf("expected one capture or message log, or - for standard input, and got %d", len(args)))
+					fmt.Errorf("expected one capture or message log, or - for standard input, and got %d", len(files)))
 			}
 			return nil
 		},
-		RunE: func(cmd *cobra.Command, args []string) (err error) {
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if cmd.Flags().Changed("frame") && in.Open == 0 {
 				return cli.UsageError(cmd, errors.New("--frame 0: frames are numbered from 1"))
 			}
@@ -102,7 +106,7 @@ The exit code is 0 if the frames were shown, 1 if a packet was not rebuilt exact
 				return cli.UsageError(cmd, fmt.Errorf("--topic %w", err))
 			}
 			in.stdout, in.stderr = cmd.OutOrStdout(), cmd.ErrOrStderr()
-			return in.run(play, args[0])
+			return in.run(play, files[0])
 		},
 	}
 	f := cmd.Flags()
