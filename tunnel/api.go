@@ -14,7 +14,7 @@ import (
 //
 //	Fingerprint() Fingerprint
 //	Previous() []Fingerprint // It lists the further keys in the file, which a rotation leaves there.
-//	Save(path string) error  // It writes a new file that only its owner can read.
+//	Save(path string) error  // It writes a new file that only its owner can read, except on Windows.
 //	String() string          // Like GoString, it shows only the fingerprint.
 type Key = identity.Key
 

@@ -30,7 +30,7 @@ var Sync = (*os.File).Sync
 var ErrInUse = errors.New("in use by another gateway")
 
 // A Permit sets the owner or mode of a new file before the file gets its name. A nil Permit leaves
-// the file readable only by its owner.
+// the file readable only by its owner, except on Windows, where it has the permissions of its directory.
 type Permit func(*os.File) error
 
 // Public makes a file readable by all users, whatever the umask.

@@ -71,7 +71,7 @@ func CheckOutput(path string, kind OutputKind, inputs ...Input) error {
 }
 
 // CreatePrivate is like [os.Create], but no other user can read the file, even if it replaces one that they could.
-// The caller has asked CheckOutput.
+// On Windows, the file has the permissions of its directory instead. The caller has asked CheckOutput.
 func CreatePrivate(path string) (*os.File, error) {
 	const private = 0o600
 

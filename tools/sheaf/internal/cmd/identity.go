@@ -10,6 +10,7 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/fleet/siteidentity"
 	"sheaf/internal/base/advice"
+	"sheaf/internal/base/system"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/identities"
 )
@@ -29,10 +30,10 @@ Changes apply to new connections at once, without a reload. Open connections sta
 
 The hub keeps the identities in a directory, called the store. Its path is that of
 peers_dir with .identities appended, which is usually /var/lib/sheaf/peers.identities.
-Only its owner can read it, and the gateway refuses a file that others can read. If a
+` + system.Choose(`Only its owner can read it, and the gateway refuses a file that others can read. If a
 command creates the store as root, it gives the store to the owner of the parent
 directory. If that is not the gateway's user, change the owner of the store and its
-files once. Keep the store out of git.
+files once.`, "It has the permissions of the parent directory.") + ` Keep the store out of git.
 
 Identities belong to the site's tunnel key, so a later site with the same name or
 address never gets them. They are deleted when you remove the site or revoke its

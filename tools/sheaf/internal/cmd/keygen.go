@@ -9,7 +9,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sheaf/tools/sheaf/internal/base/display"
+	"sheaf/internal/base/advice"
+	"sheaf/internal/base/controlpath"
+	"sheaf/internal/base/system"
+	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tunnel"
 )
@@ -20,7 +23,7 @@ func NewKeygen() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "keygen FILE",
 		Short: "Create a gateway's key and print its fingerprint",
-		Long: `Create a private key in FILE, readable only by its owner, and print its fingerprint.
+		Long: `Create a private key in FILE, ` + keyAccess() + `, and print its fingerprint.
 Other gateways list this fingerprint in their [[peer]] table. The key itself never
 has to leave the host. If FILE exists, its fingerprint is printed and nothing is
 written.
@@ -33,8 +36,8 @@ The fingerprint goes to standard output, and the instructions to standard error.
   sudo sheaf keygen --next /etc/sheaf/key`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 {
-				return cli.UsageError(cmd, fmt.Errorf("%d files given: expected one, such as /etc/sheaf/key",
-					len(args)))
+				return cli.UsageError(cmd, fmt.Errorf("%d files given: expected one, such as %s",
+					len(args), filepath.Join(filepath.Dir(controlpath.DefaultFile()), "key")))
 			}
 			return nil
 		},
@@ -64,12 +67,17 @@ In the configuration of each of its peers:
 	return cmd
 }
 
+// keyAccess says who can read a new key.
+func keyAccess() string {
+	return system.Choose("readable only by its owner", "readable by all who can read its directory's files")
+}
+
 // ensureKey makes a key unless it is there, and prints its fingerprint. done says which it was.
 func ensureKey(path string, stdout io.Writer) (key tunnel.Key, done string, err error) {
 	done = "already exists; nothing was written"
 	key, err = tunnel.LoadKey(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		done = "was created and is readable only by its owner"
+		done = "was created and is " + keyAccess()
 		if key, err = tunnel.GenerateKey(); err == nil {
 			err = key.Save(path)
 		}
@@ -106,12 +114,12 @@ On a site:
 
 2. On this host, move the next key into place and reload. Restart the packaged service instead:
 
-    mv %[5]s.next %[5]s
+    %[5]s
 
 3. On each peer, remove the old fingerprint and reload:
 
     fingerprint = "%[4]v"
-`, path, done, present.Fingerprint(), next.Fingerprint(), display.ShellQuote(path))
+`, path, done, present.Fingerprint(), next.Fingerprint(), machine.ReplaceCommand(path, ".next"))
 	return nil
 }
 
@@ -123,9 +131,9 @@ func keyTrouble(err error, path string) error {
 	case errors.Is(err, tunnel.ErrKey):
 		return fmt.Errorf("%w; choose another file, or move this one away", err)
 	case errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("%w; create the directory first: mkdir -p -m 700 %s", err, display.ShellQuote(folder))
+		return fmt.Errorf("%w; create the directory first: %s", err, machine.MakeDirCommand(folder))
 	case errors.Is(err, fs.ErrPermission):
-		return fmt.Errorf("%w; run as root, or choose a file in a writable directory", err)
+		return fmt.Errorf("%w; %s", err, advice.AsRootOr("choose a file in a writable directory"))
 	}
 	return err
 }

@@ -37,7 +37,7 @@ func (d *doctor) checkAdoptedCertificate(ctx context.Context, a *status.AdoptedS
 		d.warn(subjectAdoption, fixf("run: %s", command("reload")),
 			"%s: the running gateway has a certificate that the configuration no longer names", a.Server)
 	case errors.Is(err, fs.ErrPermission):
-		d.caution(subjectAdoption, plain("run as root"),
+		d.caution(subjectAdoption, fixUnreadable(),
 			"%s: this user has no permission to read the certificate or key: %v", a.Server, err)
 	case err != nil:
 		d.warn(subjectAdoption, plain("correct the file; the gateway keeps its previous certificate"),
@@ -63,7 +63,7 @@ func (d *doctor) checkClientCA(a *status.AdoptedServer) {
 	}
 	switch {
 	case errors.Is(err, fs.ErrPermission):
-		d.caution(subjectAdoption, plain("run as root"),
+		d.caution(subjectAdoption, fixUnreadable(),
 			"%s: this user has no permission to read the devices' CA or its key: %v", a.Server, err)
 	case errors.Is(err, fs.ErrNotExist):
 		d.warn(subjectAdoption, fixf(

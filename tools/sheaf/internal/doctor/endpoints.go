@@ -8,9 +8,10 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/health"
 	"sheaf/engine/status"
+	"sheaf/tools/sheaf/internal/base/machine"
 )
 
-const fixDNS = "check that the servers in /etc/resolv.conf respond, and those that the devices use"
+var fixDNS = "check that the servers in " + machine.ResolverList() + " respond, and those that the devices use"
 
 // checkEndpointName warns if the name of a peer that is up or on standby resolves into the tunnel, or not at all.
 // Doctor's own look-up is fresher than the gateway's, but the gateway may have another resolver.

@@ -24,7 +24,7 @@ func (d *doctor) checkIdentities() {
 	rows, errs := identities.Rows(store, holders)
 	for _, err := range errs {
 		if errors.Is(err, fs.ErrPermission) {
-			d.caution(subjectIdentities, plain("run as root"), "this user cannot check the sites' identities: %v", err)
+			d.caution(subjectIdentities, fixUnreadable(), "this user cannot check the sites' identities: %v", err)
 		} else {
 			d.fail(subjectIdentities, plain("correct the file; the site cannot log in to the broker"), "%v", err)
 		}

@@ -15,11 +15,9 @@ import (
 
 // This file has the lowest checks, those of the interfaces and routes that lead to the LANs and to the peers.
 
-const (
-	fixUplink = "check this host's uplink, such as its modem"
+const fixUplink = "check this host's uplink, such as its modem"
 
-	fixUnansweredLookup = fixUplink + ", and then that the DNS servers in /etc/resolv.conf answer for that name"
-)
+var fixUnansweredLookup = fixUplink + ", and then that the DNS servers in " + machine.ResolverList() + " answer for that name"
 
 // faultOf says why an interface carries no packets, or returns "". The interface may be nil.
 func faultOf(i *hostnet.Interface) string {

@@ -57,7 +57,16 @@ func (d *doctor) unreadableFile() string {
 func (d *doctor) failToRead(about subject, path string) {
 	d.cfg = nil
 	d.contact = contactFailed
-	d.fail(about, plain("run doctor as the gateway's user, or try sudo"),
-		"%s cannot be read by this user, so nothing was checked", path)
+	d.fail(about, fixOtherUser(), "%s cannot be read by this user, so nothing was checked", path)
 	d.problems = nil
+}
+
+// fixOtherUser is the remedy for a gateway that belongs to another user.
+func fixOtherUser() remedy {
+	return plain("run doctor as the gateway's user" + system.Choose(", or try sudo", ""))
+}
+
+// fixUnreadable is the remedy for a check that this user cannot make, because a file is closed to that user.
+func fixUnreadable() remedy {
+	return plain(system.Choose("run as root", "run doctor as the gateway's user"))
 }

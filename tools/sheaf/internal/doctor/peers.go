@@ -20,6 +20,7 @@ import (
 	"sheaf/engine/lane"
 	"sheaf/engine/status"
 	"sheaf/tools/sheaf/internal/base/display"
+	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/view"
 	"sheaf/tunnel"
@@ -155,7 +156,7 @@ func (d *doctor) resolve(p *engine.Peer, found lookup) bool {
 	addresses, err := found()
 	if err != nil {
 		d.failPeer(p, status.CauseName,
-			d.fixForLookup(err, "correct the endpoint, which the DNS servers in /etc/resolv.conf do not know"),
+			d.fixForLookup(err, "correct the endpoint, which the DNS servers in "+machine.ResolverList()+" do not know"),
 			"%s: %v", p.Name, err)
 		return false
 	}
@@ -164,7 +165,7 @@ func (d *doctor) resolve(p *engine.Peer, found lookup) bool {
 	}
 	fault := d.uplinkFault(addresses...)
 	if fault != "" {
-		d.failPeer(p, status.CauseRoute, plain(fixUplink+`, and the route with "ip route get ADDRESS"`),
+		d.failPeer(p, status.CauseRoute, plain(fixUplink+`, and the route with "`+machine.RouteCommand()+`"`),
 			"%s is down: %s", p.Name, fault)
 	}
 	return fault == ""
@@ -345,7 +346,7 @@ func (d *doctor) fixForCause(endpoint string, why status.Cause) remedy {
 	case status.CauseClosed:
 		return fixf("start the peer's gateway with listen = \":%s\"", port)
 	case status.CauseRoute:
-		return plain("check the route to the endpoint with \"ip route get ADDRESS\"")
+		return plain(`check the route to the endpoint with "` + machine.RouteCommand() + `"`)
 	case status.CauseName:
 		return plain(fixUnansweredLookup)
 	case status.CauseReplaced:

@@ -17,6 +17,7 @@ import (
 	"sheaf/internal/base/advice"
 	"sheaf/internal/base/system"
 	"sheaf/tools/sheaf/internal/base/display"
+	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/privilege"
 	"sheaf/tunnel"
@@ -112,10 +113,11 @@ func (d *doctor) canListen(about subject, address string, tcp, udp bool) bool {
 		d.skip(about, "%s is in use, perhaps by this gateway, which doctor cannot ask", address)
 	case errors.Is(err, system.EADDRINUSE):
 		d.fail(about,
-			fixf("set %s to another port, or stop the program that this shows: ss -lptun 'sport = :%s'", key, port),
+			fixf("set %s to another port, or stop the program that this shows: %s", key, machine.FindListenerCommand(port)),
 			"another program, perhaps another sheaf, listens on %s", address)
 	case errors.Is(err, system.EADDRNOTAVAIL):
-		d.fail(about, fixf("set %s to :%s for all addresses, or to an address that \"ip address\" lists", key, port),
+		d.fail(about, fixf("set %s to :%s for all addresses, or to an address that %q lists",
+			key, port, machine.AddressesCommand()),
 			"%s: this host has no such address", address)
 	case errors.Is(err, fs.ErrPermission):
 		d.fail(about, fixf("run as root, or set %s to port 1024 or higher", key),

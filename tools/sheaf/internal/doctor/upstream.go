@@ -30,7 +30,7 @@ func (d *doctor) checkUpstreams(ctx context.Context) {
 		u := &d.cfg.Upstreams[i]
 		switch client, err := d.cfg.OpenUpstream(i); {
 		case errors.Is(err, fs.ErrPermission):
-			d.caution(subjectUpstream, plain("run as root"), "this user has no permission to read a file: %v", err)
+			d.caution(subjectUpstream, fixUnreadable(), "this user has no permission to read a file: %v", err)
 		case err != nil:
 			d.fail(subjectUpstream, plain("correct the file; the gateway cannot start with it"), "%v", err)
 		default:

@@ -28,6 +28,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"sheaf/engine"
+	"sheaf/internal/base/advice"
 	"sheaf/internal/base/durable"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/base/machine"
@@ -101,7 +102,7 @@ func (p *plan) prepare(ctx context.Context, planBridge BridgePlanner, file strin
 	}
 	g := p.gateway
 	if errors.Is(g.KeyErr, fs.ErrPermission) {
-		return fmt.Errorf("%w; run as root, or as the owner of the key", g.KeyErr)
+		return fmt.Errorf("%w; %s", g.KeyErr, advice.AsRootOrAs("the owner of the key"))
 	}
 	if g.Config.TUN != nil && g.KeyErr != nil && !errors.Is(g.KeyErr, fs.ErrNotExist) {
 		return fmt.Errorf("the key identifies the gateway's routes: %w", g.KeyErr)

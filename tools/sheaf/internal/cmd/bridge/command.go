@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"sheaf/internal/base/brokeraddr"
+	"sheaf/internal/base/system"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/hostsetup"
@@ -243,7 +244,7 @@ func (c *command) recipe(s *site, plan *hostsetup.BridgePlan, argument string) (
 func (c *command) print(text string, hasPassword bool) error {
 	out := display.Raw(c.OutOrStdout()) // An escape would change a value, and the values have no control characters.
 	if f, isFile := out.(*os.File); isFile && hasPassword {
-		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() && info.Mode()&0o007 != 0 {
+		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() && system.Grants(info, 0o007) {
 			if err := f.Chmod(info.Mode() &^ 0o007); err != nil {
 				return fmt.Errorf("all users could read the password in the output: %w", err)
 			}

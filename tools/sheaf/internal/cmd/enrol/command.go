@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"sheaf/internal/base/system"
 	"sheaf/tools/sheaf/internal/base/display"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/hostsetup"
@@ -71,6 +72,8 @@ func suggestRootless(err error, hasFlag bool, flag string) error {
 	switch {
 	case !errors.Is(err, fs.ErrPermission) || os.Geteuid() == 0:
 		return err
+	case system.IsWindows:
+		return fmt.Errorf("%w; %s", err, ownFile)
 	case hasFlag:
 		return fmt.Errorf("%w; %s, or run as root", err, ownFile)
 	}

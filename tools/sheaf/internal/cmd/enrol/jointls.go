@@ -14,6 +14,7 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/fleet/enrol"
 	"sheaf/tools/sheaf/internal/base/display"
+	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/cli"
 )
 
@@ -105,8 +106,8 @@ func (c *joinCommand) explainTLSForward(w io.Writer, forwards []engine.Forward, 
 	host, port, _ := net.SplitHostPort(strings.TrimPrefix(forwards[i].From, "tcp:"))
 	switch a, _ := netip.ParseAddr(host); {
 	case host == "localhost" || a.IsLoopback():
-		fmt.Fprintf(w, "Add this line to this host's /etc/hosts:\n    %v %s\n",
-			cmp.Or(a, netip.AddrFrom4([4]byte{127, 0, 0, 1})), name)
+		fmt.Fprintf(w, "Add this line to this host's %s:\n    %v %s\n",
+			machine.HostsFile(), cmp.Or(a, netip.AddrFrom4([4]byte{127, 0, 0, 1})), name)
 		fmt.Fprintf(w,
 			"The port is open only on loopback. For devices in a LAN, write from = \"tcp::%s\" in its [[forward]] table, and run: %s\n",
 			port, c.host.Command("join --tls", c.config))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"sheaf/internal/base/advice"
 	"sheaf/internal/base/durable"
 	"sheaf/tools/sheaf/internal/cli"
 )
@@ -66,7 +67,7 @@ not applied everything, and 2 after an error.`,
 				err = r.begin(cmd.Context(), consentOf(cmd, yes))
 			}
 			if errors.Is(err, fs.ErrPermission) {
-				return fmt.Errorf("%w; try sudo", err)
+				return fmt.Errorf("%w; %s", err, advice.TrySudo())
 			}
 			return err
 		},

@@ -10,6 +10,7 @@ import (
 
 	"sheaf/engine/config/setkeys"
 	"sheaf/engine/credentials/brokercert"
+	"sheaf/internal/base/system"
 	"sheaf/tools/sheaf/internal/base/display"
 )
 
@@ -29,9 +30,10 @@ func (e *conversionError) Error() string {
 
 // writeAdvice writes what follows the error.
 func (e *conversionError) writeAdvice(w io.Writer) {
-	fmt.Fprintln(w, "To convert to PEM, run as root:")
+	fmt.Fprintln(w, system.Choose("To convert to PEM, run as root:", "To convert to PEM, run:"))
 	fmt.Fprintln(w, strings.Join(e.steps, "\n"))
-	fmt.Fprintf(w, "Only root can read the result, which has no passphrase. Then run:\n  %s\n%s\n", e.repeat, e.renewal)
+	readers := system.Choose("Only root", "Whoever can read the directory's files")
+	fmt.Fprintf(w, "%s can read the result, which has no passphrase. Then run:\n  %s\n%s\n", readers, e.repeat, e.renewal)
 }
 
 // explainFiles returns a *conversionError if a flag names a key store, and otherwise the error from reading the files.

@@ -9,6 +9,7 @@ import (
 
 	"sheaf/engine/credentials"
 	"sheaf/internal/base/boundedfile"
+	"sheaf/internal/base/system"
 	"sheaf/internal/base/usertext"
 )
 
@@ -85,17 +86,25 @@ func (r conversionRequest) withOpenSSL(subcommand, legacyOptions string, file []
 // fromJava passes through PKCS #12, because keytool exports a key in no other form. That file has a fixed password,
 // which must also be the key's, and lies in a directory that only root can enter.
 func (r conversionRequest) fromJava(kind string) *keyConversion {
-	const steps = `d=$(mktemp -d) && trap 'rm -r "$d"' EXIT && ` +
-		`keytool -importkeystore -srckeystore %s -srcstoretype %s -destkeystore "$d/p12" -deststoretype PKCS12 -deststorepass changeit -destkeypass changeit && ` +
-		`openssl pkcs12 -nodes -in "$d/p12" -passin pass:changeit`
+	const steps = `keytool -importkeystore -srckeystore %s -srcstoretype %s -destkeystore %s -deststoretype PKCS12 -deststorepass changeit -destkeypass changeit && ` +
+		`openssl pkcs12 -nodes -in %[3]s -passin pass:changeit`
+	command := r.replacing(`d=$(mktemp -d) && trap 'rm -r "$d"' EXIT && ` + fmt.Sprintf(steps, r.Source, kind, `"$d/p12"`))
+	if system.IsWindows { // The file lies beside the target instead, which has the same readers.
+		archive := r.Target + ".p12"
+		command = r.replacing(fmt.Sprintf(steps, r.Source, kind, archive)) + " & del " + archive
+	}
+
 	return &keyConversion{
-		What: "is a Java key store", Command: r.replacing(fmt.Sprintf(steps, r.Source, kind)),
+		What: "is a Java key store", Command: command,
 		Remark: "If it holds several keys, give keytool the right one with -srcalias NAME.",
 	}
 }
 
 // replacing returns a command that replaces the target with the output of another, if that succeeds.
 func (r conversionRequest) replacing(command string) string {
+	if system.IsWindows {
+		return fmt.Sprintf("%s >%s.new && move /y %[2]s.new %[2]s", command, r.Target)
+	}
 	return fmt.Sprintf("(umask 077 && %s >%s.new && mv %[2]s.new %[2]s)", command, r.Target)
 }
 

@@ -17,6 +17,7 @@ import (
 	"sheaf/engine/host/hostconns"
 	"sheaf/internal/base/brokeraddr"
 	"sheaf/internal/base/system"
+	"sheaf/tools/sheaf/internal/base/machine"
 	"sheaf/tools/sheaf/internal/firewall"
 	"sheaf/tunnel"
 )
@@ -88,8 +89,8 @@ func (n network) resolve(ctx context.Context, host string) ([]netip.Addr, error)
 	}
 	if len(remote) == 0 {
 		return nil, fmt.Errorf(
-			"%s resolves to %v on this host, which no device can dial; correct /etc/hosts, or adopt the address that the devices dial",
-			host, found)
+			"%s resolves to %v on this host, which no device can dial; correct %s, or adopt the address that the devices dial",
+			host, found, machine.HostsFile())
 	}
 	slices.SortFunc(remote, netip.Addr.Compare) // NAT is a matter of IPv4, whose addresses this puts first.
 	return slices.Compact(remote), nil

@@ -13,6 +13,7 @@ import (
 	"sheaf/internal/base/advice"
 	"sheaf/internal/base/cidr"
 	"sheaf/tools/sheaf/internal/base/display"
+	"sheaf/tools/sheaf/internal/base/machine"
 )
 
 // changesOnlyPage reports whether the changes are about the status page alone, and so need no --local.
@@ -54,7 +55,7 @@ func (c *command) writePage() {
 	fmt.Fprintf(c.out, "The status page is at http://%s/ and asks for a token.\n", address)
 	if file := c.cfg.PageTokenPath(); file != "" {
 		fmt.Fprintf(c.out, "To show the token once the gateway runs, run: %s\n",
-			advice.Shell{Sudo: c.shell.Sudo}.Here("sudo cat", display.Escape(file)))
+			advice.Shell{Sudo: c.shell.Sudo}.Here(machine.ShowCommand(display.Escape(file))))
 	}
 	if host, port, _ := net.SplitHostPort(address); cidr.IsLoopbackHost(host) { // The configuration has been validated.
 		fmt.Fprintf(c.out, "To open the page from another host, run there: ssh -L %s THIS-HOST\n",
