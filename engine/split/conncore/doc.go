@@ -38,7 +38,7 @@
 //	             '---------------------> outputBroken           ^                                       |
 //	               the host has gone                            '----------- HostReported --------------'
 //
-// What an event does is in conn.go, and the deadlines, including those for a reset, are in step.go.
+// What an event does is in conn.go and ending.go. The deadlines, including those for a reset, are in step.go.
 // The packages beside this one make the other decisions: stream for delivery and credit, hold for the windows,
 // keepalive for MQTT's pings, beat for those of other protocols, and retained for the order of different clients'
 // retained messages.
