@@ -79,7 +79,7 @@ func TestKeygenOnWindows(t *testing.T) {
 	systemtest.FakeWindows(t)
 	t.Chdir(t.TempDir())
 	onWindows(t, "keygen", "my key")
-	clitest.WantWords(t, onWindows(t, "keygen", "--next", "my key"), `move /y "my key".next "my key"`)
+	clitest.WantWords(t, onWindows(t, "keygen", "--next", "my key"), `move /y "my key.next" "my key"`)
 	expectOutput(t, 2, `first: mkdir "new keys"`, "keygen", "new keys/key")
 }
 

@@ -12,7 +12,7 @@ import (
 
 // ReplaceCommand returns the command that replaces a file with the one whose name has a further suffix.
 func ReplaceCommand(file, suffix string) string {
-	return system.Choose("mv ", "move /y ") + pathWord(file) + suffix + " " + pathWord(file)
+	return system.Choose("mv ", "move /y ") + QuoteWithSuffix(file, suffix) + " " + pathWord(file)
 }
 
 // MakeDirCommand returns the command that creates a directory for a key, with its parents.
@@ -22,6 +22,12 @@ func MakeDirCommand(dir string) string {
 
 // ShowCommand returns the command that prints a file which only the gateway's user may read.
 func ShowCommand(file string) string { return system.Choose("sudo cat ", "type ") + pathWord(file) }
+
+// QuoteWithSuffix returns a file's name and a suffix such as .new as one word. On Windows the suffix is inside the
+// quotes, because the commands that are built into a shell may end a word at the closing quote.
+func QuoteWithSuffix(file, suffix string) string {
+	return system.Choose(pathWord(file)+suffix, pathWord(file+suffix))
+}
 
 // pathWord quotes a path for a command that is built into cmd.exe, which would take a slash for an option.
 func pathWord(path string) string { return usertext.ShellQuote(filepath.FromSlash(path)) }

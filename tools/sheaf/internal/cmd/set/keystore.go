@@ -11,6 +11,7 @@ import (
 	"sheaf/internal/base/boundedfile"
 	"sheaf/internal/base/system"
 	"sheaf/internal/base/usertext"
+	"sheaf/tools/sheaf/internal/base/machine"
 )
 
 // This file recognises the key stores of brokers, which sheaf cannot read, and returns the commands
@@ -53,7 +54,7 @@ func planConversion(r conversionRequest) (*keyConversion, error) {
 }
 
 func (r conversionRequest) convert(file []byte) (*keyConversion, error) {
-	r.Source, r.Target = usertext.ShellQuote(r.Source), usertext.ShellQuote(r.Target)
+	r.Source = usertext.ShellQuote(r.Source)
 	switch {
 	case bytes.HasPrefix(file, []byte("\xfe\xed\xfe\xed")):
 		return r.fromJava("JKS"), nil
@@ -90,7 +91,7 @@ func (r conversionRequest) fromJava(kind string) *keyConversion {
 		`openssl pkcs12 -nodes -in %[3]s -passin pass:changeit`
 	command := r.replacing(`d=$(mktemp -d) && trap 'rm -r "$d"' EXIT && ` + fmt.Sprintf(steps, r.Source, kind, `"$d/p12"`))
 	if system.IsWindows { // The file lies beside the target instead, which has the same readers.
-		archive := r.Target + ".p12"
+		archive := machine.QuoteWithSuffix(r.Target, ".p12")
 		command = r.replacing(fmt.Sprintf(steps, r.Source, kind, archive)) + " & del " + archive
 	}
 
@@ -102,10 +103,8 @@ func (r conversionRequest) fromJava(kind string) *keyConversion {
 
 // replacing returns a command that replaces the target with the output of another, if that succeeds.
 func (r conversionRequest) replacing(command string) string {
-	if system.IsWindows {
-		return fmt.Sprintf("%s >%s.new && move /y %[2]s.new %[2]s", command, r.Target)
-	}
-	return fmt.Sprintf("(umask 077 && %s >%s.new && mv %[2]s.new %[2]s)", command, r.Target)
+	command += " >" + machine.QuoteWithSuffix(r.Target, ".new") + " && " + machine.ReplaceCommand(r.Target, ".new")
+	return system.Choose("(umask 077 && "+command+")", command)
 }
 
 // legacyCiphers returns the algorithms that OpenSSL 3 has moved to its legacy provider, as they appear in a file.
