@@ -425,6 +425,7 @@ func (s *Site) record() record {
 	m := &s.machine
 	file := fileHubs(s.local)
 	r := record{Local: file.hash(), Source: m.source, Good: textOf(m.good), Routes: s.accepted}
+	r.Version = recordFormat.Version // The result is compared with the record that Open has read.
 	if s.learned != nil {
 		r.File = file
 		r.Learned = s.learned

@@ -68,6 +68,23 @@ func TestPowerFailureLeavesSettingsThatHaveWorked(t *testing.T) {
 	}
 }
 
+// A site's storage may be flash memory, or may have become read-only.
+func TestRestartDoesNotWriteTheRecordAgain(t *testing.T) {
+	dir := t.TempDir()
+	s := must(openSite(dir))
+	s.Start(new(hublessGateway))
+	s.machine.offer(time.Now(), "a", hubDocument(`window = "7ms"`))
+	must(0, s.try())
+	s.machine.step(time.Now(), observation{up: true})
+	must(0, s.save())
+	before := must(os.Stat(s.path))
+
+	must(0, must(openSite(dir)).save())
+	if !os.SameFile(before, must(os.Stat(s.path))) {
+		t.Error("after a restart with the same settings, the record was replaced, want it left alone")
+	}
+}
+
 func TestRefusedSettingsLeaveNothingBehind(t *testing.T) {
 	for text, want := range map[string]string{`{"version":1,"window":"9ms"}`: "[9ms 5ms]", `{"version":2,"window":"9ms"}`: "[]"} {
 		dir, g := t.TempDir(), &hublessGateway{rejects: 9 * time.Millisecond}
