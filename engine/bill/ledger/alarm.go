@@ -60,7 +60,7 @@ type warning struct {
 }
 
 // raiseAlarms returns the peers whose alarm is higher than before in this month.
-func (s *sheet) raiseAlarms(now time.Time) (all []warning) {
+func (s *sheet) raiseAlarms(now time.Time) (all []*warning) {
 	for name, e := range s.Peers {
 		if e.Counts[current].Budget == 0 || e.warned == usedUpAlarm {
 			continue
@@ -71,7 +71,7 @@ func (s *sheet) raiseAlarms(now time.Time) (all []warning) {
 			level = usedUpAlarm
 		}
 		if b.OverBudget && level > e.warned {
-			all = append(all, warning{name, b})
+			all = append(all, &warning{name, b})
 			e.warned = level
 		}
 	}
@@ -79,8 +79,8 @@ func (s *sheet) raiseAlarms(now time.Time) (all []warning) {
 }
 
 // logWarnings names the peers that exceed their budgets by the most bytes.
-func (l *Ledger) logWarnings(all []warning) {
-	slices.SortFunc(all, func(a, b warning) int {
+func (l *Ledger) logWarnings(all []*warning) {
+	slices.SortFunc(all, func(a, b *warning) int {
 		return cmp.Compare(b.bill.Forecast-b.bill.Budget, a.bill.Forecast-a.bill.Budget)
 	})
 	for _, w := range all[:min(len(all), maxWarnings)] {

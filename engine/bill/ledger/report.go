@@ -115,8 +115,11 @@ func (s costSums) add(b *status.Bill) {
 }
 
 // sorted returns the sums in the alphabetical order of their currencies.
-func (s costSums) sorted() []status.FleetCost {
-	return slices.SortedFunc(maps.Values(s), func(a, b status.FleetCost) int { return cmp.Compare(a.Currency, b.Currency) })
+func (s costSums) sorted() (all []status.FleetCost) {
+	for _, currency := range slices.Sorted(maps.Keys(s)) {
+		all = append(all, s[currency])
+	}
+	return all
 }
 
 // A Report holds the views of a ledger at one moment. They agree with each other.
