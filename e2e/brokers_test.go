@@ -78,23 +78,23 @@ func TestRabbitMQ(t *testing.T) {
 	l.Broker().StartRabbitMQ()
 	l.Compare(
 		lab.Trial{
-			FanOut:   lab.FanOut{Protocol: "amqp", Topic: "plant.line-3.state"},
+			Protocol: "amqp", Topic: "plant.line-3.state",
 			Delivery: lab.TopicKey{Protocol: "amqp", Message: "basic.deliver", Topic: pubsub.Exchange + "/plant.line-3.state"},
 			Typical:  2.7,
 		},
 		lab.Trial{
-			FanOut:   lab.FanOut{Protocol: "amqp", Topic: "plant.line-3.orders", QoS: 1, PublisherAtSite: true},
+			Protocol: "amqp", Topic: "plant.line-3.orders", QoS: 1, PublisherAtSite: true,
 			Delivery: lab.TopicKey{Protocol: "amqp", Message: "basic.deliver", Topic: pubsub.Exchange + "/plant.line-3.orders"},
 			Ack:      lab.TopicKey{Protocol: "amqp", Message: "basic.ack"},
 			Typical:  5.8,
 		},
 		lab.Trial{
-			FanOut:   lab.FanOut{Protocol: "stomp", Topic: "plant.line-4.state"},
+			Protocol: "stomp", Topic: "plant.line-4.state",
 			Delivery: lab.TopicKey{Protocol: "stomp", Message: "MESSAGE", Topic: "/topic/plant.line-4.state"},
 			Typical:  3.2,
 		},
 		lab.Trial{
-			FanOut:   lab.FanOut{Protocol: "stomp", Topic: "plant.line-4.orders", QoS: 1, PublisherAtSite: true},
+			Protocol: "stomp", Topic: "plant.line-4.orders", QoS: 1, PublisherAtSite: true,
 			Delivery: lab.TopicKey{Protocol: "stomp", Message: "MESSAGE", Topic: "/topic/plant.line-4.orders"},
 			Ack:      lab.TopicKey{Protocol: "stomp", Message: "ACK"},
 			Typical:  7.9,
@@ -110,12 +110,12 @@ func TestWebSocket(t *testing.T) {
 	l.Broker().StartMosquitto(fmt.Sprintf("listener 9001 %s", l.Broker().Host4), "protocol websockets")
 	l.Compare(
 		lab.Trial{
-			FanOut:   lab.FanOut{Protocol: "mqtt over websocket", Topic: "plant/line-3/state"},
+			Protocol: "mqtt over websocket", Topic: "plant/line-3/state",
 			Delivery: lab.TopicKey{Protocol: "mqtt-ws", Message: "PUBLISH", Topic: "plant/line-3/state"},
 			Typical:  2.5,
 		},
 		lab.Trial{
-			FanOut:   lab.FanOut{Protocol: "mqtt over websocket", Topic: "plant/line-3/orders", QoS: 1, PublisherAtSite: true},
+			Protocol: "mqtt over websocket", Topic: "plant/line-3/orders", QoS: 1, PublisherAtSite: true,
 			Delivery: lab.TopicKey{Protocol: "mqtt-ws", Message: "PUBLISH", Topic: "plant/line-3/orders"},
 			Ack:      lab.TopicKey{Protocol: "mqtt-ws", Message: "PUBACK"},
 			Typical:  10.2,
@@ -129,12 +129,12 @@ func TestNATS(t *testing.T) {
 	l.Broker().StartNATS()
 	l.Compare(
 		lab.Trial{
-			FanOut:   lab.FanOut{Protocol: "nats", Topic: "plant.line-3.state"},
+			Protocol: "nats", Topic: "plant.line-3.state",
 			Delivery: lab.TopicKey{Protocol: "nats", Message: "MSG", Topic: "plant.line-3.state"},
 			Typical:  4.5,
 		},
 		lab.Trial{
-			FanOut:   lab.FanOut{Protocol: "nats", Topic: "plant.line-3.orders", QoS: 1, PublisherAtSite: true},
+			Protocol: "nats", Topic: "plant.line-3.orders", QoS: 1, PublisherAtSite: true,
 			Delivery: lab.TopicKey{Protocol: "nats", Message: "MSG", Topic: "plant.line-3.orders"},
 			Ack:      lab.TopicKey{Protocol: "nats", Message: "PUB", Topic: "$JS.ACK." + pubsub.Stream},
 			Typical:  8.4,
@@ -148,12 +148,12 @@ func TestRedis(t *testing.T) {
 	l.Broker().StartRedis()
 	l.Compare(
 		lab.Trial{
-			FanOut:   lab.FanOut{Protocol: "redis", Topic: "plant:line-3:state"},
+			Protocol: "redis", Topic: "plant:line-3:state",
 			Delivery: lab.TopicKey{Protocol: "redis", Message: "message", Topic: "plant:line-3:state"},
 			Typical:  2.4,
 		},
 		lab.Trial{
-			FanOut:   lab.FanOut{Protocol: "redis", Topic: "plant:line-3:orders", PublisherAtSite: true},
+			Protocol: "redis", Topic: "plant:line-3:orders", PublisherAtSite: true,
 			Delivery: lab.TopicKey{Protocol: "redis", Message: "message", Topic: "plant:line-3:orders"},
 			Typical:  4.1,
 		},

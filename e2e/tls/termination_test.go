@@ -98,7 +98,7 @@ func TestTLSTermination(t *testing.T) {
 	c := p.Credentials()
 	c.KeyLog = l.NewKeyLog()
 	f := lab.Trial{
-		FanOut:   lab.FanOut{Protocol: "mqtt", Subscribers: subscribers, Rate: 20, Length: 3 * time.Second, PublisherAtSite: true, Broker: at, TLS: c},
+		Protocol: "mqtt", Subscribers: subscribers, Rate: 20, Length: 3 * time.Second, PublisherAtSite: true, Broker: at, TLS: c,
 		Delivery: lab.TopicKey{Protocol: "mqtt", Message: "PUBLISH", Topic: "plant/line-3/state"},
 	}
 	delivered := l.RunTrial(f, "TLS 1.3").Received
@@ -139,7 +139,7 @@ func TestTLSTerminationCost(t *testing.T) {
 	at := l.TLSBrokerAddress()
 	gateways := l.Tunnel(lab.TunnelOptions{Offload: true, Top: lab.LongQueue + metricsLine, Tables: terminationTables(l, p, l.Broker().StartMosquitto(), "", at)})
 	defer lab.WantNothingLost(t, gateways...)
-	f := lab.Trial{FanOut: lab.FanOut{Protocol: "mqtt", Subscribers: subscribers, Rate: 20, Length: lab.Seconds(6, 4), Terminated: true}, Delivery: stateKey}
+	f := lab.Trial{Protocol: "mqtt", Subscribers: subscribers, Rate: 20, Length: lab.Seconds(6, 4), Terminated: true, Delivery: stateKey}
 	for qos := range 2 {
 		f.QoS = byte(qos)
 		compareTLS(l, gateways, f, tlsEndpoint{at, p.Credentials()})
@@ -318,7 +318,7 @@ func TestTLSTerminationRabbitMQ(t *testing.T) {
 	gateways := l.Tunnel(lab.TunnelOptions{Offload: true, Top: lab.LongQueue, Tables: terminationTables(l, p, netip.AddrPortFrom(at.Addr(), 5672), "proxy = true", at)})
 	defer lab.WantNothingLost(t, gateways...)
 	const key = "plant.line-3.state"
-	f := lab.Trial{FanOut: lab.FanOut{Protocol: "amqp", Topic: key, Subscribers: 20, Rate: 20, Length: 2 * time.Second, PublisherAtSite: true, Broker: at, TLS: p.Credentials()}}
+	f := lab.Trial{Protocol: "amqp", Topic: key, Subscribers: 20, Rate: 20, Length: 2 * time.Second, PublisherAtSite: true, Broker: at, TLS: p.Credentials()}
 	f.Delivery = lab.TopicKey{Protocol: "amqp", Message: "basic.deliver", Topic: pubsub.Exchange + "/" + key}
 	l.RunTrial(f, "TLS")
 	for i := range 20 {

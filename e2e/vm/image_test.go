@@ -215,9 +215,9 @@ func (a *archive) programs(folder string, names ...string) error {
 		if err != nil && !bytes.Contains(out, []byte("not a dynamic executable")) {
 			return fmt.Errorf("ldd %s: %w", program, err)
 		}
-		for _, f := range strings.Fields(string(out)) {
-			if strings.HasPrefix(f, "/") { // NAME => /PATH (0xADDRESS), or /PATH of the loader
-				from[strings.TrimPrefix(f, "/")] = f
+		for f := range strings.FieldsSeq(string(out)) {
+			if after, ok := strings.CutPrefix(f, "/"); ok { // NAME => /PATH (0xADDRESS), or /PATH of the loader
+				from[after] = f
 			}
 		}
 	}

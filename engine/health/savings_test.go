@@ -7,7 +7,6 @@ import (
 
 	"sheaf/engine/fleet/settings"
 	"sheaf/engine/lane/advice"
-	"sheaf/engine/observe"
 	"sheaf/engine/status"
 )
 
@@ -24,15 +23,15 @@ func TestBoundsOfSavings(t *testing.T) {
 		"no traffic of hosts":  {0, 1e6, broker, "unknown not enough"},
 		"no server to name":    {1e6, 2e6, netip.AddrPort{}, "unknown not enough"},
 	} {
-		e := Savings{Period: observe.Period{Reading: observe.Reading{Plain: c.plain, Link: c.link}, Length: time.Hour, Busiest: c.busiest}}
+		e := Savings{Plain: c.plain, Link: c.link, Length: time.Hour, Busiest: c.busiest}
 		wantVerdicts(t, name, e.Judge(), c.want)
 	}
 }
 
 func encryptedSavings(plain, link, encrypted, unbroken uint64) Savings {
 	return Savings{
-		Period: observe.Period{Reading: observe.Reading{Plain: plain, Link: link, Encrypted: encrypted}, Length: time.Hour, Busiest: broker},
-		Peer:   "far", TLS: TLSServer{Ciphertext: advice.Ciphertext{Server: broker, Unbroken: unbroken}},
+		Plain: plain, Link: link, Encrypted: encrypted, Length: time.Hour, Busiest: broker,
+		Peer: "far", TLS: TLSServer{Ciphertext: advice.Ciphertext{Server: broker, Unbroken: unbroken}},
 	}
 }
 
@@ -101,7 +100,7 @@ func TestWaysExplainALostSaving(t *testing.T) {
 		"intended": {detour(status.WayAtHub, 6, true), `yes .*; 6 devices are decrypted at the hub, because of a reason \|`},
 		"direct":   {detour(status.WayDirect, 6, false), `yes .*; 6 devices are on the direct path, because of a reason \|`},
 	} {
-		e := Savings{Period: observe.Period{Reading: observe.Reading{Plain: 1e6, Link: 1e5}, Length: time.Hour}, Ways: []status.WayCount{atSite, c.other}}
+		e := Savings{Plain: 1e6, Link: 1e5, Length: time.Hour, Ways: []status.WayCount{atSite, c.other}}
 		wantVerdicts(t, name, e.Judge(), c.want)
 	}
 }

@@ -29,7 +29,7 @@ var (
 func Resume(encrypted relay.Stream, saved *carryover.TLS) (relay.Stream, error) {
 	suite := recordcipher.Find(saved.Suite)
 	s := &resumedSession{Stream: encrypted}
-	s.in = inbound{traffic: traffic{Traffic: saved.In, suite: suite}, isClient: saved.IsClient, message: saved.Message}
+	s.in = inbound{Traffic: saved.In, suite: suite, isClient: saved.IsClient, message: saved.Message}
 	s.out = traffic{Traffic: saved.Out, suite: suite}
 	s.owesUpdate.Store(saved.OwesUpdate)
 	s.withheld = saved.Withheld

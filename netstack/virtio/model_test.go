@@ -4,6 +4,7 @@ package virtio_test
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"testing"
 
@@ -140,15 +141,13 @@ func newModel(t *rapid.T, size int) *model {
 
 // with adds the actions that are common to both directions.
 func (m *model) with(actions map[string]func(*rapid.T)) map[string]func(*rapid.T) {
-	for name, f := range map[string]func(*rapid.T){
+	maps.Copy(actions, map[string]func(*rapid.T){
 		"kick": m.kick, "publish": m.publish,
 		"device waits": m.deviceWaits, "driver waits": m.driverWaits,
 		"device works": func(*rapid.T) { m.q.Disarm(); m.device.disarm() },
 		"driver works": func(*rapid.T) { m.d.Disarm(); m.driver.disarm() },
 		"restart":      m.restart,
-	} {
-		actions[name] = f
-	}
+	})
 	return actions
 }
 

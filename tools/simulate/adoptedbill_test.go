@@ -207,7 +207,7 @@ func (r *dayRun) renewAndRestart() {
 // switchOn starts the devices and their messages, which run until ctx ends.
 func (r *dayRun) switchOn(ctx context.Context, running *sync.WaitGroup) {
 	start := r.w.now()
-	m := &month{Case: sites.Case{Load: r.load}, w: r.w, counter: r.counter}
+	m := &month{Load: r.load, w: r.w, counter: r.counter}
 	m.tls = &tls.Config{
 		ServerName:         brokerName,
 		CurvePreferences:   []tls.CurveID{tls.X25519}, // Go's post-quantum key share would inflate the handshake.

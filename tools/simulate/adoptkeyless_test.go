@@ -40,7 +40,7 @@ func runKeyless(t *testing.T, faults []incident, check func(twinResult)) {
 					Link: newLink(100*ms, 1e6), Carriers: []string{"quic", "tls"}, Split: true, Metered: true,
 					Broker: brokerSpec{TLS: tlsEndsAtSite}, Devices: keylessDevices, Faults: faults,
 				}
-				r := &keylessRun{twinResult: twinResult{T: t, adopted: newAdoptionTrial(t, c)}, version: version, resumes: resumes}
+				r := &keylessRun{T: t, adopted: newAdoptionTrial(t, c), version: version, resumes: resumes}
 				s.judge(t, r.adopted, r.signingPlan(), replayOf(t))
 				r.wantEndedAtSite()
 				r.wantNothingLost()

@@ -57,7 +57,7 @@ func newBeatTrial(test testing.TB, c *beatCase) *beatTrial {
 	t := &beatTrial{beatCase: c}
 	t.fleet = newTrial(test, &scenario{
 		Seed: c.Seed, Link: c.Link, Carriers: c.Carriers, Windows: c.Windows, Faults: c.Faults,
-		fleetSpec: fleetSpec{Sites: 1, Managed: c.AdoptsTLS, Metered: c.Metered},
+		Sites: 1, Managed: c.AdoptsTLS, Metered: c.Metered,
 	})
 	t.fleet.settings.heartbeat = c.Heartbeat
 

@@ -53,7 +53,7 @@ func TestAdoptedBurstIsSentOnce(t *testing.T) {
 		Ends: [2]habits{clientRole: {Count: 32, Size: burstMessage, QoS: 1}},
 	}
 	c := &scenario{
-		Link: newLink(100*ms, 256e3), Carriers: []string{"quic"}, fleetSpec: fleetSpec{Sites: 1, Managed: true},
+		Link: newLink(100*ms, 256e3), Carriers: []string{"quic"}, Sites: 1, Managed: true,
 		Servers: []serverSpec{{Addr: lanAddr(1, 0, true)}}, Clients: []clientSpec{client},
 	}
 	c.Adoption = &adoptionSpec{TLS: tlsPassedThrough}

@@ -151,7 +151,7 @@ func (e *mqttEnd) receiveLocked(packet packets.ControlPacket) {
 		ok = e.client == e.down && i < len(e.sentAt) && bytes.Equal(mqttclient.Encode(p), mqttclient.Encode(e.message(i)))
 		e.receivedAt = append(e.receivedAt, w.now())
 		if p.Qos > 0 {
-			e.sendLocked(&packets.PubackPacket{FixedHeader: packets.FixedHeader{MessageType: packets.Puback}, MessageID: p.MessageID})
+			e.sendLocked(&packets.PubackPacket{MessageType: packets.Puback, MessageID: p.MessageID})
 		}
 	case *packets.PubackPacket:
 		i := len(e.ackedAt)

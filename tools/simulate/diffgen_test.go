@@ -19,7 +19,7 @@ type generator struct {
 }
 
 func generate(seed uint64) *scenario {
-	g := generator{Rand: rand.New(rand.NewPCG(seed, 1)), scenario: &scenario{Seed: seed, fleetSpec: fleetSpec{Sites: 1}}}
+	g := generator{Rand: rand.New(rand.NewPCG(seed, 1)), scenario: &scenario{Seed: seed, Sites: 1}}
 	g.chooseLink()
 	for i := range 1 + g.IntN(3) {
 		g.Servers = append(g.Servers, serverSpec{Addr: lanAddr(1, i, g.oneIn(3))})

@@ -69,7 +69,7 @@ func TestPlantedFaultsOfAFleet(t *testing.T) {
 	skipIfShort(t)
 	s := newSimulator(t)
 	c := &scenario{
-		Link: newLink(100*ms, 1e6), Carriers: []string{"quic"}, fleetSpec: fleetSpec{Sites: 1},
+		Link: newLink(100*ms, 1e6), Carriers: []string{"quic"}, Sites: 1,
 		Servers: []serverSpec{{Addr: netip.MustParseAddr("10.1.0.10")}},
 		Clients: []clientSpec{{
 			Dialect: dialect{mqttDialect{}}, Servers: []int{0}, DialTimeout: 5 * sec, WelcomeTimeout: 5 * sec,

@@ -24,7 +24,7 @@ type splitCluster struct {
 }
 
 func newSplitCluster(t *testing.T) *splitCluster {
-	c := &splitCluster{cluster: cluster{t: t, delay: 20 * ms}}
+	c := &splitCluster{t: t, delay: 20 * ms}
 	var mu sync.Mutex
 	line := netem.NewLine(t.Context(), rand.New(rand.NewPCG(0, 0)), maxInFlight)
 	overLAN := func(m *member, packet []byte, deliver func([]byte)) {

@@ -66,7 +66,7 @@ func (t *messageCounter) receive(conn net.Conn, p *packets.PublishPacket) {
 	delete(t.waiting, p.TopicName+string(p.Payload))
 	t.mu.Unlock()
 	if p.Qos > 0 {
-		writePacket(conn, &packets.PubackPacket{FixedHeader: packets.FixedHeader{MessageType: packets.Puback}, MessageID: p.MessageID})
+		writePacket(conn, &packets.PubackPacket{MessageType: packets.Puback, MessageID: p.MessageID})
 	}
 }
 
@@ -259,7 +259,7 @@ func (b *thriftyBroker) subscribe(conn net.Conn, p *packets.SubscribePacket) {
 		b.subscribers[topic] = conn
 	}
 	b.mu.Unlock()
-	writePacket(conn, &packets.SubackPacket{FixedHeader: packets.FixedHeader{MessageType: packets.Suback}, MessageID: p.MessageID, ReturnCodes: p.Qoss})
+	writePacket(conn, &packets.SubackPacket{MessageType: packets.Suback, MessageID: p.MessageID, ReturnCodes: p.Qoss})
 }
 
 // allCommands is the filter to which a bridge subscribes.

@@ -105,7 +105,7 @@ func TestQualityFiguresOfAFleet(t *testing.T) {
 		Ends: [2]habits{clientRole: {Count: messages, Size: minMessage, Every: 10 * sec}},
 	}
 	c := &scenario{
-		Link: link, Carriers: []string{"quic"}, fleetSpec: fleetSpec{Sites: 2},
+		Link: link, Carriers: []string{"quic"}, Sites: 2,
 		Servers: []serverSpec{{Addr: lanAddr(1, 0, false)}}, Clients: []clientSpec{client, client},
 	}
 	c.Clients[1].Site = 2

@@ -168,7 +168,7 @@ func (f faultSpec) affectsPlainLink() bool {
 
 // siteWithoutGateways returns the control for one site: its clients, the servers, and the faults of its link.
 func (s *scenario) siteWithoutGateways(site int) *scenario {
-	c := &scenario{Seed: s.Seed, Link: s.Link, Carriers: s.Carriers, fleetSpec: fleetSpec{Sites: 1}}
+	c := &scenario{Seed: s.Seed, Link: s.Link, Carriers: s.Carriers, Sites: 1}
 	c.Adoption = s.Adoption
 	for _, server := range s.Servers {
 		server.Upstream = false

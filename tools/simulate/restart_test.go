@@ -136,7 +136,7 @@ func (s *simulator) checkRestarts(t *testing.T, c *scenario, replay string) *tri
 // twin returns the scenario of the same hosts on one plain link, without faults.
 func (s *scenario) twin() *scenario {
 	twin := &scenario{
-		Seed: s.Seed, Link: s.Link, Carriers: s.Carriers, fleetSpec: fleetSpec{Sites: 1},
+		Seed: s.Seed, Link: s.Link, Carriers: s.Carriers, Sites: 1,
 		Servers: slices.Clone(s.Servers), Clients: slices.Clone(s.Clients),
 	}
 	for i := range twin.Servers {

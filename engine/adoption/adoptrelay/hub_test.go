@@ -117,7 +117,7 @@ func (r *rig) change(f func()) {
 func (r *rig) lookup(_ context.Context, network, host string) (all []netip.Addr, _ error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, text := range strings.Fields(r.dns[host]) {
+	for text := range strings.FieldsSeq(r.dns[host]) {
 		if a := netip.MustParseAddr(text); a.Is4() == (network == "ip4") {
 			all = append(all, a)
 		}

@@ -103,7 +103,7 @@ func (k *keyring) open(o *Opener, record []byte) (inner []byte, ok bool) {
 			return inner, true
 		}
 	}
-	for s := stageHandshake; s < stages; s++ {
+	for s := range stages {
 		c := &k.ready[s]
 		// A short handshake flight is not worth decrypting, but it can still verify the keys.
 		short := s == stageHandshake && !o.worthDecrypting

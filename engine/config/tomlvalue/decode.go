@@ -27,8 +27,7 @@ func OneOrMore[T any](b []byte) ([]T, error) {
 
 // WithoutPosition removes the position from a decoder error, since that may refer to a fragment of the file.
 func WithoutPosition(err error) error {
-	var decode *toml.DecodeError
-	if errors.As(err, &decode) {
+	if decode, ok := errors.AsType[*toml.DecodeError](err); ok {
 		return errors.New(strings.TrimPrefix(decode.Error(), "toml: "))
 	}
 	return err

@@ -148,7 +148,7 @@ func (t *Table) attach(now time.Duration, c *conn, id string, hasID bool) {
 	}
 	if known == nil {
 		t.makeRoomForClient(now)
-		known = &client{Login: Login{Address: from.Addr(), direction: c.direction, At: now}, hasID: hasID}
+		known = &client{Address: from.Addr(), direction: c.direction, At: now, hasID: hasID}
 		t.clients = append(t.clients, known)
 	}
 

@@ -57,7 +57,7 @@ func (h *Hubs) Forget(server netip.AddrPort) {
 func (h *Hubs) Link() steer.Link {
 	p := h.InUse()
 	if p == nil {
-		return steer.Link{Link: pathrace.Link{Down: true}}
+		return steer.Link{Down: true}
 	}
 	t := p.Tunnel.Status()
 	link := steer.Link{Link: stateOf(p, &t), Since: t.Since, Attempts: p.Attempts.Recent(p.Clock.Now())}

@@ -119,7 +119,7 @@ func (p *partials) save(to *carryover.BeatScanner) {
 func (p *partials) restore(saved *carryover.BeatScanner) {
 	p.isUnsure = saved.IsUnsure
 	for _, m := range saved.Partials {
-		p.add(partial{route: route{channel: m.Channel, handle: m.Handle}, missing: m.Missing})
+		p.add(partial{channel: m.Channel, handle: m.Handle, missing: m.Missing})
 	}
 }
 

@@ -79,7 +79,7 @@ func (e *Estimator) RecordDelivery(now time.Time, d Delivery) {
 		r.most = max(r.most, rtt)
 		r.wait = d.ReturnQueue + e.path.ReceiptInterval()
 		r.excess = max(r.excess, rtt-e.path.MinRTT)
-		newest := record{Packet: Packet{Size: f.size}, sent: f.sent, ahead: f.ahead, train: f.train}
+		newest := record{Size: f.size, sent: f.sent, ahead: f.ahead, train: f.train}
 		e.rate.add(newest, int(e.delivered-f.delivered), now.Sub(f.sent))
 		e.capacity = e.rate.estimate(e.path.MinRTT)
 		e.window.arrived(now, newest, rtt)
