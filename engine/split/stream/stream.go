@@ -183,7 +183,7 @@ func (s *Stream) Write(now time.Duration, b []byte, d Delivery) int {
 		if d.Wait > s.session.timer.burst {
 			h.hold(n)
 		}
-		h.data.write(b[:n])
+		h.data.write(b[:n], int(h.capacity))
 		h.written += int64(n)
 		s.session.submit(now, s, n, d)
 	}
@@ -423,7 +423,7 @@ func (s *Stream) receive(g *Segment) bool {
 			return false
 		}
 		if !in.rst {
-			in.data.write(g.payload[old:])
+			in.data.write(g.payload[old:], int(in.window))
 		}
 		in.next = position + int64(len(g.payload))
 	}
