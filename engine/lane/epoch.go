@@ -27,6 +27,7 @@ type epoch struct {
 	overTCP    bool               // overTCP is set if the rules of SPEC.md 19 apply.
 	hasMarks   bool               // hasMarks is set if the rules of SPEC.md 22 apply.
 	hasHistory bool               // hasHistory is set if the codec can copy from earlier payloads.
+	decrypts   bool               // decrypts is set if the codec has keys for some TLS connections.
 	maxTopics  int                // maxTopics bounds the sent topics that are counted separately.
 	inherited  int                // inherited is the memory of the topics that earlier epochs have sent.
 	expanding  chan struct{}      // expanding is a lock that a reader holds until it has delivered.
@@ -62,6 +63,7 @@ func newEpoch(l *Lane, s Stream, d datagrams, cfg aggregate.Config) (*epoch, err
 		hasMarks:   l.Class == tunnel.ClassBulk,
 		echoes:     echoes{owed: l.Self.Announce, changed: make(chan struct{})},
 		hasHistory: cfg.Limits.History > 0,
+		decrypts:   cfg.TLS != nil,
 		tally:      l.counters.newFrameCounter(s.Overhead()),
 		woken:      make(chan struct{}, 1),
 		expanding:  make(chan struct{}, 1),

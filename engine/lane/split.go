@@ -15,6 +15,7 @@ type splitState struct {
 	offered bool   // offered is set if this end makes an offer.
 	awaited bool   // awaited is set until the start of the peer's stream has been read.
 	agreed  bool   // agreed is set once both ends have offered.
+	joins   bool   // joins is what the streams were last told with SetMayJoin.
 }
 
 // offerSplit prepares an epoch for split mode, before it runs.

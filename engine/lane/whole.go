@@ -26,6 +26,18 @@ func (l *Lane) EnqueueWhole(now time.Duration, p supersegment.Packet) {
 // the same super-segments, so only the history can find the second.
 func (w *writer) sendsWhole() bool { return w.hasMarks && w.hasHistory && lanecore.IsFast(w.path) }
 
+// mayJoin is sendsWhole for the segments of split mode. Bytes that look random are no sign of a transfer if the codec
+// can decrypt them.
+func (w *writer) mayJoin() bool { return w.hasHistory && !w.decrypts && lanecore.IsFast(w.path) }
+
+// updateJoining tells split mode when mayJoin has changed. The caller holds mu.
+func (w *writer) updateJoining() {
+	if may := w.split.agreed && w.mayJoin(); may != w.split.joins {
+		w.split.joins = may
+		w.lane.Split.SetMayJoin(may)
+	}
+}
+
 // deliver passes on the packets of a frame in order, and overwrites them. The caller holds the expanding lock.
 func (e *epoch) deliver(packets [][]byte) {
 	start := 0 // The ordinary packets from here on have yet to be delivered.

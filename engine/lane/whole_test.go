@@ -143,6 +143,23 @@ func TestSuperSegmentsCrossALane(t *testing.T) {
 	}
 }
 
+func TestOnlyAFastLaneJoinsSegments(t *testing.T) {
+	for name, c := range map[string]struct {
+		writer writer
+		want   bool
+	}{
+		"fast":         {writer{epoch: &epoch{hasHistory: true}, path: fastPath}, true},
+		"slow":         {writer{epoch: &epoch{hasHistory: true}, path: slowPath}, false},
+		"unknown path": {writer{epoch: &epoch{hasHistory: true}}, false},
+		"no history":   {writer{epoch: &epoch{}, path: fastPath}, false},
+		"decryption":   {writer{epoch: &epoch{hasHistory: true, decrypts: true}, path: fastPath}, false},
+	} {
+		if got := c.writer.mayJoin(); got != c.want {
+			t.Errorf("%s: mayJoin reports %v, want %v", name, got, c.want)
+		}
+	}
+}
+
 // The codec sends a super-segment verbatim if it cannot parse its TCP options.
 func TestVerbatimSuperSegment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

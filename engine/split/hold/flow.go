@@ -153,6 +153,11 @@ func (f *Flow) Delivery(now time.Duration, b []byte, unsent int, mqtt *keepalive
 	return all
 }
 
+// HasSmallMessages reports whether the last Delivery has seen a message that is too small for joined segments.
+func (f *Flow) HasSmallMessages() bool {
+	return f.scanner.shortest > 0 && f.scanner.shortest < stream.MinJoinedMessage
+}
+
 // withoutRequest returns the delivery of messages that the connection has shown to be one-way. They wait no longer
 // than they would as requests. They also stay requests if a late repair could make the other host time out.
 func (f *Flow) withoutRequest(now time.Duration, d stream.Delivery) stream.Delivery {

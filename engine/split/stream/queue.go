@@ -18,6 +18,9 @@ func (q *queue) first() *Stream {
 	return q.front.stream
 }
 
+// hasOthers reports whether q holds any link but l.
+func (q *queue) hasOthers(l *link) bool { return q.front != nil && (q.front != l || q.back != l) }
+
 // push moves l to the back of q.
 func (q *queue) push(l *link) {
 	l.remove()

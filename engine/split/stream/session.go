@@ -16,7 +16,7 @@ const (
 	// maxAccepted bounds the streams that the peer has opened. It is larger, because this end
 	// remembers a stream until the peer has acknowledged its end.
 	maxAccepted = 2 * MaxStreams
-	// MaxSegment is the largest payload of a segment. A stream sends one segment in each turn.
+	// MaxSegment is the largest payload of a segment, except for a joined one. A stream sends one segment in each turn.
 	MaxSegment = 1400
 	// maxSparse is how many unsent bytes a stream may have and still be served while the link is full.
 	maxSparse = 576
@@ -57,6 +57,7 @@ type Session struct {
 	isSuperseded bool // isSuperseded is the result of IsSuperseded.
 	// hasPrompt is set if the frame that is being filled has anything of a stream but held bytes.
 	hasPrompt bool
+	mayJoin   bool // mayJoin is the argument of SetMayJoin.
 
 	lost     lostReport
 	arrivals Arrivals
@@ -331,7 +332,7 @@ func (ss *Session) Next(dst []byte, now time.Duration, frame uint64, sparseOnly 
 			}
 			if !isPassedOver {
 				sender.out.sentAt = now
-				return ss.send(dst, sender, size, frame)
+				return ss.send(dst, sender, ss.joinedSize(sender, size), frame)
 			}
 		}
 	}
@@ -352,7 +353,7 @@ func (ss *Session) send(dst []byte, s *Stream, size int, frame uint64) []byte {
 	switch {
 	case !s.pending():
 		s.waiting.remove()
-	case s.Unsent() > 0 && len(g.payload) > 0 && size == MaxSegment: // A cut before a retained message is no backlog.
+	case s.Unsent() > 0 && len(g.payload) > 0 && size >= MaxSegment: // A cut before a retained message is no backlog.
 		ss.backlogged.push(&s.waiting)
 	}
 	return appendSegment(dst, &g)
@@ -443,6 +444,7 @@ func (ss *Session) Resume(now time.Duration) {
 	for _, s := range again {
 		ss.fresh.push(&s.waiting)
 	}
+	ss.mayJoin = false
 	ss.lost.resume()
 	ss.timer.resume(now, len(again) > 0 || ss.lost.pending())
 }

@@ -83,6 +83,8 @@ type sendHalf struct {
 
 	sentAt time.Duration // sentAt is when the last segment was put into a frame.
 	held   heldRange
+	// apartUntil counts the bytes that must have been sent before segments are joined. See [Stream.KeepApart].
+	apartUntil int64
 
 	limit    int64 // limit is how many bytes the peer accepts in total.
 	capacity int64 // capacity is how many bytes data may hold.
@@ -105,6 +107,9 @@ func (h *sendHalf) end() int64 {
 
 // released returns how many bytes have been removed from the send buffer.
 func (h *sendHalf) released() int64 { return h.written - int64(h.data.len()) }
+
+// waiting returns the bytes that have yet to be put into frames, which are borrowed until the next write.
+func (h *sendHalf) waiting() []byte { return h.data.bytes()[h.sentBytes()-h.released():] }
 
 // A receiveHalf is the direction from the peer to the local host.
 type receiveHalf struct {
@@ -351,8 +356,7 @@ func (s *Stream) nextSegment(size int) Segment {
 		g.flags |= flagSYN
 		out.next++
 	case out.next <= out.written:
-		// The buffer begins at the first unacknowledged byte, and the SYN has taken position 0.
-		g.payload = out.data.bytes()[out.next-1-out.released():]
+		g.payload = out.waiting()
 		g.payload = g.payload[:min(len(g.payload), size)]
 		out.next += int64(len(g.payload))
 	case out.fin && out.next == out.written+1:
