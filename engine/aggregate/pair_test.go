@@ -86,7 +86,8 @@ func (p *pair) add(d int, now time.Duration, packet []byte) {
 
 // encodePart encodes the pending packets of end d, if it can do so without ending their frame.
 func (p *pair) encodePart(d int, now time.Duration) {
-	if _, ok := p.ends[d].Merger.EncodePart(now); ok {
+	if m := &p.ends[d].Merger; m.CanEncodePart() {
+		m.EncodePart(now)
 		p.now = now
 		p.begun[d] = true
 	}

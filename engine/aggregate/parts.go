@@ -6,22 +6,21 @@ import (
 	"sheaf/engine/aggregate/codec"
 )
 
+// CanEncodePart reports whether packets are pending and none of them begins a flow. A new flow may evict another, which
+// must not return within the same frame.
+func (m *Merger) CanEncodePart() bool { return len(m.pending.list) > 0 && m.pending.newFlows == 0 }
+
 // EncodePart encodes the pending packets without ending their frame, and returns the frame's size so far, before zstd
 // and padding. The caller can thus decide by the real size whether to Add further packets. It must Flush before it uses
 // the Lane's Expander again.
 //
-// EncodePart does nothing and reports false if a packet begins a flow. That may evict another flow, which must not
-// return within the same frame.
-func (m *Merger) EncodePart(now time.Duration) (size int, ok bool) {
+// EncodePart may be called only if [Merger.CanEncodePart] reports true.
+func (m *Merger) EncodePart(now time.Duration) (size int) {
 	p := &m.pending
-	if p.newFlows > 0 || len(p.list) == 0 {
-		return 0, false
-	}
-
 	size = m.encoder.EncodePart(m.pendingFrame(now, nil), m.control[:0], m.bodies[:0])
 	p.barrier = groupNumber(len(p.list)) // An encoded group can take no more members.
 	p.cutLogins = cutLogins{}
-	return frameOverhead + size, true
+	return frameOverhead + size
 }
 
 // pendingFrame returns the encoder's input for the pending packets.

@@ -28,7 +28,7 @@ func TestPartsShowTheSizeOfAnUnchangedFrame(t *testing.T) {
 	for n := 1; n <= 50; n++ {
 		whole.add(0, 0, sensorPacket(1, n))
 		parted.add(0, 0, sensorPacket(1, n))
-		size, _ = parted.ends[0].Merger.EncodePart(0)
+		size = parted.ends[0].Merger.EncodePart(0)
 	}
 	whole.flush(0, 0)
 	parted.flush(0, 0)
@@ -55,8 +55,8 @@ func TestPartThatBeginsAFlowEndsItsFrame(t *testing.T) {
 	p := newPair(t, Config{})
 	for n, want := range []bool{false, true} {
 		p.add(0, 0, sensorPacket(1, n))
-		if _, ok := p.ends[0].Merger.EncodePart(0); ok != want {
-			t.Errorf("for packet %d of a flow, EncodePart reports %t, want %t", n+1, ok, want)
+		if ok := p.ends[0].Merger.CanEncodePart(); ok != want {
+			t.Errorf("for packet %d of a flow, CanEncodePart reports %t, want %t", n+1, ok, want)
 		}
 		p.flush(0, 0)
 	}

@@ -43,6 +43,7 @@ func (s *heldStreams) Held() (unsent int, onlyHeld bool) {
 type heldLane struct {
 	*script
 	held   heldStreams
+	port   int
 	seq    uint32
 	frames []Frame
 	// onLink counts the bytes of the frames with their packets' headers, and untilUrgent those up to the end of the
@@ -52,7 +53,7 @@ type heldLane struct {
 
 // newHeldLane returns a lane whose codec has already seen some states.
 func newHeldLane(t *testing.T, isOff bool) *heldLane {
-	l := &heldLane{held: heldStreams{isOff: isOff}}
+	l := &heldLane{held: heldStreams{isOff: isOff}, port: 1}
 	l.script = newScript(t, func(c *Config) {
 		codec, err := aggregate.NewLane(aggregate.Config{Registry: builtin.Registry(), Limits: wire.DefaultLimits, Metered: true})
 		if err != nil {
@@ -96,7 +97,7 @@ const alarm = "alarm"
 func (l *heldLane) window(bodies []string) {
 	for _, body := range bodies {
 		payload := codectest.Publish("yard/state", body, 0)
-		segment := codectest.Segment{Port: 1, Seq: l.seq, Flags: parsers.FlagACK, Payload: payload}
+		segment := codectest.Segment{Port: l.port, Seq: l.seq, Flags: parsers.FlagACK, Payload: payload}
 		l.seq += uint32(len(payload))
 		l.held.segments = append(l.held.segments, segment.Packet())
 		if body == alarm {
@@ -282,5 +283,21 @@ func TestTurnEndsAFrameWithParts(t *testing.T) {
 	l.window(bodies(6, func(i int) string { return strings.Join(states(3 + i)[:3], "") }))
 	if l.frames[0].Packets != 2 || e.turns.state != resting {
 		t.Errorf("the frames are %+v and the state is %v, want one part and then a rest", l.frames, e.turns.state)
+	}
+}
+
+// The codec does not encode a part that begins a flow. Its figures then still describe the frame before.
+func TestRefusedPartIsNotTimed(t *testing.T) {
+	l := newHeldLane(t, false)
+	readings := 0
+	l.ends[a].cfg.Stopwatch = func() time.Duration {
+		readings++
+		return l.now
+	}
+
+	l.port++
+	l.window(states(5))
+	if len(l.frames) != 1 || readings != 2 {
+		t.Errorf("the stopwatch was read %d times for the frames %+v, want twice for one frame", readings, l.frames)
 	}
 }
