@@ -1,6 +1,7 @@
 package lanecore
 
 import (
+	"math"
 	"time"
 
 	"sheaf/engine/lane/thin"
@@ -148,6 +149,14 @@ func (c *channel) useStream() {
 	if c.thin != nil {
 		c.thin.UseStream()
 	}
+}
+
+// datagramRoom is [thin.End.Room]. A lane without datagrams has no such limit.
+func (c *channel) datagramRoom(now time.Duration) int {
+	if c.thin == nil {
+		return math.MaxInt
+	}
+	return c.thin.Room(now)
 }
 
 // repair adds the retransmissions and loss reports that are due to out.

@@ -91,6 +91,19 @@ func (l *heldLane) rest() {
 	l.onLink = 0
 }
 
+// atOnce returns the bytes that the lane has put on the link since its last rest, plus all that it has sent again.
+// The frames on the stream share their packets, so their headers are left out.
+func (l *heldLane) atOnce() int {
+	bytes := int(l.ends[a].DatagramStats().BytesRepeated)
+	for _, f := range l.frames {
+		bytes += f.Size
+		if f.Datagram {
+			bytes += linksize.ThinOverhead
+		}
+	}
+	return bytes
+}
+
 const alarm = "alarm"
 
 // window sends messages with the given bodies, each in a segment of its own.
@@ -214,14 +227,20 @@ func TestUrgentMessagesPartEndsItsFrame(t *testing.T) {
 	}
 }
 
-// An urgent message that comes just after a window waits for all that the window's first polls have sent.
+// An urgent message that comes just after a window waits for all that the window's first polls have sent. That includes
+// the datagrams that are sent again when a backlog moves the lane to the stream.
 func TestPartsPutNoMoreOnTheLinkAtOnce(t *testing.T) {
-	for name, window := range contents() {
+	windows := contents()
+	for _, n := range []int{200, 400, 1500} {
+		windows[fmt.Sprint(n, " states")] = states(n)
+	}
+
+	for name, window := range windows {
 		var sent [2]int
 		for i, isOff := range []bool{false, true} {
 			l := newHeldLane(t, isOff)
 			l.window(window)
-			sent[i] = l.onLink
+			sent[i] = l.atOnce()
 		}
 		if sent[0] > sent[1] {
 			t.Errorf("%s: %d bytes leave at once, want at most the %d of separate frames", name, sent[0], sent[1])

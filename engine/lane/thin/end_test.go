@@ -118,6 +118,24 @@ func TestBusyLaneStaysOnTheStream(t *testing.T) {
 	}
 }
 
+func TestRoom(t *testing.T) {
+	for _, excess := range []int{0, 1} {
+		e := New(Config{RTT: func() time.Duration { return fullPacket * ms }, Padded: true})
+		if got, want := e.Room(0), burstTrips*MaxPayload; got != want {
+			t.Errorf("an idle lane has room for %d bytes, want %d", got, want)
+		}
+
+		var out Output
+		e.Write(&out, 0, make([]byte, 100), 1, false)
+		for left := e.Room(0) + excess; left > 0; left -= MaxPayload {
+			e.Write(&out, 0, make([]byte, min(left, MaxPayload)), 1, false)
+		}
+		if usesStream := len(out.Stream) > 0; usesStream != (excess > 0) || e.Room(0) != 0 {
+			t.Errorf("%d bytes beyond the room put %d on the stream, and leave room for %d", excess, len(out.Stream), e.Room(0))
+		}
+	}
+}
+
 func TestCrowdsShunALossyPath(t *testing.T) {
 	for name, test := range map[string]struct {
 		sizes      []int // The first frame is lost if it is a datagram.

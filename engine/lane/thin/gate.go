@@ -52,6 +52,12 @@ func (g *gate) admits(now time.Duration, a allowance, size int, fits bool) bool 
 	return !g.busy && now >= g.until
 }
 
+// room returns how many bytes the bucket can take without overflowing.
+func (g *gate) room(now time.Duration, a allowance) int {
+	level := max(g.emptyAt-now, 0)
+	return int(max(a.depth-level, 0) * fullPacket / a.perPacket)
+}
+
 // lost begins a pause.
 func (g *gate) lost(now time.Duration) {
 	if g.passed >= goodRun {

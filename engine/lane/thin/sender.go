@@ -106,6 +106,14 @@ func (e *End) Send(out *Output, now time.Duration, frame []byte, packets int, re
 	return asks && packets > 0
 }
 
+// Room returns how many bytes of frames the limit on the datagrams' rate allows now, if they fill their datagrams.
+// More would move the lane to the stream.
+func (e *End) Room(now time.Duration) int {
+	room := e.gate.room(now, e.allowance())
+	datagrams := (room + fullPacket - 1) / fullPacket
+	return max(room-datagrams*linksize.ThinOverhead, 0)
+}
+
 // OutageEnded lets datagrams resume. The losses of an outage say nothing about whether
 // the path carries them, and would lengthen the pause with every flap of the link.
 func (e *End) OutageEnded() {
