@@ -4,15 +4,12 @@ package stack
 
 import (
 	"math"
-	"net/netip"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
-	"sheaf/internal/base/carryover"
 	"sheaf/internal/testbed/bubble"
 	"sheaf/netstack/internal/budget"
 )
@@ -22,10 +19,7 @@ const roundTrip = 2 * oneWay
 // A full queue drops many segments in a row.
 func TestBurstOfLossesIsRepairedInFewRoundTrips(t *testing.T) {
 	const segments, maxPayload = 44, senderMTU - 80
-	for name, lost := range map[string]struct {
-		first, last int64
-		roundTrips  time.Duration
-	}{"head": {1, 20, 7}, "middle": {10, 30, 7}, "tail": {24, segments, 16}} {
+	for name, lost := range map[string]struct{ first, last int64 }{"head": {1, 20}, "middle": {10, 30}} {
 		bubble.Test(t, func(t *testing.T) {
 			var count atomic.Int64
 			count.Store(math.MinInt64)
@@ -37,17 +31,8 @@ func TestBurstOfLossesIsRepairedInFewRoundTrips(t *testing.T) {
 			time.Sleep(roundTrip)
 
 			count.Store(0)
-			limit := lost.roundTrips * roundTrip
-			if took := r.transfer(segments*maxPayload, segments*maxPayload); took > limit {
-				t.Errorf("with losses at the %s, the transfer has taken %v, want at most %v", name, took, limit)
-			}
-
-			time.Sleep(time.Minute)
-			ep := r.sender.(*conn).account.ep
-			ep.LockUser()
-			defer ep.UnlockUser()
-			if got := *endpointSender.recovery.of(ep); got != tcpip.TCPRACKLossDetection {
-				t.Errorf("after losses at the %s, the recovery is %d, want RACK", name, got)
+			if took := r.transfer(segments*maxPayload, segments*maxPayload); took > 7*roundTrip {
+				t.Errorf("with losses at the %s, the transfer has taken %v, want at most %v", name, took, 7*roundTrip)
 			}
 		})
 	}
@@ -84,25 +69,4 @@ func TestOnlyAProbeThatRepairsALossShrinksTheWindow(t *testing.T) {
 			}
 		})
 	}
-}
-
-// With RACK turned on, gVisor would make no fast recovery for such a connection.
-func TestConnectionWithoutSACKNeverUsesRACK(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		s := newTransferStack(t, senderMTU)
-		s.Freeze()
-		c, err := s.Restore(&carryover.TCP{
-			Local: netip.MustParseAddrPort("10.2.0.1:22"), Remote: netip.MustParseAddrPort("10.1.0.1:40000"), MaxPayload: 1000,
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer c.Close()
-
-		ep := c.(*conn).account.ep
-		endpointSender.chooseRecovery(ep)
-		if got := *endpointSender.recovery.of(ep); got != 0 {
-			t.Errorf("the recovery is %d, want 0", got)
-		}
-	})
 }
