@@ -2,8 +2,10 @@ package stack
 
 import (
 	"math"
+	"slices"
 	_ "unsafe" // The directive go:linkname needs this import.
 
+	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
@@ -57,17 +59,47 @@ func splitTail(ep *tcp.Endpoint) { splitInFlight(ep, 1) }
 // splitAll prepares an endpoint for the repair of any segment.
 func splitAll(ep *tcp.Endpoint) { splitInFlight(ep, math.MaxInt32) }
 
+// A lossReport asks deliverDeferred to split a connection's entries, and then to deliver an acknowledgement.
+type lossReport struct {
+	ep       *tcp.Endpoint
+	protocol tcpip.NetworkProtocolNumber
+	ack      []byte // ack is owned. It is nil if Stack.Input has delivered the packet.
+}
+
 // noteLoss has a connection's entries split if a segment reports a loss. Stack.Input must not wait for the connection's
-// lock, so deliverDeferred does that.
-func (s *Stack) noteLoss(h *ip.Header) {
+// lock, so deliverDeferred does that. noteLoss reports whether deliverDeferred will also deliver the packet.
+//
+// A bare acknowledgement waits for the split, because gVisor applies a SACK block to whole entries. It would otherwise
+// misjudge which segments have arrived, and leave losses to its retransmission timer. Any other segment must keep its
+// place in the stream.
+func (s *Stack) noteLoss(h *ip.Header) (isDeferred bool) {
 	if !reportsLoss(h) {
-		return
+		return false
 	}
-	if ep, ok := s.findTCP(flowOf(h)).(*tcp.Endpoint); ok {
-		select {
-		case s.lossy <- ep:
-		default: // The next acknowledgement reports the loss again.
-		}
+	ep, ok := s.findTCP(flowOf(h)).(*tcp.Endpoint)
+	if !ok {
+		return false
+	}
+
+	report := lossReport{ep: ep, protocol: networkProtocol(h.Dst())}
+	segment := header.TCP(h.Payload())
+	if segment.Flags() == header.TCPFlagAck && len(segment.Payload()) == 0 {
+		report.ack = slices.Clone(h.Packet)
+	}
+
+	select {
+	case s.lossy <- report:
+		return report.ack != nil
+	default: // The next acknowledgement reports the loss again.
+		return false
+	}
+}
+
+// handleLoss does the work that noteLoss has deferred.
+func (s *Stack) handleLoss(report lossReport) {
+	splitAll(report.ep)
+	if report.ack != nil && !s.endpoint.isFrozen.Load() {
+		s.deliver(report.protocol, report.ack)
 	}
 }
 

@@ -4,6 +4,7 @@ package stack
 
 import (
 	"math"
+	"math/rand/v2"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -35,6 +36,30 @@ func TestBurstOfLossesIsRepairedInFewRoundTrips(t *testing.T) {
 				t.Errorf("with losses at the %s, the transfer has taken %v, want at most %v", name, took, 7*roundTrip)
 			}
 		})
+	}
+}
+
+// On a LAN, one timeout takes ten times as long as the rest of the transfer.
+func TestRandomLossesCauseFewTimeouts(t *testing.T) {
+	// A stack without segmentation offload has about 40 timeouts in these transfers.
+	const transfers, lossPercent, maxTimeouts = 100, 15, 70
+
+	var timeouts uint64
+	for seed := range uint64(transfers) {
+		bubble.Test(t, func(t *testing.T) {
+			random := rand.New(rand.NewPCG(seed, 1))
+			loseSome := func(segment header.TCP) (time.Duration, bool) {
+				return 0, len(segment.Payload()) > 0 && random.IntN(100) < lossPercent
+			}
+			r := newTransferRig(t, transferSetup{delay: 500 * time.Microsecond, hold: loseSome})
+			r.transfer(150_000, budget.ChunkSize)
+			timeouts += r.senders.stack.Stats().TCP.Timeouts.Value()
+		})
+	}
+
+	t.Logf("the transfers have had %d timeouts", timeouts)
+	if timeouts > maxTimeouts {
+		t.Errorf("%d transfers have had %d timeouts, want at most %d", transfers, timeouts, maxTimeouts)
 	}
 }
 

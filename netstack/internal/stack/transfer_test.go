@@ -24,7 +24,7 @@ import (
 
 const (
 	senderMTU = 1500
-	// oneWay is the delay of a transferRig in each direction.
+	// oneWay is the default delay of a transferRig in each direction.
 	oneWay = 25 * time.Millisecond
 )
 
@@ -33,6 +33,7 @@ type transferSetup struct {
 	isIPv6      bool
 	keepsWhole  bool
 	receiverMTU int
+	delay       time.Duration // delay replaces oneWay, unless it is zero.
 	// hold returns a further delay for each packet of the sender, or reports that the packet is lost.
 	hold func(segment header.TCP) (_ time.Duration, isLost bool)
 }
@@ -51,6 +52,7 @@ type transferRig struct {
 func newTransferRig(t *testing.T, setup transferSetup) *transferRig {
 	r := &transferRig{t: t, transferSetup: setup}
 	r.receiverMTU = cmp.Or(r.receiverMTU, senderMTU)
+	r.delay = cmp.Or(r.delay, oneWay)
 	t.Cleanup(r.wires.Wait)
 	r.senders = newTransferStack(t, senderMTU)
 	r.receivers = newTransferStack(t, r.receiverMTU)
@@ -113,7 +115,7 @@ func (r *transferRig) carry(from, to *Stack, hold func(header.TCP) (time.Duratio
 			further, isLost = hold(segment)
 		}
 		if !isLost {
-			link <- timed{slices.Clone(packet), time.Now().Add(oneWay + further)}
+			link <- timed{slices.Clone(packet), time.Now().Add(r.delay + further)}
 		}
 	}
 
