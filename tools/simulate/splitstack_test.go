@@ -174,7 +174,7 @@ func (p *process) pollStacks(ctx context.Context, g *engine.Gateway, hasUpstream
 		go poller.awaitAndRun(ctx, partOf(g, "adoption").Elem())
 	}
 	if p.site.w.plan.adopts && p.site.router != nil {
-		go poller.awaitAndRun(ctx, field(partOf(g, "site", "steering"), "packets").Elem())
+		go poller.awaitAndRun(ctx, field(partOf(g, "path", "steering"), "Packets").Elem())
 	}
 	go poller.poll(ctx, p.activity, longest)
 }
