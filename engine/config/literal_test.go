@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func prefixesOf(text string) Prefixes { return Prefixes{{netip.MustParsePrefix(text)}} }
+func prefixesOf(text string) Prefixes { return Prefixes{{Prefix: netip.MustParsePrefix(text)}} }
 
 // unusualFile and unusualLiteral describe one gateway, in the spellings that need the most changes.
 const unusualFile = `

@@ -16,7 +16,7 @@ func TestPeerMapErrors(t *testing.T) {
 		{"192.168.1.0/24", "10.128.0.0/24", "overlaps"},
 		{"lan", "10.128.1.0/24", `map: "lan"`},
 	} {
-		p := Peer{Allowed: Prefixes{{netip.MustParsePrefix("10.128.0.0/16")}}, Map: map[string]string{"172.16.0.0/24": "10.128.0.0/24", tt.remote: tt.local}}
+		p := Peer{Allowed: Prefixes{{Prefix: netip.MustParsePrefix("10.128.0.0/16")}}, Map: map[string]string{"172.16.0.0/24": "10.128.0.0/24", tt.remote: tt.local}}
 		if _, err := PeerMap(&p); err == nil || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%v: PeerMap gives %v, want an error with %q", tt, err, tt.want)
 		}
