@@ -4,8 +4,16 @@ import "time"
 
 // This file returns credit to the peer, and sizes a stream's window within the memory budget.
 
+const (
+	// slowHalfWindow is the time for half of a window from which a stream is slow, and loses nothing by creditWait.
+	slowHalfWindow = time.Second
+	// creditWait lets the other streams' hosts take what the same frame has brought them, so that one frame returns
+	// the credit of all. Each stream would otherwise need a frame and an answer of its own.
+	creditWait = time.Millisecond
+)
+
 // Consume removes the first n bytes that Peek returned, and returns their credit to the peer.
-// Once a quarter of the window is used, the credit is added to the next frame. Once half is used, it is sent at once.
+// Once a quarter of the window is used, the credit is added to the next frame. Once half is used, it causes a frame.
 func (s *Stream) Consume(now time.Duration, n int) {
 	h := &s.in
 	h.data.discard(n)
@@ -16,9 +24,14 @@ func (s *Stream) Consume(now time.Duration, n int) {
 	}
 	switch left := h.limit - h.consumed; {
 	case left <= h.window/2:
+		credit := Delivery{Kind: Reply}
+		if h.exhausted != 0 && now-h.exhausted >= slowHalfWindow {
+			credit.Wait = creditWait
+		}
+
 		s.tuneWindow(now)
 		h.owed = true
-		s.session.submit(now, s, 0, Delivery{Kind: Reply})
+		s.session.submit(now, s, 0, credit)
 	case left <= h.window*3/4:
 		if h.consumed-h.tunedFrom >= h.window/2 { // Other frames have returned the credit in quarters.
 			s.tuneWindow(now)
